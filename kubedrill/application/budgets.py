@@ -46,7 +46,7 @@ class Budget:
         return self.allowed == 0 and self._count("expectedPods") <= self._count("desiredHealthy")
 
     @property
-    def keeps_none(self) -> bool:
+    def allows_evicting_all(self) -> bool:
         """Whether the budget has several pods, and lets all of them be evicted at once."""
         return self._count("expectedPods") > 1 and self._count("desiredHealthy") == 0
 

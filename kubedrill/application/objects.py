@@ -44,7 +44,7 @@ class Located(dict[str, Any]):
         source: the kustomization from which it was rendered; '' if there is none.
         revision: the git revision that the file was read from; '' for the working tree.
         is_old: whether it belongs to the old version, when `rehearse` tests an upgrade.
-        names_namespace: whether the file sets the object's namespace.
+        has_explicit_namespace: whether the file sets the object's namespace.
         written: the object as it is in the file, without defaults. It must not be changed.
         replaces: earlier definitions of the same object that differ from this one.
         refusals: each field for which the API server would reject the object, and why.
@@ -59,7 +59,7 @@ class Located(dict[str, Any]):
     source = ""
     revision = ""
     is_old = False
-    names_namespace = False
+    has_explicit_namespace = False
     written: Object = {}  # noqa: RUF012
     replaces: Sequence[Located] = ()
     refusals: Sequence[tuple[FieldPath, str]] = ()
@@ -285,7 +285,7 @@ def _fill_object(item: Located, written: Any) -> None:
         raise item.invalid(f"the {item['kind']} has no name")
     if _VARIABLE.search(f"{name} {namespace}"):
         raise item.invalid(parsing.UNRENDERED_MESSAGE)
-    item.names_namespace = bool(namespace)
+    item.has_explicit_namespace = bool(namespace)
 
 
 def _find_template(lines: Sequence[str], first_line: int) -> str:

@@ -24,10 +24,10 @@ def describe(omissions: Iterable[Omission]) -> list[str]:
     names: dict[str, list[str]] = {}
     for omission in dict.fromkeys(omissions):
         names.setdefault(omission.reason, []).append(omission.name)
-    return [f"left out, {reason}: {join_some(names[reason])}" for reason in names]
+    return [f"left out, {reason}: {join_first_names(names[reason])}" for reason in names]
 
 
-def join_some(names: Sequence[str]) -> str:
+def join_first_names(names: Sequence[str]) -> str:
     """Return the first names of a list, and the number of the others."""
     text = ", ".join(names[:_NAMED_AT_MOST])
     more = len(names) - _NAMED_AT_MOST

@@ -68,7 +68,7 @@ class Port:
         return containers[0] if len(containers) == 1 else {}
 
     @property
-    def for_metrics(self) -> bool:
+    def is_for_metrics(self) -> bool:
         """Whether only a monitoring system uses the port."""
         if self.service["metadata"]["name"].endswith(("-metrics", "-exporter")):
             return True
@@ -77,16 +77,16 @@ class Port:
         return any(_METRICS_WORDS.search(word) for word in self._words)
 
     @property
-    def for_clients(self) -> bool:
+    def is_for_clients(self) -> bool:
         """Whether clients use the port: it is neither for metrics nor a placeholder."""
         is_placeholder = self.target == _KOMPOSE_PLACEHOLDER_PORT and not self.container
-        return not self.for_metrics and not is_placeholder
+        return not self.is_for_metrics and not is_placeholder
 
     @property
-    def for_operations(self) -> bool:
+    def is_for_operations(self) -> bool:
         """Whether the port is for metrics, debugging or health checks."""
         name = " ".join(self._words)
-        return self.for_metrics or bool(_DEBUG_WORDS.search(name) or _HEALTH_WORDS.search(name))
+        return self.is_for_metrics or bool(_DEBUG_WORDS.search(name) or _HEALTH_WORDS.search(name))
 
     def probes(self, *kinds: str) -> list[Object]:
         """Return the probes of these kinds, of any container, that connect to the port."""
@@ -96,7 +96,7 @@ class Port:
         return [probe for probe in probes if port_of(probe) in self.names]
 
     @property
-    def probed(self) -> bool:
+    def is_probed(self) -> bool:
         """Whether any probe connects to the port."""
         return bool(self.probes("readinessProbe", "livenessProbe", "startupProbe"))
 
@@ -107,7 +107,13 @@ class Port:
         for_debugging = any(_DEBUG_WORDS.search(word) for word in words)
         for_web = not _WEB_WORDS.isdisjoint(words)
         # False sorts before True, so each element names a drawback, the worst first.
-        return (self.for_metrics, for_debugging, not self.container, not self.probed, not for_web)
+        return (
+            self.is_for_metrics,
+            for_debugging,
+            not self.container,
+            not self.is_probed,
+            not for_web,
+        )
 
     @property
     def _words(self) -> list[str]:
@@ -168,7 +174,7 @@ def explain_unsafe_probe(ports: Sequence[Port]) -> str:
     # Even a declared port may be disabled. If other ports rank equally, only an existing probe
     # proves that this port is open.
     rivals = [port for port in ports if port.rank == best.rank and port.target not in best.names]
-    if rivals and not best.probed:
+    if rivals and not best.is_probed:
         return "its Services have several ports, and nothing shows which one is surely open"
     return ""
 

@@ -87,21 +87,21 @@ class Workload:
         """Number of pods that the workload should have."""
         if self.kind == "DaemonSet":
             return int(self.item.get("status", {}).get("desiredNumberScheduled", len(self.pods)))
-        replicas = int(self.scaled["spec"].get("replicas", 1))
+        replicas = int(self.scale_target["spec"].get("replicas", 1))
         # Unlike a HorizontalPodAutoscaler, KEDA scales up from zero.
         if not replicas and self.autoscaler and self.autoscaler["kind"] == autoscalers.KEDA:
             return self.min_replicas
         return replicas
 
     @property
-    def scaled(self) -> Object:
+    def scale_target(self) -> Object:
         """The object whose `replicas` sets the number of pods: the Argo Rollout, if any."""
         return self.rollout or self.item
 
     @property
     def has_custom_updates(self) -> bool:
         """Whether another controller than Kubernetes' own replaces the pods."""
-        return bool(self.canary) or self.scaled["kind"] in CUSTOM_CONTROLLERS
+        return bool(self.canary) or self.scale_target["kind"] in CUSTOM_CONTROLLERS
 
     @property
     def min_replicas(self) -> int:
@@ -168,7 +168,7 @@ class Workload:
         return self.kind == "Deployment" and has_claim
 
     @property
-    def rolling(self) -> bool:
+    def is_rolling_out(self) -> bool:
         """Whether a rollout is under way, or the controller has not yet seen the last change."""
         status = self.item.get("status", {})
         if status.get("observedGeneration", 0) < self.item["metadata"].get("generation", 0):
@@ -215,8 +215,8 @@ class Inventory:
         is_from_files: whether the objects come from files, so that pods and nodes are unknown.
         rollouts: the Argo Rollouts that refer to another workload for their pod template.
         others: the remaining built-in objects in the files, such as ConfigMaps.
-        custom: the custom resources in the files from which an operator may create pods and
-            Services.
+        operator_resources: the custom resources in the files from which an operator may create
+            pods and Services.
         omissions: the input that was not examined.
         mixed_namespaces: the namespaces that the files name explicitly, if other objects name none.
         previous: the version that runs in production, if `--from` names it.
@@ -238,7 +238,7 @@ class Inventory:
     is_from_files: bool = False
     rollouts: tuple[Object, ...] = ()
     others: tuple[Located, ...] = ()
-    custom: tuple[Located, ...] = ()
+    operator_resources: tuple[Located, ...] = ()
     omissions: tuple[Omission, ...] = ()
     mixed_namespaces: tuple[str, ...] = ()
     previous: Inventory | None = None
@@ -252,7 +252,7 @@ class Inventory:
         return [workload for workload in self.workloads if workload.services and workload.replicas]
 
     @cached_property
-    def strays(self) -> list[Object]:
+    def unowned_pods(self) -> list[Object]:
         """The pods that belong to none of the workloads, such as those of Jobs and operators."""
         owned: set[int] = set()
         for workload in self.workloads:
@@ -324,9 +324,9 @@ class Inventory:
         return LabelIndex(entries)
 
     @cached_property
-    def stray_index(self) -> LabelIndex[Object]:
-        """The `strays`, by their labels."""
-        return LabelIndex((pod, pod) for pod in self.strays)
+    def unowned_pod_index(self) -> LabelIndex[Object]:
+        """The `unowned_pods`, by their labels."""
+        return LabelIndex((pod, pod) for pod in self.unowned_pods)
 
     @cached_property
     def cron_job_index(self) -> LabelIndex[Object]:
@@ -360,7 +360,7 @@ class Inventory:
     def best_port(self, service: Object) -> Port | None:
         """Return the TCP port of a Service that clients most likely use; None without pods."""
         specs = [workload.template for workload in self.list_backends(service)]
-        specs += [pod["spec"] for pod in self.stray_index.selected_by(service)]
+        specs += [pod["spec"] for pod in self.unowned_pod_index.selected_by(service)]
         candidates = ports.rank_ports([service], specs[0]) if specs else []
         return candidates[0] if candidates else None
 
@@ -456,7 +456,7 @@ def _attach_related_objects(workloads: Sequence[Workload], others: Inventory) ->
             services=tuple(services[id(workload)]),
             budgets=tuple(budgets[id(workload)]),
             shares=len(index.selected_by(workload.item)) > 1,
-            autoscaler=others.autoscalers_by_target.get(key_of(workload.scaled)),
+            autoscaler=others.autoscalers_by_target.get(key_of(workload.scale_target)),
             all_budgets=others.budgets,
         )
 

@@ -25,13 +25,13 @@ from kubedrill.judge.limits import (
 from kubedrill.judge.measurement import to_stored
 from kubedrill.results.run import ProbeInfo, Requirement
 
-LIMITS = {
+LIMIT_TEXTS = {
     DOWNTIME: "no outage longer than {:g} s",
     FAILURES: "at most {:g} % of requests fail",
     RECOVERY_TIME: "requests stop failing within {:g} s",
     RECOVERY: "recovery within {:g} s after the node is NotReady",
 }
-DOUBTS = {
+DOUBT_TEXTS = {
     Doubt.SLOW_NODES: "the nodes are slower than real hardware, too slow for a verdict",
     Doubt.FEW: "too few requests were sent",
     Doubt.LATE: "no request was sent for {:.1f} s: an outage may have gone unseen",
@@ -67,6 +67,22 @@ def as_requirement(
         "when": when,
         **conditions,
     }
+    text = f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}"
+    if when:
+        text += f" ({when})"
+    return Requirement(
+        text=text,
+        measured=_describe_figure(result),
+        ok=result.state == "met",
+        rule=rule,
+        undecided=result.cause,
+        excuse=_explain_doubt(result),
+        found=_collect_values(result),
+    )
+
+
+def _collect_values(result: LimitResult) -> dict[str, Any]:
+    """Return the measured values as data, for `Requirement.found`."""
     values: dict[str, Any] = {
         "measured": to_stored(result.figure.value),
         "at_least": to_stored(result.figure.at_least),
@@ -79,18 +95,7 @@ def as_requirement(
         values["explanation"] = result.explanation
     if result.excuse and result.excuse.overload:
         values["overload"] = result.excuse.overload
-    text = f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}"
-    if when:
-        text += f" ({when})"
-    return Requirement(
-        text=text,
-        measured=_describe_figure(result),
-        ok=result.state == "met",
-        rule=rule,
-        undecided=result.cause,
-        excuse=_explain_doubt(result),
-        found=values,
-    )
+    return values
 
 
 def milliseconds(seconds: float) -> str:
@@ -106,7 +111,7 @@ def _describe_limit(kind: str, at_most: float) -> str:
         return f"p99 of latency is at most {milliseconds(at_most)}"
     if kind == DOWNTIME and at_most == 0:
         return "never down"
-    return LIMITS[kind].format(at_most)
+    return LIMIT_TEXTS[kind].format(at_most)
 
 
 def _describe_figure(result: LimitResult) -> str:
@@ -147,10 +152,10 @@ def _explain_doubt(result: LimitResult) -> str:
         return result.excuse.reason
     if result.doubt is Doubt.CLOSE and result.limit.kind not in (FAILURES, LATENCY):
         quantity = "outage" if result.limit.kind == DOWNTIME else "recovery"
-        # `unseen` is the number of seconds in which no request was sent.
-        late = f", since requests were {result.unseen:.2f} s late" if result.unseen else ""
+        late_seconds = result.unseen_seconds
+        late = f", since requests were {late_seconds:.2f} s late" if late_seconds else ""
         return (
             f"the {quantity} may have lasted from {result.figure.at_least:.2f} to "
             f"{result.figure.at_most:.2f} s{late}"
         )
-    return DOUBTS[result.doubt].format(result.unseen) if result.doubt else ""
+    return DOUBT_TEXTS[result.doubt].format(result.unseen_seconds) if result.doubt else ""

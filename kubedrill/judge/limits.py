@@ -95,14 +95,15 @@ class Sampling:
     Args:
         until: when the probe stopped.
         first_fault: requests were due from this time on, even if the first one was sent later.
-        unseen: the longest pause between requests that a limit of 0 tolerates.
+        max_pause: the longest pause between requests that a limit of 0 tolerates.
         explained: the periods in which the cluster's state made requests fail.
         api_stalls: the periods in which requests to the API timed out on an overloaded host.
-        linger: how long the probe's pods are known to keep serving after their eviction.
-        by_chance: the periods in which requests went to dead and living pods at random.
+        shutdown_seconds: how long the probe's pods are known to keep serving after their eviction.
+        random_failure_periods: the periods in which requests went to dead and living pods at
+            random.
         in_a_row: the number of consecutive failures that prove an outage in those periods.
         others: the same request, sent over other connections. A success there shows a living pod.
-        patience: how long the probe may send nothing while it waits for a result.
+        max_wait: how long the probe may send nothing while it waits for a result.
         is_slow: whether each request takes seconds, so that there are only a few.
         is_seldom: whether the request rate was reduced to spare the host.
         is_secondary: whether `others` are the main requests, and count toward a recovery.
@@ -113,15 +114,15 @@ class Sampling:
     probe: ProbeInfo
     until: float
     first_fault: float = math.inf
-    unseen: float = MAX_PAUSE_SECONDS
+    max_pause: float = MAX_PAUSE_SECONDS
     load: HostLoad = field(default_factory=HostLoad)
     explained: Sequence[Explanation] = ()
     api_stalls: Sequence[Window] = ()
-    linger: float = 0
-    by_chance: Sequence[Window] = ()
+    shutdown_seconds: float = 0
+    random_failure_periods: Sequence[Window] = ()
     in_a_row: int = IN_A_ROW
     others: Sequence[Sample] = ()
-    patience: float = 0
+    max_wait: float = 0
     is_slow: bool = False
     is_seldom: bool = False
     is_secondary: bool = False
@@ -135,7 +136,8 @@ class LimitResult:
     Args:
         figure: in the limit's unit. If no outage is allowed, its bounds count failed requests.
         sent: the requests that count. `failed` of them failed.
-        unseen: the seconds without a request or, for Doubt.EARLIER, those of the earlier outage.
+        unseen_seconds: the seconds without a request or, for Doubt.EARLIER, those of the earlier
+            outage.
         explanation: the state of the cluster that explains a missed limit.
     """
 
@@ -144,7 +146,7 @@ class LimitResult:
     sent: int
     failed: int
     doubt: Doubt | None = None
-    unseen: float = 0
+    unseen_seconds: float = 0
     cause: Cause = ""
     excuse: Excuse | None = None
     explanation: str = ""
@@ -162,15 +164,15 @@ class Observed:
     """What a probe saw in the window of a limit.
 
     Args:
-        in_all: the number of the probe's requests, also outside the window.
+        total_count: the number of the probe's requests, also outside the window.
         skipped: the moments at which a request was due, and none was sent.
-        pauses: the times of over `Sampling.unseen` seconds without a request.
+        pauses: the times of over `Sampling.max_pause` seconds without a request.
         has_died: whether requests stopped for good before sampling ended.
     """
 
     window: Window
     sent: Sequence[Sample]
-    in_all: int
+    total_count: int
     gaps: Sequence[Gap]
     skipped: Sequence[float]
     pauses: Sequence[Window]
@@ -223,15 +225,15 @@ def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) 
     """Judge a limit without regard to excuses. If it is undecided, also record why."""
     result = _MEASURE_BY_KIND[limit.kind](limit, observed, sampling)
     if result.state != "undecided":
-        return replace(result, doubt=None, unseen=0)
+        return replace(result, doubt=None, unseen_seconds=0)
     # These doubts are the fault of a busy host if requests were sparse, late or skipped.
     lacks_precision = result.doubt in (Doubt.CHANCE, Doubt.CLOSE, Doubt.UNFINISHED)
     is_busy = lacks_precision and (
-        sampling.is_seldom or result.unseen > 0 or bool(observed.skipped)
+        sampling.is_seldom or result.unseen_seconds > 0 or bool(observed.skipped)
     )
     if observed.pauses and result.doubt is not Doubt.EARLIER:
         longest = max(end - start for start, end in observed.pauses)
-        result = replace(result, doubt=Doubt.LATE, unseen=longest)
+        result = replace(result, doubt=Doubt.LATE, unseen_seconds=longest)
         is_busy = not observed.has_died
     return replace(result, cause="busy" if is_busy else "other")
 
@@ -260,7 +262,7 @@ def _may_route_late(time: float, sampling: Sampling) -> bool:
     That is the case if it was starved of CPU while an evicted pod shut down, or if it is still
     catching up after an API stall.
     """
-    if sampling.load.explains((time - sampling.linger, time)):
+    if sampling.load.explains((time - sampling.shutdown_seconds, time)):
         return True
     for start, end in sampling.api_stalls:
         waited = sampling.load.measure_wait((end, max(end, time)))
@@ -308,7 +310,7 @@ def find_gaps(samples: Sequence[Sample], sampling: Sampling) -> tuple[Gap, ...]:
     successes = [
         (time - half_interval, time + half_interval)
         for time in success_times
-        if is_within(time, sampling.by_chance)
+        if is_within(time, sampling.random_failure_periods)
     ]
     adjusted = []
     for sample in samples:
@@ -348,12 +350,12 @@ def _observe_window(limit: RequestLimit, samples: Sequence[Sample], sampling: Sa
 
     sent = outages.select(ordered, (start, end))
     interval = sampling.probe.interval
-    allowed_pause = (sampling.patience or interval) + sampling.unseen
+    allowed_pause = (sampling.max_wait or interval) + sampling.max_pause
     pauses = outages.list_pauses(sent, window, allowed_pause)
     skipped = outages.list_skipped(sent, window, interval, sampling.until)
-    # If the probe may wait for results (`patience`), or the limit is 0, a skipped request matters
+    # If the probe may wait for results (`max_wait`), or the limit is 0, a skipped request matters
     # only within a long pause.
-    if sampling.patience or not limit.at_most:
+    if sampling.max_wait or not limit.at_most:
         skipped = [moment for moment in skipped if is_within(moment, pauses)]
     has_died = _has_probe_died(ordered, pauses)
     return Observed(window, sent, len(ordered), gaps, skipped, pauses, has_died)
@@ -390,14 +392,16 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
         # An outage that began before the window does not count against it, provided it ends soon.
         unseen_seconds = max((gap.longest - gap.silent for gap in gaps), default=0.0)
         doubt = (
-            Doubt.EARLIER if unseen_seconds > sampling.unseen and not failed_count else Doubt.LATE
+            Doubt.EARLIER
+            if unseen_seconds > sampling.max_pause and not failed_count
+            else Doubt.LATE
         )
         may_hide_failures = bool(observed.pauses) or doubt is Doubt.EARLIER
         figure = Measurement(
             figure.value, failed_count, math.inf if may_hide_failures else failed_count
         )
-    min_requests = 1 if sampling.patience else MIN_REQUESTS
-    if observed.in_all < min_requests or observed.window[0] >= sampling.until:
+    min_requests = 1 if sampling.max_wait else MIN_REQUESTS
+    if observed.total_count < min_requests or observed.window[0] >= sampling.until:
         figure = replace(figure, at_most=math.inf)
         doubt = Doubt.FEW
     return LimitResult(limit, figure, len(observed.sent), failed_count, doubt, unseen_seconds)
@@ -405,7 +409,9 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
 
 def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
     """Return whether a gap may be just a few requests that happened to go to dead pods."""
-    is_inside = any(start <= gap.start and gap.end <= end for start, end in sampling.by_chance)
+    is_inside = any(
+        start <= gap.start and gap.end <= end for start, end in sampling.random_failure_periods
+    )
     return is_inside and gap.bad < sampling.in_a_row
 
 

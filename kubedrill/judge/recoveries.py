@@ -195,7 +195,7 @@ def measure_longest(
     return replace(measured, at_least=best.at_least, at_most=worst.at_most)
 
 
-def ends_clearly(samples: Sequence[Sample]) -> bool:
+def has_clear_ending(samples: Sequence[Sample]) -> bool:
     """Return whether the state is clear: the newest requests all succeeded, or all failed."""
     newest = outages.sort_by_start(samples)[-SUCCESSES_NEEDED - 1 :]
     return len({sample.outcome == "ok" for sample in newest}) < 2

@@ -51,12 +51,12 @@ REQUEST_KINDS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
 AWAKE = "awake"
 ANSWERED = "answered"
 # The kind of the requirement that the user's maintenance procedure leaves the cluster intact.
-WHOLE = "whole"
+CLUSTER_INTACT = "whole"
 # The usual interval between two requests of a probe, in seconds. It is longer only if the host
 # cannot sustain that rate.
 USUAL_INTERVAL_SECONDS = 0.1
 # The excuse for a limit that was met only because the fault missed the Service.
-NOT_HIT = "the drill hit none of its pods"
+NOT_HIT_EXCUSE = "the drill hit none of its pods"
 
 
 def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any) -> Sampling:
@@ -67,7 +67,7 @@ def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any
         probe,
         until,
         # At any time of the run, a request may reach a dead or a living pod at random.
-        by_chance=[(-math.inf, math.inf)],
+        random_failure_periods=[(-math.inf, math.inf)],
         is_seldom=figures.interval > USUAL_INTERVAL_SECONDS,
         **conditions,
     )
@@ -101,11 +101,11 @@ def convert_result(
 
 def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]:
     """Return the keys of a rule with which a saved run can be judged again."""
-    conditions: dict[str, Any] = {"unseen": sampling.unseen}
+    conditions: dict[str, Any] = {"unseen": sampling.max_pause}
     if sampling.in_a_row:
         conditions["in_a_row"] = sampling.in_a_row
-    if sampling.linger:
-        conditions["linger"] = sampling.linger
+    if sampling.shutdown_seconds:
+        conditions["linger"] = sampling.shutdown_seconds
     if sampling.explained:
         conditions["explained"] = [
             [item.start, min(item.end, sampling.until), item.reason] for item in sampling.explained

@@ -70,9 +70,9 @@ class SavedEvidence:
         sampling = rules.describe_sampling(
             probe,
             figures,
-            unseen=old.rule.get("unseen", outages.MAX_PAUSE_SECONDS),
+            max_pause=old.rule.get("unseen", outages.MAX_PAUSE_SECONDS),
             in_a_row=old.rule.get("in_a_row", 0),
-            linger=old.rule.get("linger", 0),
+            shutdown_seconds=old.rule.get("linger", 0),
             first_fault=self.first_fault,
             load=self.load,
             explained=[Explanation(*stored) for stored in old.rule.get("explained", ())],
@@ -119,7 +119,7 @@ def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Re
     # NOT_HIT (the fault missed the Service) always stays.
     came_from_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
     still_applies = bool(old.excuse) and not new.ok and not came_from_samples
-    if old.excuse == rules.NOT_HIT or still_applies:
+    if old.excuse == rules.NOT_HIT_EXCUSE or still_applies:
         if doubt:
             new = replace(new, found={**new.found, "doubt": doubt})
         return rules.mark_undecided(new, old.excuse, old.undecided)

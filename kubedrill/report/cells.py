@@ -241,7 +241,7 @@ def describe_fix_effect(run: Run) -> str:
 
 def markdown(run: Run) -> str:
     """Return the result for a pull request or a job's summary."""
-    verdict = escape(sentences.verdict(run))
+    verdict = escape(sentences.describe_verdict(run))
     parts = [f"### kubedrill rehearse: {run.verdict.upper()}", "", verdict, ""]
     for columns, rows in controllers.list_tables(run):
         parts.append(f"| {' | '.join(columns)} |")
@@ -255,7 +255,7 @@ def markdown(run: Run) -> str:
             "",
             *_markdown_table(run.with_fixes),
         ]
-    parts += [f"- {escape(note)}" for note in (*sentences.details(run), *run.notes)]
+    parts += [f"- {escape(note)}" for note in (*sentences.list_details(run), *run.notes)]
     parts.append("")
     if run.cells:
         small_print = [notes.read_bare_reason(run), *build_legend([*run.cells, *run.with_fixes])]

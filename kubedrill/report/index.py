@@ -94,7 +94,7 @@ def entry(file: Path, folder: Path) -> IndexEntry:
 def _describe_run(run: runs.Run, run_directory: str, link: str, file: Path) -> IndexEntry:
     if run.verdict not in formatting.VERDICTS:
         raise ValueError(f"unknown verdict {run.verdict!r}")
-    reason_lines = [sentences.verdict(run), *sentences.details(run)]
+    reason_lines = [sentences.describe_verdict(run), *sentences.list_details(run)]
     return IndexEntry(
         when=formatting.parse_start_time(run.started) or datetime.min.replace(tzinfo=UTC),
         folder=run_directory,

@@ -52,7 +52,7 @@ def inventory(
     modelled = []
     unmodelled = []
     for item in items:
-        stored = _store_object(item, namespace or "default")
+        stored = _simulate_storing(item, namespace or "default")
         if namespace not in ("", stored["metadata"]["namespace"]):
             reason = f"in another namespace than {namespace}"
             omissions.append(Omission(reason, f"{stored['kind']} {named(stored)}"))
@@ -61,27 +61,27 @@ def inventory(
         else:
             unmodelled.append(stored)
     _require_within_limit(modelled)
-    related = workloads.inventory(operators.add_created_objects(modelled, unmodelled))
-    _fill_in_budgets(related)
-    unmodelled += _list_rollouts_without_template(related)
+    related_inventory = workloads.inventory(operators.add_created_objects(modelled, unmodelled))
+    _fill_in_budgets(related_inventory)
+    unmodelled += _list_rollouts_without_template(related_inventory)
     valid = [item for item in unmodelled if schemas.is_built_in(item) and not item.refusals]
     return replace(
-        related,
+        related_inventory,
         is_from_files=True,
         others=tuple(filter(schemas.is_built_in, unmodelled)),
-        custom=tuple(filter(operators.may_create_pods, unmodelled)),
+        operator_resources=tuple(filter(operators.may_create_pods, unmodelled)),
         omissions=(*omissions, *operators.list_omissions(unmodelled)),
         mixed_namespaces=_find_mixed_namespaces(modelled),
         unexamined=tuple(item for item in unmodelled if not schemas.is_built_in(item)),
-        later_hooks=tuple(_store_object(hook, namespace or "default") for hook in later_hooks),
+        later_hooks=tuple(_simulate_storing(hook, namespace or "default") for hook in later_hooks),
         webhooks=tuple(webhooks.list_webhooks([*modelled, *valid])),
     )
 
 
-def _list_rollouts_without_template(related: Inventory) -> list[Any]:
+def _list_rollouts_without_template(related_inventory: Inventory) -> list[Any]:
     """Return the Argo Rollouts whose workloadRef names a workload that is not in the files."""
-    used = {id(workload.rollout) for workload in related.workloads}
-    return [rollout for rollout in related.rollouts if id(rollout) not in used]
+    used = {id(workload.rollout) for workload in related_inventory.workloads}
+    return [rollout for rollout in related_inventory.rollouts if id(rollout) not in used]
 
 
 def _require_within_limit(items: Sequence[Located]) -> None:
@@ -97,7 +97,7 @@ def _require_within_limit(items: Sequence[Located]) -> None:
 
 def _find_mixed_namespaces(items: Sequence[Located]) -> tuple[str, ...]:
     """Return the explicit namespaces, if other objects have none and fell into `default`."""
-    assumed = {item["metadata"]["namespace"] for item in items if not item.names_namespace}
+    assumed = {item["metadata"]["namespace"] for item in items if not item.has_explicit_namespace}
     if "default" not in assumed:
         return ()
     return tuple(sorted({item["metadata"]["namespace"] for item in items} - assumed))
@@ -108,7 +108,7 @@ def _find_shape(item: Object) -> Any:
     return shapes.SPECS.get((group, item["kind"]))
 
 
-def _store_object(item: Located, namespace: str) -> Located:
+def _simulate_storing(item: Located, namespace: str) -> Located:
     """Return an object as the API would store it, with the API's reasons not to."""
     shape = _find_shape(item)
     try:
@@ -165,16 +165,16 @@ def _fill_in_volumes(pod_spec: Object) -> None:
             volume["emptyDir"] = {}
 
 
-def _fill_in_budgets(related: Inventory) -> None:
+def _fill_in_budgets(related_inventory: Inventory) -> None:
     """Give each PodDisruptionBudget the status that it has while all its pods are healthy."""
     workload_pods: Counter[str] = Counter()
-    for workload in related.workloads:
+    for workload in related_inventory.workloads:
         for budget in workload.budgets:
             workload_pods[str(budget)] += workload.min_replicas
-    for budget in related.budgets:
-        # Strays are pods that belong to no known workload, such as those of Jobs.
-        strays = related.stray_index.selected_by(budget.item)
-        other_pods = sum(operators.count_pods(pod) for pod in strays)
+    for budget in related_inventory.budgets:
+        # Some pods belong to no known workload, such as those of Jobs.
+        unowned_pods = related_inventory.unowned_pod_index.selected_by(budget.item)
+        other_pods = sum(operators.count_pods(pod) for pod in unowned_pods)
         status = _predict_status(budget, workload_pods[str(budget)] + other_pods)
         budget.item["status"].update(status)
 

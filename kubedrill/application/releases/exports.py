@@ -2,8 +2,8 @@
 
 With `--from`, the user names the version of an application that runs in production, often as such
 an export. An export contains status, allocated addresses and objects that controllers created.
-`restore` removes all of that, so the old version can be compared with the new one, or installed in
-a test cluster.
+`convert_exports` removes all of that, so the old version can be compared with the new one, or
+installed in a test cluster.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def is_exported(item: Located) -> bool:
     return any(metadata.get(key) for key in _SET_BY_API)
 
 
-def restore(installation: Installation) -> Installation:
+def convert_exports(installation: Installation) -> Installation:
     """Strip cluster-assigned fields from exported objects, and drop controller-created objects."""
     objects = []
     omissions = list(installation.omissions)

@@ -24,11 +24,13 @@ from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
-_DATA = ("data", "stringData")
+_SECRET_DATA_FIELDS = ("data", "stringData")
 _Key = tuple[str, str, str]
 
 
-def read(chart: HelmChart, namespace: str, old: Installation, new: Installation) -> Installation:
+def render_upgraded(
+    chart: HelmChart, namespace: str, old: Installation, new: Installation
+) -> Installation:
     """Return the objects as they are after an upgrade from `old` to the chart.
 
     Random fields get their old values, so that they do not show as changes.
@@ -90,7 +92,7 @@ def _find_random_fields(
             continue
         for field in list(objects.find_differences(item, next_item)):
             # The path of a Secret's value is ('data', KEY) or ('stringData', KEY).
-            if item["kind"] == "Secret" and field[0] in _DATA and len(field) == 2:
+            if item["kind"] == "Secret" and field[0] in _SECRET_DATA_FIELDS and len(field) == 2:
                 item.random_keys = (*item.random_keys, str(field[1]))
             item.has_random_pods |= _restarts_pods(item, field)
             yield item, field

@@ -72,7 +72,9 @@ def read(sources: Sources) -> Versions:
     """Return the new version, and the old one if `--from` names it."""
     versions = _read_both(sources)
     if versions.chart and versions.old:
-        upgraded = upgrades.read(versions.chart, versions.namespace, versions.old, versions.new)
+        upgraded = upgrades.render_upgraded(
+            versions.chart, versions.namespace, versions.old, versions.new
+        )
         return replace(versions, upgraded=upgraded)
     if versions.chart:
         upgrades.mark_random_secrets(versions.chart, versions.namespace, versions.new)
@@ -116,7 +118,7 @@ def _read_new(sources: Sources, release: str = "") -> Versions:
     identified = []
     for chart in flag_charts:
         with_release = replace(chart, release=chart.release or release)
-        identified.append(rendering.identify(with_release))
+        identified.append(rendering.add_chart_metadata(with_release))
     installation = objects.read(sources.filename, sources.namespace, identified)
     new_chart = identified[0] if identified else None
     return Versions(installation, chart=new_chart, namespace=sources.namespace)
@@ -164,11 +166,11 @@ def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
     as_written = _read_old(Sources(files, namespace=sources.namespace), None).new
     release = exports.find_release_name(as_written.objects) if sources.chart else ""
     # Remove the fields and objects that the production cluster added.
-    old = exports.restore(as_written)
+    old = exports.convert_exports(as_written)
     notes = []
     if release and not sources.release:
         notes.append(f"the chart's release is called {release}, as in the old version")
-    with_namespace = [item for item in old.objects if item.names_namespace]
+    with_namespace = [item for item in old.objects if item.has_explicit_namespace]
     namespaces = {str(item["metadata"]["namespace"]) for item in with_namespace}
     is_from_production = release or any(map(exports.is_exported, old.objects))
     if is_from_production and not sources.namespace and len(namespaces) == 1:

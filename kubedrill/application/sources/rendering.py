@@ -24,7 +24,7 @@ from kubedrill.system import shell
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 # Environment variables that must be cleared, because they would point Helm to another cluster, user
 # or release storage.
-OVERRIDES = (
+HELM_OVERRIDE_VARIABLES = (
     "HELM_KUBEAPISERVER",
     "HELM_KUBEASGROUPS",
     "HELM_KUBEASUSER",
@@ -59,7 +59,7 @@ class HelmChart:
         release: the release name; '' to use the chart's name.
         settings: the values of `--set`.
         kubernetes: the version to render for without a cluster; '' for the newest.
-        versions: the chart's `version` and `appVersion`, once `identify` has read them.
+        versions: the chart's `version` and `appVersion`, once `add_chart_metadata` has read them.
         owner: if the chart's files are temporary, the object whose lifetime keeps them on disk.
     """
 
@@ -126,7 +126,7 @@ def _dry_run(
     """
     from kubedrill.application.sources.dry_api import DryApi  # plain files need no HTTP server
 
-    chart = chart if chart.release else identify(chart)
+    chart = chart if chart.release else add_chart_metadata(chart)
     # Without --namespace, Helm would use the namespace from the user's environment.
     namespace = namespace or "default"
     arguments = [*command, f"--namespace={namespace}", *list_arguments(chart)]
@@ -167,7 +167,7 @@ def _prepare_helm_environment(directory: str, url: str, releases: list[Object]) 
     kubeconfig.write_text(_KUBECONFIG.format(url=url))
     releases_file.write_text(json.dumps(releases))
     return {
-        **dict.fromkeys(OVERRIDES, ""),
+        **dict.fromkeys(HELM_OVERRIDE_VARIABLES, ""),
         "HELM_DRIVER": "memory",
         "HELM_MEMORY_DRIVER_DATA": str(releases_file),
         "KUBECONFIG": str(kubeconfig),
@@ -195,7 +195,7 @@ def list_arguments(chart: HelmChart) -> list[str]:
     return [*flags, "--", chart.release, _make_absolute(chart.path)]
 
 
-def identify(chart: HelmChart) -> HelmChart:
+def add_chart_metadata(chart: HelmChart) -> HelmChart:
     """Return the chart with `versions` filled in, and `release` defaulted to the chart's name."""
     _require_chart(chart)
     metadata = dict(_CHART_FIELD.findall(_run_helm_show(chart, "chart")))

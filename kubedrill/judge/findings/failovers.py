@@ -50,7 +50,9 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
     return [(("fault", *PROBES.values(), "verdict"), rows)] if rows else []
 
 
-def measure_return(probe: ProbeInfo, samples: Sequence[Sample], window: Window) -> Measurement:
+def measure_undo_recovery(
+    probe: ProbeInfo, samples: Sequence[Sample], window: Window
+) -> Measurement:
     """Return the longest recovery in the `window` after an undo, timed from its first failure."""
     start, end = window
     skipped = outages.list_skipped(samples, window, probe.interval, end)
@@ -82,7 +84,7 @@ def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirem
     return [requirement for requirement in limits if requirement.rule["when"] == when]
 
 
-def find(run: Run, requirement: Requirement) -> Failover | None:
+def find_limited_failover(run: Run, requirement: Requirement) -> Failover | None:
     """Return the failover that a requirement limits, if any."""
     for failover in run.failovers:
         if list_limits([requirement], failover.when):

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from kubedrill.results.run import Requirement, Run
 
 # The `kind` of these requirements.
-FLAWS = "flaws"
+FLAWS_KIND = "flaws"
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ def require_none(text: str, flaws: Sequence[Flaw], otherwise: str) -> Requiremen
         text,
         "; ".join(problems) or otherwise,
         ok=not flaws,
-        rule={"kind": FLAWS},
+        rule={"kind": FLAWS_KIND},
         # A flaw was observed directly, so a busy host cannot excuse it.
         proven=bool(flaws),
         found={"problems": problems, "cures": cures},
@@ -45,5 +45,7 @@ def require_none(text: str, flaws: Sequence[Flaw], otherwise: str) -> Requiremen
 
 def find_missed(run: Run) -> Requirement | None:
     """Return the first requirement of this kind that a run has missed."""
-    missed = [item for item in run.requirements if item.kind == FLAWS and item.state == "not met"]
+    missed = [
+        item for item in run.requirements if item.kind == FLAWS_KIND and item.state == "not met"
+    ]
     return missed[0] if missed else None

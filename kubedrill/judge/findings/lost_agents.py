@@ -14,7 +14,7 @@ from typing import Any
 from kubedrill.results.run import Requirement, Run
 
 # The `kind` of this requirement.
-AGENTS = "agents"
+AGENTS_KIND = "agents"
 CAUSE = "without the API, agents learn of no change to Services, and cannot connect new pods"
 
 
@@ -33,7 +33,7 @@ def require_none(
         f"the agents of {plugin} reach the API without {node}",
         measured,
         ok=not lost,
-        rule={"kind": AGENTS},
+        rule={"kind": AGENTS_KIND},
         found={
             "plugin": plugin,
             "node": node,
@@ -46,7 +46,9 @@ def require_none(
 
 def find_missed(run: Run) -> Requirement | None:
     """Return the requirement if agents have lost the API in a run."""
-    missed = [item for item in run.requirements if item.kind == AGENTS and item.state == "not met"]
+    missed = [
+        item for item in run.requirements if item.kind == AGENTS_KIND and item.state == "not met"
+    ]
     return missed[0] if missed else None
 
 

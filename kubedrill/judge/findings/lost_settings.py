@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from kubedrill.results.run import Requirement, Run
 
 # The `kind` of this requirement.
-SETTINGS = "settings"
+SETTINGS_KIND = "settings"
 CAUSE = "kubeadm writes a node's files anew from the ConfigMaps, and these lack the lost settings"
 CURE = "add the lost settings to the ConfigMaps kubeadm-config and kubelet-config"
 
@@ -29,12 +29,12 @@ def require_none(lost: Sequence[str], compared: int) -> Requirement:
         "the upgrade keeps every setting",
         measured,
         ok=not lost,
-        rule={"kind": SETTINGS},
+        rule={"kind": SETTINGS_KIND},
         proven=bool(lost),
         found={"lost": list(lost), "compared": compared},
     )
 
 
-def has_any(run: Run) -> bool:
+def has_lost_settings(run: Run) -> bool:
     """Return whether a run has lost settings."""
-    return any(item.kind == SETTINGS and not item.ok for item in run.requirements)
+    return any(item.kind == SETTINGS_KIND and not item.ok for item in run.requirements)

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from kubedrill.judge import failures
-from kubedrill.judge.limit_words import LIMITS
+from kubedrill.judge.limit_words import LIMIT_TEXTS
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.judge.words.requirement_sentences import format_seconds, is_lasting
 from kubedrill.results.run import Cell, Run
@@ -22,11 +22,11 @@ CONTAINERS = "containers"  # no container of the workload is killed or crashes
 CHECK = "check"  # also the `Cell.kind` of a check
 CONTROLLER = "controller"  # the controller works again; the cell's first note has the result
 # The names of the rows that are checks.
-VERIFY = "--verify"
-COMPLETES = "the event ends"
+VERIFY_ROW = "--verify"
+COMPLETION_ROW = "the event ends"
 # The kinds of rows that send no real request, each with what it tests instead.
 SHALLOW_KINDS = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
-_LIMITS = LIMITS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
+_LIMITS = LIMIT_TEXTS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
 _BRIEF_LIMITS = {
     DOWNTIME: "{:g} s",
     FAILURES: "{:g} %",
@@ -181,7 +181,7 @@ def _describe_check(cell: Cell) -> str:
     problem = cell.notes[0].splitlines()[0] if cell.notes else cell.service
     if cell.problem == "harmed":
         return f"after the {cell.event}, {problem}"
-    if cell.service == VERIFY:
+    if cell.service == VERIFY_ROW:
         return f"after {cell.event}, {problem}"
     return f"the {cell.event} did not complete: {problem}"
 

@@ -16,7 +16,7 @@ from dataclasses import replace
 from kubedrill.results.run import USER_PROBE_PREFIX, ProbeFigures, Run
 
 # The name of the drill that only measures. All its probes matter, although they have no limits.
-MEASURE = "measure"
+MEASURE_DRILL = "measure"
 
 
 def describe_failures(figures: ProbeFigures) -> str:
@@ -74,7 +74,7 @@ def _describe_failed_requests(run: Run) -> str:
     limited = {requirement.rule.get("lane") for requirement in run.requirements}
     parts = []
     for figures in run.figures:
-        matters = figures.lane in {*titles, *limited} or run.drill == MEASURE
+        matters = figures.lane in {*titles, *limited} or run.drill == MEASURE_DRILL
         if matters and figures.bad and figures.lane not in run.lanes_in_reason:
             parts.append(f"{titles.get(figures.lane, figures.lane)} ({describe_failures(figures)})")
     return f"failed requests in the whole run: {', '.join(parts)}" if parts else ""

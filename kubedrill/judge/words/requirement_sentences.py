@@ -2,7 +2,7 @@
 
 A *requirement* is one condition that a drill (a planned failure) checks. Its stored text says what
 was wanted; the sentences here say what happened, such as 'default/web was down for 4.5 s (allowed:
-0 s)'. Start reading at `requirement`.
+0 s)'. Start reading at `describe_requirement`.
 
 The dictionary `Requirement.rule` has the parameters: 'lane' names the *probe* (a repeated test
 request), 'at_most' is the limit, 'between' is the (start, end) of the period that was judged, and
@@ -19,7 +19,7 @@ from typing import Any
 
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.findings import controllers, flaws, lost_agents
-from kubedrill.judge.findings.lost_settings import SETTINGS
+from kubedrill.judge.findings.lost_settings import SETTINGS_KIND
 from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import plain_reasons
@@ -115,7 +115,7 @@ def format_seconds(value: float, limit: float | None = None) -> str:
     return f"{value:.2f} s" if is_misleading else f"{value:.1f} s"
 
 
-def requirement(run: Run, item: Requirement) -> str:
+def describe_requirement(run: Run, item: Requirement) -> str:
     """Return what was measured and what was allowed. If that is undecided, also say why."""
     figures = find_figures(run, item)
     if figures and item.kind in ("gap", "no-failure"):
@@ -364,12 +364,12 @@ def _describe_values(run: Run, item: Requirement, values: Mapping[str, Any]) -> 
             f"etcd lost {values['lost']:.0f} of {values['acknowledged']:.0f} acknowledged writes "
             "(allowed: 0)"
         )
-    if item.kind == SETTINGS and values["lost"]:
+    if item.kind == SETTINGS_KIND and values["lost"]:
         settings = values["lost"]
         return f"the upgrade lost {several(len(settings), 'setting')}: {'; '.join(settings)}"
-    if item.kind == flaws.FLAWS:
+    if item.kind == flaws.FLAWS_KIND:
         return "; ".join(values["problems"])
-    if item.kind == lost_agents.AGENTS and values["lost"]:
+    if item.kind == lost_agents.AGENTS_KIND and values["lost"]:
         return lost_agents.describe(values)
     if item.kind == "together" and item.proven:
         probes = " and ".join(values["lanes"])

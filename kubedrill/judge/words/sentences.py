@@ -18,17 +18,18 @@ from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import ANSWERED, AWAKE
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
-from kubedrill.judge.words.requirement_sentences import requirement as requirement
+from kubedrill.judge.words.requirement_sentences import describe_requirement as describe_requirement
+from kubedrill.judge.words.requirement_sentences import name_target as name_target
 from kubedrill.results import old_requirements
 from kubedrill.results.run import Requirement, Run
 
 
 def headline(run: Run) -> str:
     """Return the verdict and its sentence: 'FAILED: default/web was down for 4.5 s ...'."""
-    return f"{run.verdict.upper()}: {verdict(run)}"
+    return f"{run.verdict.upper()}: {describe_verdict(run)}"
 
 
-def verdict(run: Run) -> str:
+def describe_verdict(run: Run) -> str:
     """Return why a drill or a rehearsal has its verdict, in one line without the verdict's name."""
     return _list_lines(run)[0] + _describe_substitutes(run)
 
@@ -49,7 +50,7 @@ def _describe_substitutes(run: Run) -> str:
     return f" ({'; '.join(substitutes)})" if substitutes else ""
 
 
-def details(run: Run) -> list[str]:
+def list_details(run: Run) -> list[str]:
     """Return the lines below the verdict: other missed requirements, evidence and advice."""
     return _list_lines(run)[1:]
 
@@ -71,7 +72,7 @@ def _list_lines(run: Run) -> list[str]:
     # If the network plugin's agents lost the API, that is the root cause, so it goes first.
     missed_by_agents = lost_agents.find_missed(run)
     if missed_by_agents:
-        root_cause = requirement(run, missed_by_agents)
+        root_cause = describe_requirement(run, missed_by_agents)
         if first != root_cause:
             further = [line for line in others if line != f"also: {root_cause}"]
             others = [f"also: {first}", *further]
@@ -112,7 +113,9 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     reason = notes.read_bare_reason(run)
     # Skip AWAKE (the host slept) and ANSWERED (a probe never worked): `reason` includes them.
     others = [
-        f"also: {requirement(run, item)}" for item in missed if item.kind not in (AWAKE, ANSWERED)
+        f"also: {describe_requirement(run, item)}"
+        for item in missed
+        if item.kind not in (AWAKE, ANSWERED)
     ]
     # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
@@ -127,7 +130,11 @@ def _describe_later_controllers(run: Run) -> list[str]:
     state = "not met" if run.verdict == "failed" else "undecided"
     lines = []
     for drill, items in run.later_controllers.items():
-        lines += [f"in {drill}, {requirement(run, item)}" for item in items if item.state == state]
+        lines += [
+            f"in {drill}, {describe_requirement(run, item)}"
+            for item in items
+            if item.state == state
+        ]
     return lines[:1] + [f"also: {line}" for line in lines[1:]]
 
 
@@ -140,11 +147,11 @@ def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
     lines: list[str] = []
     described_failovers = []
     for item in missed:
-        failover = failovers.find(run, item)
+        failover = failovers.find_limited_failover(run, item)
         if failover in described_failovers:
             continue
         prefix = "also: " if lines else ""
-        lines.append(f"{prefix}{requirement(run, item)}")
+        lines.append(f"{prefix}{describe_requirement(run, item)}")
         if failover:
             described_failovers.append(failover)
             lines += [f"cause: {cause}" for cause in failover.causes]
@@ -177,7 +184,7 @@ def _describe_pass(run: Run) -> str:
         if worst.kind == "no-failure":
             sentence += f", and {name_target(run, worst.rule['lane'])} lost no request"
         return sentence
-    sentence = requirement(run, worst)
+    sentence = describe_requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):
         # Replace the count of failed requests, which follows the semicolon.
         return f"{sentence.partition('; ')[0]}, and no acknowledged write was lost"
@@ -187,14 +194,14 @@ def _describe_pass(run: Run) -> str:
 def _describe_user_services(run: Run, limits: list[Requirement]) -> list[str]:
     """Return a sentence on the user's worst Service, and one on another whose failures lasted."""
     watched = [figures for figures in run.figures if words.is_user_probe(run, figures.lane)]
-    if not watched and run.drill == notes.MEASURE:
+    if not watched and run.drill == notes.MEASURE_DRILL:
         watched = list(run.figures)
     if not watched:
         return []
     user_limits = [item for item in limits if words.is_user_probe(run, item.rule["lane"])]
     if user_limits:
         worst = _find_worst(run, user_limits)
-        sentences = [requirement(run, worst)]
+        sentences = [describe_requirement(run, worst)]
         # A limit on a share or on latency does not tell how long requests failed.
         described_probe = worst.rule["lane"] if worst.kind in ("gap", RECOVERY_TIME) else ""
     else:
@@ -220,5 +227,5 @@ def _describe_all_met(run: Run) -> str:
     if not run.requirements:
         return notes.read_bare_reason(run)
     if len(run.requirements) == 1:
-        return requirement(run, run.requirements[0])
+        return describe_requirement(run, run.requirements[0])
     return f"the cluster met all {len(run.requirements)} requirements of {run.drill}"

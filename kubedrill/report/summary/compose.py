@@ -65,7 +65,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
 
 def _explain_verdict(run: Run, context: RunContext) -> tuple[str, Diagnosis]:
     """Return the sentence of the verdict, and its cause with the next step."""
-    sentence = sentences.verdict(run)
+    sentence = sentences.describe_verdict(run)
     # Look for a cause, the most specific first. "Agents" are the network plugin's pods.
     agents_requirement = lost_agents.find_missed(run)
     if agents_requirement:
@@ -80,7 +80,7 @@ def _explain_verdict(run: Run, context: RunContext) -> tuple[str, Diagnosis]:
     if flaw_requirement:
         cures = "; ".join(flaw_requirement.found["cures"])
         return sentence, Diagnosis(step=NextStep(cures))
-    if lost_settings.has_any(run):
+    if lost_settings.has_lost_settings(run):
         return sentence, Diagnosis(lost_settings.CAUSE, NextStep(lost_settings.CURE))
     return sentence, Diagnosis()
 
@@ -118,7 +118,7 @@ def _list_failover_causes(run: Run) -> list[str]:
     if run.verdict != "failed":
         return []
     for requirement in sentences.list_unmet(run):
-        failover = failovers.find(run, requirement)
+        failover = failovers.find_limited_failover(run, requirement)
         if failover:
             return list(failover.causes)
     return []
@@ -128,10 +128,12 @@ def _list_details(run: Run) -> list[str]:
     """Return the verdict's further lines, except those that the table or the causes repeat."""
     repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
     for requirement in run.requirements:
-        has_row = "lane" in requirement.rule and not failovers.find(run, requirement)
+        has_row = "lane" in requirement.rule and not failovers.find_limited_failover(
+            run, requirement
+        )
         if has_row and requirement.state == "not met":
-            repeated.add(f"also: {words.requirement(run, requirement)}")
-    return [line for line in sentences.details(run) if line not in repeated]
+            repeated.add(f"also: {words.describe_requirement(run, requirement)}")
+    return [line for line in sentences.list_details(run) if line not in repeated]
 
 
 def _list_next_steps(run: Run, diagnosis: Diagnosis, *, has_cause: bool) -> list[NextStep]:

@@ -144,7 +144,7 @@ def _make_row(
         measured,
         allowed,
         probe=probe,
-        is_users=words.is_user_probe(run, probe),
+        is_user_service=words.is_user_probe(run, probe),
         figure=figure,
         share_used=share_used,
     )

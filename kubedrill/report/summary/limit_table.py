@@ -102,7 +102,7 @@ def _group_by_period(entries: Sequence[_Entry]) -> list[LimitGroup]:
 
 def _rank(row: LimitRow) -> tuple[int, bool]:
     """Return a row's key for sorting: by its mark, and then the user's own Services first."""
-    return _RANKS.get(row.mark, len(_RANKS)), not row.is_users
+    return _RANKS.get(row.mark, len(_RANKS)), not row.is_user_service
 
 
 def _list_entries(run: Run) -> list[_Entry]:
@@ -135,7 +135,9 @@ def _list_unlimited(run: Run) -> Iterator[_Entry]:
     if run.cells:
         return
     for figures in run.figures:
-        is_result = run.drill == notes.MEASURE and (figures.bad or figures.lane == "api-write")
+        is_result = run.drill == notes.MEASURE_DRILL and (
+            figures.bad or figures.lane == "api-write"
+        )
         is_wanted = is_result or words.is_user_probe(run, figures.lane)
         if is_wanted and figures.samples and not on_purpose.list_limits(run, figures.lane):
             period = _describe_sampled_time(run, figures.lane)
@@ -218,7 +220,7 @@ def _has_own_table(run: Run, requirement: Requirement) -> bool:
     return bool(
         belongs_to_cell
         or controllers.read_observations([requirement])
-        or failovers.find(run, requirement)
+        or failovers.find_limited_failover(run, requirement)
     )
 
 
@@ -232,7 +234,7 @@ def _repeats_another(entry: _Entry, entries: Sequence[_Entry]) -> bool:
     If a probe has rows for both its outage and its recovery, the worse result is kept, or else the
     recovery. Rows of the user's Services are always kept.
     """
-    if entry.row.is_users or entry.kind not in _OUTAGE_KINDS:
+    if entry.row.is_user_service or entry.kind not in _OUTAGE_KINDS:
         return False
     for other in entries:
         is_same_probe = (other.period, other.row.probe) == (entry.period, entry.row.probe)
@@ -255,9 +257,11 @@ def _shorten(entries: Sequence[_Entry]) -> list[_Entry]:
     Rows of the user's Services are never dropped, and do not count toward the size.
     """
     kept = list(entries)
-    dispensable = [entry for entry in kept if entry.row.mark == "PASS" and not entry.row.is_users]
+    dispensable = [
+        entry for entry in kept if entry.row.mark == "PASS" and not entry.row.is_user_service
+    ]
     for entry in sorted(dispensable, key=lambda entry: entry.row.share_used):
-        drill_rows = [other for other in kept if not other.row.is_users]
+        drill_rows = [other for other in kept if not other.row.is_user_service]
         titles = {other.period for other in drill_rows}
         if len(drill_rows) + len(titles) <= _MAX_LINES:
             break

@@ -22,7 +22,7 @@ class LimitRow:
 
     Args:
         probe: the name of the repeated test request that was measured; '' if there is none.
-        is_users: whether that request goes to one of the user's Services.
+        is_user_service: whether that request goes to one of the user's Services.
         label: a name for the figure that is stable across runs, without node numbers and times.
         figure: the measured seconds with their bounds; None for a count, or if they are unknown.
         share_used: the measured value as a share of the allowed one.
@@ -34,7 +34,7 @@ class LimitRow:
     measured: str = ""
     allowed: str = ""
     probe: str = ""
-    is_users: bool = False
+    is_user_service: bool = False
     label: str = ""
     figure: Measurement | None = None
     share_used: float = 0.0

@@ -23,7 +23,7 @@ from kubedrill.results.run import Cell, Run
 # into 30 lines.
 _CAUSE_LINES = 8
 _COLUMNS = 100
-_ROW_NAMES = {cell_sentences.COMPLETES: "(event completed)"}
+_ROW_NAMES = {cell_sentences.COMPLETION_ROW: "(event completed)"}
 _HOW_TO_TEST_REQUESTS = (
     "to test real requests, add --service NAMESPACE/NAME:PORT/PATH, or a client of your own"
 )
@@ -125,7 +125,7 @@ def _explain_rows(all_cells: Sequence[Cell]) -> Iterator[str]:
             if cell.state == state:
                 by_row.setdefault(cell.service, []).append(cell)
     # Put the check "the event ends" first, because its failure usually causes the others.
-    for name in sorted(by_row, key=lambda name: name != cell_sentences.COMPLETES):
+    for name in sorted(by_row, key=lambda name: name != cell_sentences.COMPLETION_ROW):
         yield from _explain_row(name, by_row[name])
 
 
