@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill.application.metadata import named, selects_pod
+from kubedrill.application.metadata import namespaced_name, selects_pod
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
@@ -21,7 +21,7 @@ class Budget:
     item: Object
 
     def __str__(self) -> str:
-        return named(self.item)
+        return namespaced_name(self.item)
 
     def selects(self, pod: Object) -> bool:
         """Return whether the budget covers a pod.

@@ -10,7 +10,7 @@ from kubedrill.kube.selectors import Labels
 LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
 
 
-def named(item: Object) -> str:
+def namespaced_name(item: Object) -> str:
     """Return NAMESPACE/NAME of an object."""
     return f"{item['metadata']['namespace']}/{item['metadata']['name']}"
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 from urllib.parse import quote
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.ports import Port
 from kubedrill.kube.objects import Object
 
@@ -61,7 +61,7 @@ class Request:
 
 def derive_request(port: Port) -> Request:
     """Return the request with which the kubelet probes a port, or else a plain TCP connection."""
-    connection = Request(named(port.service), port.port["port"])
+    connection = Request(namespaced_name(port.service), port.port["port"])
     for probe in port.probes("readinessProbe") + port.probes("livenessProbe"):
         if "grpc" in probe:
             return _copy_grpc_probe(connection, probe["grpc"])
@@ -107,3 +107,7 @@ def _copy_exec_probe(connection: Request, port: Port) -> Request:
 
 def _quote_path(path: str) -> str:
     return "/" + quote(path.removeprefix("/"), safe=_UNQUOTED_CHARACTERS)
+
+
+# Name of earlier releases.
+GOOD = KUBELET_SUCCESS_CODES

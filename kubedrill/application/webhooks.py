@@ -15,7 +15,7 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from kubedrill.application.label_index import selector_of
-from kubedrill.application.metadata import labels_of, named
+from kubedrill.application.metadata import labels_of, namespaced_name
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels, match_labels, match_selector
 
@@ -85,7 +85,7 @@ class Webhook:
     @property
     def service(self) -> str:
         """NAMESPACE/NAME of the Service that the API calls."""
-        return named({"metadata": self.fields["clientConfig"]["service"]})
+        return namespaced_name({"metadata": self.fields["clientConfig"]["service"]})
 
     @property
     def namespace(self) -> str:
@@ -158,7 +158,7 @@ class Webhook:
 
 def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
     """Return the webhooks among valid objects. One that runs outside the cluster is left out."""
-    services = {named(item): item for item in items if item["kind"] == "Service"}
+    services = {namespaced_name(item): item for item in items if item["kind"] == "Service"}
     namespace_objects = [item for item in items if item["kind"] == "Namespace"]
     namespaces = {item["metadata"]["name"]: labels_of(item) for item in namespace_objects}
     webhooks = []
@@ -166,7 +166,7 @@ def list_webhooks(items: Sequence[Object]) -> list[Webhook]:
         for index, fields in enumerate(_drop_nulls(configuration).get("webhooks", ())):
             if "service" not in fields["clientConfig"]:
                 continue
-            service = services.get(named({"metadata": fields["clientConfig"]["service"]}))
+            service = services.get(namespaced_name({"metadata": fields["clientConfig"]["service"]}))
             # A Service without a selector points outside the cluster. A missing Service may not.
             if service is None or selector_of(service):
                 pod_labels = _find_pod_labels(service, items) if service else None

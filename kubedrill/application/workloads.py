@@ -19,7 +19,13 @@ from kubedrill._renamed import moved_names
 from kubedrill.application import autoscalers, ports, requests, routes
 from kubedrill.application.budgets import Budget
 from kubedrill.application.label_index import LabelIndex, selector_of
-from kubedrill.application.metadata import is_deleting, key_of, labels_of, named, selects_pod
+from kubedrill.application.metadata import (
+    is_deleting,
+    key_of,
+    labels_of,
+    namespaced_name,
+    selects_pod,
+)
 from kubedrill.application.objects import Located
 from kubedrill.application.omissions import Omission
 from kubedrill.application.ports import Port
@@ -65,7 +71,7 @@ class Workload:
     canary: Object | None = None
 
     def __str__(self) -> str:
-        return named(self.item)
+        return namespaced_name(self.item)
 
     @property
     def kind(self) -> str:

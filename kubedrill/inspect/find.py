@@ -209,17 +209,22 @@ def _describe_missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -
             reason = "its manifest exists, but no pod runs"
             return ComponentInstance(kind, "down", start, reason, manifest=manifest)
 
-    is_expected = kind.expected_on(node.role)
     kind_and_workload = api.with_container(kind.container)
     if kind_and_workload:
         workload_kind, workload = kind_and_workload
         start = Start(workload_kind, str(workload["name"]), told_by="the API")
         readiness = f"{workload['ready']} of {workload['desired'] or 0} pods are ready"
         # Having no pod is a failure only if the component must run on this node, like kube-proxy.
-        state: State = "down" if is_expected else "absent"
+        state: State = "down" if kind.expected_on(node.role) else "absent"
         return ComponentInstance(kind, state, start, f"no pod on this node; {readiness}")
+    return _describe_without_starter(kind, node, api)
 
-    if not is_expected:
+
+def _describe_without_starter(
+    kind: ComponentKind, node: InspectedNode, api: ApiFacts
+) -> ComponentInstance:
+    """Describe a component that has no process, no static manifest and no known workload."""
+    if not kind.expected_on(node.role):
         reason = f"runs on {kind.place.replace('some node', 'any node')}"
         return ComponentInstance(kind, "absent", _UNKNOWN_START, reason)
     # A component of the control plane must exist. One for every node, such as kube-proxy or

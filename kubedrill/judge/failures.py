@@ -59,12 +59,14 @@ def kind_of(sample: Sample) -> str:
     """
     if sample.failure:
         return sample.failure
-    if status := re.fullmatch(r"returned (\d+)", stored_words.modernize(sample.detail)):
-        return status[1]
-    if status := re.fullmatch(r"gRPC status (\d+)", sample.detail):
-        return f"grpc-{status[1]}"
-    for kind, words in _ERROR_PATTERNS.items():
-        if re.search(words, sample.detail):
+    http_error = re.fullmatch(r"returned (?P<status>\d+)", stored_words.modernize(sample.detail))
+    if http_error:
+        return http_error["status"]
+    grpc_error = re.fullmatch(r"gRPC status (?P<status>\d+)", sample.detail)
+    if grpc_error:
+        return f"grpc-{grpc_error['status']}"
+    for kind, pattern in _ERROR_PATTERNS.items():
+        if re.search(pattern, sample.detail):
             return kind
     return CUT_OFF if sample.outcome == "unknown" else WRONG
 
@@ -97,7 +99,8 @@ def describe(counts: Mapping[str, int]) -> str:
     words = []
     for kind in sorted(counts, key=lambda kind: -counts[kind]):
         status = kind.replace("grpc-", "gRPC status ")
-        words.append(f"{counts[kind]} {_WORDS.get(kind, f'× {status}')}")
+        description = _WORDS.get(kind, f"× {status}")
+        words.append(f"{counts[kind]} {description}")
     return ", ".join(words)
 
 

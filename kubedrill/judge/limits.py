@@ -246,7 +246,7 @@ def is_excused(sample: Sample, sampling: Sampling) -> bool:
     if failures.is_timeout(sampling.probe, sample):
         start = sample.start
         # The timeout may have been that of another component, such as the load balancer, and may
-        # have begun before the request. Look back at least MAX_PAUSE_SECONDS seconds.
+        # have begun before the request. Look back at least MAX_PAUSE_SECONDS.
         if failures.calls_api(sampling.probe):
             start = min(start, sample.end - MAX_PAUSE_SECONDS)
         if sampling.load.explains((start, sample.end)):

@@ -206,7 +206,8 @@ def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
     seconds = 0.0
     pair = ("", "")
     for probe, other in combinations(probes, 2):
-        if overlap := outages.measure_longest_overlap(probe.refused, other.refused):
+        overlap = outages.measure_longest_overlap(probe.refused, other.refused)
+        if overlap:
             # Keep the pair with the longest overlap.
             seconds, pair = max((seconds, pair), (overlap, (probe.lane, other.lane)))
     unsampled = [probe.lane for probe in probes if not probe.samples]
@@ -332,3 +333,4 @@ USUAL = USUAL_INTERVAL_SECONDS
 excused = mark_undecided
 proven = is_proven_failure
 undecided = describe_undecided
+FEWEST = MIN_REQUESTS

@@ -297,14 +297,11 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
             record = json.loads(text) if stream == "stdout" else None
             # A record with 'cpu' is not a sample, but the program's report of its own CPU time.
             if record and "cpu" in record:
-                running_time = record["at"] - record["began"]
-                overheads[record["began"]] = record["cpu"] / running_time / record["lanes"]
+                overheads[record["began"]] = _compute_overhead(record)
             elif record:
                 sample = _to_sample(record, started_wall)
                 samples_by_probe.setdefault(record["lane"], []).append(sample)
-                # Version 1 of the program does not report its version, but has the field 'mode'.
-                implied_version = 1 if "mode" in record else 0
-                version = max(version, record.get("version", implied_version))
+                version = max(version, _read_version(record))
             elif text:
                 noise.append(text)
         except (ValueError, KeyError, TypeError, ZeroDivisionError):
@@ -317,6 +314,20 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
         noise=tuple(_QUOTED_ARGUMENT.sub("", without_url(text)) for text in noise),
         version=version,
     )
+
+
+def _compute_overhead(cpu_report: Mapping[str, Any]) -> float:
+    """Return the share of one core that the program has used for each probe ('lane')."""
+    running_seconds = cpu_report["at"] - cpu_report["began"]
+    share: float = cpu_report["cpu"] / running_seconds / cpu_report["lanes"]
+    return share
+
+
+def _read_version(record: Mapping[str, Any]) -> int:
+    # Version 1 of the program does not report its version, but has the field 'mode'.
+    implied_version = 1 if "mode" in record else 0
+    version: int = record.get("version", implied_version)
+    return version
 
 
 def _to_sample(record: Mapping[str, Any], started_wall: float) -> Sample:

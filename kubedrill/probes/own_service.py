@@ -1,10 +1,9 @@
 """Describe the user's own services as targets of test requests, and call them from the host.
 
 With `--url` or `--service`, the user names a service whose downtime a drill (a planned failure)
-should measure. "Own" means the user's, as opposed to kubedrill's test services. `parse_url_flag`,
-`parse_service_flag` and `build_from_request` build a `UserService`. A *probe* then repeats the
-request: `UserUrlProbe` calls a URL from this host, and the Go program `probe` calls a Service from
-a pod.
+should measure. `parse_url_flag`, `parse_service_flag` and `build_from_request` build a
+`UserService`. A *probe* then repeats the request: `UserUrlProbe` calls a URL from this host, and
+the Go program `probe` calls a Service from a pod.
 """
 
 from __future__ import annotations

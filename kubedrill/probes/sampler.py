@@ -251,7 +251,8 @@ class Sampler:
     def _finish_request(self, request: Future[None]) -> None:
         with self._lock:
             self._open_requests.discard(request)
-        if not request.cancelled() and (error := request.exception()) is not None:
+        error = None if request.cancelled() else request.exception()
+        if error is not None:
             self._record_error(f"the probe failed: {type(error).__name__}: {error}")
 
     def _record_error(self, message: str) -> None:

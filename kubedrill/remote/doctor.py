@@ -85,14 +85,7 @@ def judge(
     )
 
     def check_drill(drill: str, rules: Sequence[Rule]) -> DoctorFinding:
-        lacking_rights = _select_lacking(rules, lacking)
-        if lacking_rights:
-            problem = f"you may not {rights.describe_rights(lacking_rights)}"
-            return DoctorFinding(drill, problem, "fail", rbac_hint)
-        obstacle = hindered.get(drill)
-        if obstacle:
-            return DoctorFinding(drill, f"not possible: {obstacle}", "fail")
-        return DoctorFinding(drill, "possible", "ok")
+        return _check_drill(drill, _select_lacking(rules, lacking), hindered.get(drill), rbac_hint)
 
     if nodes:
         rows = [_describe_platform(nodes), _check_readiness(nodes)]
@@ -111,6 +104,18 @@ def judge(
         hint = f"for {' and '.join(rights.NODE_DRILL_RULES)}: --allow nodes"
         node_faults = DoctorFinding("faults on nodes", "not allowed", "warn", hint)
     return [*rows, _check_api_faults(lacking), node_faults, _OTHER_FAULTS, _PROBES]
+
+
+def _check_drill(
+    drill: str, lacking: Sequence[Right], obstacle: str | None, rbac_hint: str
+) -> DoctorFinding:
+    """Return the row of one drill, given the permissions that the user lacks for it."""
+    if lacking:
+        problem = f"you may not {rights.describe_rights(lacking)}"
+        return DoctorFinding(drill, problem, "fail", rbac_hint)
+    if obstacle:
+        return DoctorFinding(drill, f"not possible: {obstacle}", "fail")
+    return DoctorFinding(drill, "possible", "ok")
 
 
 def _describe_platform(nodes: Sequence[Object]) -> DoctorFinding:

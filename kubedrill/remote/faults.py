@@ -34,6 +34,25 @@ from kubedrill.remote.doctor import list_nodes
 from kubedrill.remote.objects import adapt_object, build_pod_selector
 from kubedrill.remote.platform import platforms
 
+_RUN_AFTER_ONE_SECOND = (
+    "systemd-run",
+    "--quiet",
+    "--collect",
+    "--on-active=1",
+    "--timer-property=AccuracySec=100ms",
+)
+# This command returns once the restarted kubelet has removed the pod.
+_DELETE_PRIVILEGED_POD = (
+    "kubectl",
+    "delete",
+    "pod",
+    "--namespace",
+    rights.NODE_SHELL_NAMESPACE,
+    hand.POD,
+    "--ignore-not-found",
+    "--timeout=50s",
+)
+
 
 @dataclass(frozen=True)
 class SilenceNode(OnNode):
@@ -61,33 +80,13 @@ class SilenceNode(OnNode):
         node = node_name(cluster, self.node)
         is_active = Command(node, ("systemctl", "is-active", self.unit))
         # The command's output travels through the kubelet, so delay the stop by one second.
-        stop = (
-            "systemd-run",
-            "--quiet",
-            "--collect",
-            "--on-active=1",
-            "--timer-property=AccuracySec=100ms",
-            "systemctl",
-            "stop",
-            self.unit,
-        )
-        # Delete the privileged pod. kubectl returns once the restarted kubelet has removed it.
-        delete = (
-            "kubectl",
-            "delete",
-            "pod",
-            "--namespace",
-            rights.NODE_SHELL_NAMESPACE,
-            hand.POD,
-            "--ignore-not-found",
-            "--timeout=50s",
-        )
+        stop = (*_RUN_AFTER_ONE_SECOND, "systemctl", "stop", self.unit)
         start = ("systemctl", "start", self.unit)
         # `before` checks the precondition, and `healed` checks that the undo has worked.
         plan = Plan(
             before=(is_active,),
             inject=(Command(node, stop),),
-            undo=(Command(ANY_CONTROL_PLANE, delete), Command(node, start)),
+            undo=(Command(ANY_CONTROL_PLANE, _DELETE_PRIVILEGED_POD), Command(node, start)),
             healed=(is_active,),
         )
         return (plan,)

@@ -48,7 +48,12 @@ def draw_latency_chart(
         _draw_line(name_target(run, name), lines[name], number, is_visible=name in visible_names)
         for number, name in enumerate(names)
     ]
-    layout = {
+    return {"data": traces, "layout": timeline_layout | _build_layout()}
+
+
+def _build_layout() -> Part:
+    """Return the parts of the layout that differ from the timeline's."""
+    return {
         "height": 420,
         "margin": {**MARGIN, "l": 60},
         "showlegend": True,
@@ -62,7 +67,6 @@ def draw_latency_chart(
         },
         "annotations": [],
     }
-    return {"data": traces, "layout": timeline_layout | layout}
 
 
 def _draw_line(

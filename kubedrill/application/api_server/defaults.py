@@ -20,7 +20,7 @@ from typing import Any
 from kubedrill.application import pods, shapes, webhooks, workloads
 from kubedrill.application.api_server import operators, schemas, validation
 from kubedrill.application.budgets import Budget
-from kubedrill.application.metadata import api_group, labels_of, named
+from kubedrill.application.metadata import api_group, labels_of, namespaced_name
 from kubedrill.application.objects import Located
 from kubedrill.application.omissions import Omission
 from kubedrill.application.workloads import Inventory
@@ -55,7 +55,7 @@ def inventory(
         stored = _simulate_storing(item, namespace or "default")
         if namespace not in ("", stored["metadata"]["namespace"]):
             reason = f"in another namespace than {namespace}"
-            omissions.append(Omission(reason, f"{stored['kind']} {named(stored)}"))
+            omissions.append(Omission(reason, f"{stored['kind']} {namespaced_name(stored)}"))
         elif _find_shape(stored):
             modelled.append(stored)
         else:

@@ -83,8 +83,7 @@ class DryApi:
         """Return the resource list of an API version, a list of objects, or one object.
 
         Args:
-            segments: the URL's segments after the version: [namespaces, NAMESPACE,] RESOURCE [,
-                NAME].
+            segments: the path after the version: [namespaces, NAMESPACE,] RESOURCE [, NAME].
         """
         if api_version not in self._kinds:
             return None

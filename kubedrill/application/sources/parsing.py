@@ -189,11 +189,13 @@ def _is_json(text: str) -> bool:
     decoder = json.JSONDecoder()
     end = 0
     try:
-        while start := _NOT_SPACE.search(text, end):
-            _, end = decoder.raw_decode(text, start.start())
+        while True:
+            next_value = _NOT_SPACE.search(text, end)
+            if not next_value:
+                return True
+            _, end = decoder.raw_decode(text, next_value.start())
     except (ValueError, RecursionError):
         return False
-    return True
 
 
 def _read_json(text: str, tree: _Tree) -> None:

@@ -63,13 +63,17 @@ _LASTING_MIN_FAILURES = 5
 # A recovery gets the suffix 'or more' if its upper bound exceeds it by more than this.
 _IMPRECISE_SECONDS = 2
 _AFTER_UNDO = "after undo"
+# Regular expressions that match a position in a text, and no characters.
+_BEFORE_COMMAND = r"(?=\b(?:kubectl|invoke|docker) )"
+_AT_NAME_START = r"(?<![\w/-])"
+_BEFORE_NODE_NAME = r"(?=(?:control-plane|worker|etcd)-\d|load-balancer)"
 
 
 def name_target(run: Run, probe: str) -> str:
     """Return what a probe calls, as its user names it: 'default/web', 'API reads'."""
     titles = {info.name: info.title for info in run.lanes}
-    # The prefix USER_PROBE_PREFIX marks the probes of Services. All other probes are built in.
-    if not probe.startswith(USER_PROBE_PREFIX):
+    is_built_in = not probe.startswith(USER_PROBE_PREFIX)
+    if is_built_in:
         title = titles.get(probe, probe)
         return probe_names.DISPLAY_NAMES.get(probe) or shorten_nodes(
             run, stored_words.modernize(title)
@@ -93,9 +97,9 @@ def shorten_nodes(run: Run, text: str) -> str:
     cluster = run.cluster.get("name")
     if not isinstance(cluster, str):
         return text
-    words, *command = re.split(r"(?=\b(?:kubectl|invoke|docker) )", text, maxsplit=1)
-    node = rf"(?<![\w/-]){re.escape(cluster)}-(?=(?:control-plane|worker|etcd)-\d|load-balancer)"
-    return "".join([re.sub(node, "", words), *command])
+    prose, *command = re.split(_BEFORE_COMMAND, text, maxsplit=1)
+    cluster_prefix = f"{_AT_NAME_START}{re.escape(cluster)}-{_BEFORE_NODE_NAME}"
+    return "".join([re.sub(cluster_prefix, "", prose), *command])
 
 
 def is_user_probe(run: Run, probe: str) -> bool:
@@ -104,6 +108,7 @@ def is_user_probe(run: Run, probe: str) -> bool:
 
 
 def _strip_port_and_path(name: str) -> str:
+    """Return NAMESPACE/NAME of NAMESPACE/NAME:PORT/PATH. Other names stay as they are."""
     service = re.fullmatch(r"([a-z0-9-]+/[a-z0-9-]+)(:\d+(:grpc)?)?(/\S*)?", name)
     return service[1] if service else name
 

@@ -45,7 +45,8 @@ def _describe_substitutes(run: Run) -> str:
     version = run.kubernetes.removeprefix("v")
     if wanted and version and not f"{version}.".startswith(f"{wanted}."):
         substitutes.append(f"on Kubernetes {version}, since your {wanted} cannot run here")
-    if plugin := imported.get("missingPlugin"):
+    plugin = imported.get("missingPlugin")
+    if plugin:
         substitutes.append(f"with flannel instead of your {plugin}")
     return f" ({'; '.join(substitutes)})" if substitutes else ""
 
