@@ -57,24 +57,16 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
         KubedrillError: the nodes are pods, or the cluster is not healthy, or could not be saved. If
             it was running, it is running again.
     """
-    _require_checkpoints(cluster)
+    _require_checkpoint_support(cluster)
     store = keeper_of(provider)
     cluster_name = cluster.spec.name
-    if valid_name(name) in _list_names(store, cluster_name):
-        raise InvalidSpec(
-            f"{cluster_name} already has a checkpoint '{name}'; nothing was changed",
-            todo=[
-                "use another name",
-                "or remove the old one first: "
-                f"invoke checkpoint --remove {name} --name {cluster_name}",
-            ],
-        )
+    _require_unused_name(store, cluster_name, name)
     was_running = set(lifecycle.states(cluster).values()) != {"stopped"}
     require_no_unfinished_restore(cluster_name, cluster.restoring)
     if was_running:
         _require_healthy(cluster)
     # Tell the user what the checkpoint will lack: data in memory, and directories of the host.
-    volatile.tell_losses(cluster, console.say)
+    volatile.warn_about_losses(cluster, console.say)
     for mount in volatile.describe_host_mounts(cluster.spec):
         console.say(f"not in the checkpoint: {mount}")
     details = ["it would stop the cluster, and start it again"] if was_running else []
@@ -88,6 +80,18 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
         if was_running:
             _start(cluster, console)
     return checkpoint
+
+
+def _require_unused_name(store: CheckpointStore, cluster_name: str, name: str) -> None:
+    if valid_name(name) in _list_names(store, cluster_name):
+        raise InvalidSpec(
+            f"{cluster_name} already has a checkpoint '{name}'; nothing was changed",
+            todo=[
+                "use another name",
+                "or remove the old one first: "
+                f"invoke checkpoint --remove {name} --name {cluster_name}",
+            ],
+        )
 
 
 def _require_healthy(cluster: Cluster) -> None:
@@ -131,8 +135,8 @@ def restore(
     """
     cluster = require_checkpoint(provider, cluster_name, name)
     store = keeper_of(provider)
-    saved = next(checkpoint for checkpoint in store.saved(cluster_name) if checkpoint.name == name)
-    added_nodes = [node.name for node in cluster.nodes if node.name not in saved.nodes]
+    checkpoint = next(saved for saved in store.saved(cluster_name) if saved.name == name)
+    added_nodes = [node.name for node in cluster.nodes if node.name not in checkpoint.nodes]
     details = [f"it would remove {node} with its disk" for node in added_nodes]
     dry_run.stop_before_change(details=details)
     if added_nodes:
@@ -148,17 +152,23 @@ def restore(
     restored = clusters.attach(provider, cluster_name)
     for mount in volatile.describe_host_mounts(restored.spec):
         console.say(f"not restored, and left as it is: {mount}")
-    kubeconfig_error: KubedrillError | None = None
-    try:
-        # Update the user's kubeconfig: the restored API may have another address.
-        publishing.republish(restored)
-    except KubedrillError as error:
-        # Only warn. The restore itself has succeeded, so the cluster must still be started.
-        kubeconfig_error = publishing.not_updated(cluster_name, error)
+    kubeconfig_error = _try_to_update_kubeconfig(restored)
     _start(restored, console)
     if kubeconfig_error is not None:
         console.say(str(kubeconfig_error))
     return restored
+
+
+def _try_to_update_kubeconfig(cluster: Cluster) -> KubedrillError | None:
+    """Write the restored API's address to the user's kubeconfig, and return the error, if any.
+
+    The error is not raised, because the cluster must still be started.
+    """
+    try:
+        publishing.republish(cluster)
+    except KubedrillError as error:
+        return publishing.build_update_error(cluster.spec.name, error)
+    return None
 
 
 def remove(provider: Provider, cluster: Cluster, name: str) -> None:
@@ -167,7 +177,7 @@ def remove(provider: Provider, cluster: Cluster, name: str) -> None:
     Raises:
         NotFound: the cluster has no such checkpoint.
     """
-    _require_checkpoints(cluster)
+    _require_checkpoint_support(cluster)
     store = keeper_of(provider)
     cluster_name = cluster.spec.name
     # An interrupted restore still needs this checkpoint, so this call raises.
@@ -226,7 +236,7 @@ def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Clus
             todo=["add the name of the cluster: --name lab"],
         )
     cluster = clusters.attach(provider, cluster_name)
-    _require_checkpoints(cluster)
+    _require_checkpoint_support(cluster)
     checkpoint_names = _list_names(keeper_of(provider), cluster_name)
     if name not in checkpoint_names:
         raise NotFound(
@@ -237,7 +247,7 @@ def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Clus
     return cluster
 
 
-def _require_checkpoints(cluster: Cluster) -> None:
+def _require_checkpoint_support(cluster: Cluster) -> None:
     """Raise if this kind of node does not support checkpoints."""
     if not cluster.spec.kind.checkpoints:
         message = (

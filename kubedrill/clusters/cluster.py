@@ -24,13 +24,13 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.kube import network
 from kubedrill.kube.access import kubeconfig, kubeconfig_files
-from kubedrill.providers import speed
+from kubedrill.providers import record, speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
-from kubedrill.providers.record import Task, describe, read, require_finished, resume_command
+from kubedrill.providers.record import Task
 from kubedrill.providers.vagrant.provider import VagrantProvider
 from kubedrill.system import paths
 from kubedrill.terminal.console import Reporter
@@ -40,7 +40,7 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 @old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Platform:
-    """The means by which this machine runs clusters: Docker, and the provider of nodes.
+    """The tools with which this machine runs clusters: Docker, and the provider of nodes.
 
     Args:
         missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
@@ -62,8 +62,7 @@ class Cluster:
     Args:
         api_host: the address at which this machine reaches the API: 127.0.0.1, or the API
             endpoint's own address if the nodes are not containers.
-        slow: how many times slower than real hardware the nodes are. Time limits are scaled
-            accordingly.
+        slow: the value of the property `slowdown`.
         upgrading: the target version of an interrupted upgrade; '' if there is none.
         restoring: the checkpoint of an interrupted restore; '' if there is none.
         source: where the first nodes' software came from, such as 'packages' (official binaries) or
@@ -93,6 +92,11 @@ class Cluster:
     parts: Parts = ()
 
     @property
+    def slowdown(self) -> float:
+        """How many times slower than real hardware the nodes are: 1, or more for emulated VMs."""
+        return self.slow
+
+    @property
     def pulls(self) -> bool:
         """Whether the nodes can be expected to pull images from upstream's registries.
 
@@ -103,7 +107,7 @@ class Cluster:
         return origin(self.parts, KUBERNETES) == OFFICIAL
 
     @property
-    def made(self) -> tuple[str, ...]:
+    def measurement_tags(self) -> tuple[str, ...]:
         """Tags that describe how the nodes were made: emulated or not, and from which software.
 
         The history of measurements stores these tags with each result, because they influence
@@ -112,7 +116,7 @@ class Cluster:
         from kubedrill.results import history
 
         tags = []
-        if self.slow > 1 or speed.clock_slowdown():
+        if self.slowdown > 1 or speed.clock_slowdown():
             tags.append(history.EMULATED)
         if self.pulls:
             tags.append(history.PACKAGES)
@@ -128,6 +132,7 @@ class Cluster:
     @property
     def shares_kernel(self) -> bool:
         """Whether the nodes run on this machine's kernel, and so share its clock and CPUs."""
+        # Nodes behind a proxy run on another machine, such as a remote Docker host.
         return self.spec.kind.shares_kernel and not self.proxy
 
     @property
@@ -149,12 +154,13 @@ class Cluster:
         The caller puts 'an ' in front: 'an unfinished upgrade ... and an unfinished addition ...'.
         """
         return " and an ".join(
-            describe(self.spec.name, task, subject) for task, subject in self.unfinished.items()
+            record.describe(self.spec.name, task, subject)
+            for task, subject in self.unfinished.items()
         )
 
     def limit(self, seconds: float) -> float:
         """Scale a time limit that is meant for real hardware to the speed of these nodes."""
-        return speed.limit(seconds, self.slow)
+        return speed.limit(seconds, self.slowdown)
 
     def require_finished(self, *but: Task, ignore: Collection[Task] = ()) -> None:
         """Raise if a command on this cluster was interrupted, and has to be finished first.
@@ -163,7 +169,7 @@ class Cluster:
             but: the same as `ignore`, kept for callers of earlier releases.
             ignore: the interrupted commands that do not matter to the caller.
         """
-        require_finished(self.spec.name, self.unfinished, (*but, *ignore))
+        record.require_finished(self.spec.name, self.unfinished, (*but, *ignore))
 
     def node(self, name: str) -> Node:
         """Return a node by its host name, with or without the cluster's name in front."""
@@ -189,14 +195,17 @@ class Cluster:
                 with contextlib.suppress(NotFound):
                     text = logs.text_of(node.read_tree("/etc/kubernetes/admin.conf"))
                     return kubeconfig.standalone(self.spec.name, text, self.server, self.proxy)
-        # `up` does not touch nodes on which a learner installs Kubernetes.
+        # No control plane has the file. Suggest `up`, unless Kubernetes is being installed by hand.
         if self.installing:
-            command = resume_command(self.spec.name, "install", "")
+            command = record.resume_command(self.spec.name, "install", "")
         else:
             command = f"invoke up --name {self.spec.name}"
         raise NotFound(
             f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {command}"]
         )
+
+    # Name of earlier releases.
+    made = OldName("measurement_tags")
 
 
 def local_platform(console: Reporter) -> Platform:
@@ -226,7 +235,7 @@ def attach(provider: Provider, name: str) -> Cluster:
 
             raise losses.without_network(provider, name)
         raise no_such_cluster(name, cluster_names)
-    stored = read(node_network.metadata, name)
+    stored = record.read(node_network.metadata, name)
     return Cluster(
         spec=stored.spec,
         nodes=tuple(provider.nodes(name)),

@@ -43,46 +43,51 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
         if isinstance(provider, CheckpointStore):
             checkpoint_names = [checkpoint.name for checkpoint in provider.saved(name)]
         if dry_run.is_on():
-            _stop_if_found(provider, name, checkpoint_names)
+            _stop_dry_run_if_found(provider, name, checkpoint_names)
             return False  # there is nothing to remove
         if checkpoint_names:
             console.say(f"also removing the checkpoints of {name}: {', '.join(checkpoint_names)}")
         disks_in_use = None
         try:
-            removed = provider.remove_cluster(name)
+            removed_parts = provider.remove_cluster(name)
         except DisksInUse as error:
             # Finish the rest of the cleanup first, and raise this error at the end.
-            removed = error.removed
+            removed_parts = error.removed
             disks_in_use = error
         fault_journals.forget(name)
         if not quiet:
-            for part in removed:
+            for part in removed_parts:
                 console.say(f"removed {part}")
-        try:
-            was_published = publishing.remove(name)
-        except KubedrillError as error:
-            raise KubedrillError(
-                f"the nodes of {name} are removed, but not its kubeconfig entry: {error.what}",
-                evidence=error.evidence,
-                todo=[*error.todo, f"then: invoke down --name {name}"],
-            ) from error
+        was_published = _remove_from_kubeconfig(name)
     if disks_in_use:
         raise disks_in_use
-    return bool(removed) or was_published
+    return bool(removed_parts) or was_published
 
 
-def _stop_if_found(provider: Provider, name: str, checkpoints: list[str]) -> None:
+def _remove_from_kubeconfig(name: str) -> bool:
+    """Remove a cluster's entry from the user's kubeconfig, and return whether there was one."""
+    try:
+        return publishing.remove(name)
+    except KubedrillError as error:
+        raise KubedrillError(
+            f"the nodes of {name} are removed, but not its kubeconfig entry: {error.what}",
+            evidence=error.evidence,
+            todo=[*error.todo, f"then: invoke down --name {name}"],
+        ) from error
+
+
+def _stop_dry_run_if_found(provider: Provider, name: str, checkpoints: list[str]) -> None:
     """End a dry run by raising its plan, if anything of the cluster exists. Otherwise return."""
     if name in provider.clusters():
         parts = {"nodes": [node.name for node in provider.nodes(name)], "checkpoints": checkpoints}
         details = [f"{kind}: {', '.join(names)}" for kind, names in parts.items() if names]
         dry_run.stop_before_change(details=details)
-    if name in publishing.published():
+    if name in publishing.list_published():
         change = f"remove {name} from your kubeconfig; nothing else is left of it"
         dry_run.stop_before_change(change)
 
 
-def everything(provider: Provider) -> list[str]:
+def list_all_clusters(provider: Provider) -> list[str]:
     """Return the names of all clusters of which anything exists.
 
     That may be a node, a network, a disk, a kubeconfig entry or a fault journal. Remove the
@@ -93,9 +98,13 @@ def everything(provider: Provider) -> list[str]:
     """
     names = [*provider.clusters(), *sorted(fault_journals.clusters())]
     try:
-        names += sorted(publishing.published())
+        names += sorted(publishing.list_published())
     except KubedrillError:
         # If there are clusters to remove, `down` will report the unreadable kubeconfig.
         if not names:
             raise
     return list(dict.fromkeys(names))
+
+
+# Name of earlier releases.
+everything = list_all_clusters

@@ -83,7 +83,7 @@ def list_entry_files(directory: Path) -> list[Path]:
     return sorted(path for path in directory.glob("*.json") if not path.name.startswith("."))
 
 
-def find_left(cluster: str) -> tuple[LeftFault, ...]:
+def find_leftover_faults(cluster: str) -> tuple[LeftFault, ...]:
     """Return the faults whose drill no longer runs.
 
     If a lab is open, return none: its learner has to find them.
@@ -104,21 +104,21 @@ def find_left(cluster: str) -> tuple[LeftFault, ...]:
     return () if has_lab(cluster) else tuple(faults)
 
 
-def describe_left(cluster: str, faults: tuple[LeftFault, ...]) -> list[str]:
+def describe_leftover_faults(cluster: str, faults: tuple[LeftFault, ...]) -> list[str]:
     """Return a line for each fault that is left, and one with the command that undoes them."""
     lines = [f"a drill has left a fault in {cluster}: {fault.fault}" for fault in faults]
     return [*lines, f"undo it: invoke heal --name {cluster}"] if faults else []
 
 
-def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
+def announce_leftover_faults(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
     """Print the faults that drills have left behind.
 
     Returns:
         An error that blames these faults, for the caller to raise if the cluster does not become
             healthy. None if there are no such faults.
     """
-    faults = find_left(cluster)
-    for line in describe_left(cluster, faults):
+    faults = find_leftover_faults(cluster)
+    for line in describe_leftover_faults(cluster, faults):
         say(line)
     if not faults:
         return None
@@ -129,14 +129,14 @@ def announce_left(cluster: str, say: Callable[[str], None]) -> Hopeless | None:
     )
 
 
-def suspect(error: Hopeless | None, after: float) -> Callable[[], Hopeless | None]:
-    """Return a function that returns None for the first `after` seconds, and then `error`.
+def blame_after(error: Hopeless | None, seconds: float) -> Callable[[], Hopeless | None]:
+    """Return a function that returns None for the first `seconds`, and then `error`.
 
-    Pass it to `until` as `because`, so that a long wait ends with the left faults as its reason.
+    A polling loop calls that function, and gives up as soon as it gets the error about the faults.
     The delay is needed because many faults, such as an audit log, do not keep a cluster from
     starting.
     """
-    deadline = time.monotonic() + after
+    deadline = time.monotonic() + seconds
     return lambda: error if time.monotonic() >= deadline else None
 
 

@@ -53,31 +53,13 @@ _FAILURE_CHECK_SECONDS = 10
 def apply(cluster: Cluster, console: Reporter) -> None:
     """Make the edits that the nodes lack, and wait until the API shows each of them."""
     _replace_corefile(cluster, console)
-    edits_by_node = {}
-    for key, node_edits in cluster.spec.imported.edits.items():
-        for node in cluster.nodes:
-            if node.name == f"{cluster.spec.name}-{key}" and not has_file(node, _EDITS_DONE_MARKER):
-                edits_by_node[node] = node_edits
+    edits_by_node = _find_unapplied_edits(cluster)
     if not edits_by_node:
         return
 
     began_at = time.time()
     with console.step("hand edits applied"):
-        edited_components: set[str] = set()
-        for node_edits in edits_by_node.values():
-            edited_components.update(
-                edit.component for edit in node_edits if edit.component != KUBELET
-            )
-        nodes_to_restart = set(edits_by_node)
-        # If a static pod was edited on any node, restart that component on all control planes.
-        if edited_components:
-            nodes_to_restart.update(of_role(cluster.nodes, "control-plane"))
-
-        def edit_and_restart(node: Node) -> None:
-            _edit_node(node, edits_by_node.get(node, ()), edited_components)
-
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(edit_and_restart, nodes_to_restart))
+        restarted_nodes = _edit_all_nodes(cluster, edits_by_node)
         _await_edits(cluster, edits_by_node)
     # The controllers may have lost their leases while etcd or the API server restarted.
     lifecycle.wait_until_whole(
@@ -85,14 +67,43 @@ def apply(cluster: Cluster, console: Reporter) -> None:
         console,
         booted=[],
         since=began_at,
-        resumed=[node.name for node in nodes_to_restart],
+        resumed=[node.name for node in restarted_nodes],
     )
     for node in edits_by_node:
         node.write([File(_EDITS_DONE_MARKER, "")])
 
 
-def _edit_node(node: Node, edits: Sequence[Edit], stopped: Collection[str]) -> None:
-    """Change a node's files, and restart its kubelet and the components in `stopped`."""
+def _find_unapplied_edits(cluster: Cluster) -> dict[Node, Sequence[Edit]]:
+    edits_by_node: dict[Node, Sequence[Edit]] = {}
+    for key, node_edits in cluster.spec.imported.edits.items():  # a key is like 'worker-2'
+        for node in cluster.nodes:
+            if node.name == f"{cluster.spec.name}-{key}" and not has_file(node, _EDITS_DONE_MARKER):
+                edits_by_node[node] = node_edits
+    return edits_by_node
+
+
+def _edit_all_nodes(cluster: Cluster, edits_by_node: Mapping[Node, Sequence[Edit]]) -> set[Node]:
+    """Edit the nodes' files in parallel, and return the nodes whose kubelet was restarted."""
+    edited_static_pods: set[str] = set()
+    for node_edits in edits_by_node.values():
+        edited_static_pods.update(
+            edit.component for edit in node_edits if edit.component != KUBELET
+        )
+    nodes_to_restart = set(edits_by_node)
+    # If a static pod was edited on any node, restart that component on all control planes.
+    if edited_static_pods:
+        nodes_to_restart.update(of_role(cluster.nodes, "control-plane"))
+
+    def edit_and_restart(node: Node) -> None:
+        _edit_node(node, edits_by_node.get(node, ()), edited_static_pods)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(edit_and_restart, nodes_to_restart))
+    return nodes_to_restart
+
+
+def _edit_node(node: Node, edits: Sequence[Edit], pods_to_restart: Collection[str]) -> None:
+    """Change a node's files, and restart its kubelet and the named static pods."""
     texts = {}
     for component in dict.fromkeys(edit.component for edit in edits):
         component_edits = [edit for edit in edits if edit.component == component]
@@ -105,14 +116,14 @@ def _edit_node(node: Node, edits: Sequence[Edit], stopped: Collection[str]) -> N
         node.write([File(path, text, 0o600) for path, text in patches.items()])
     for path, text in texts.items():
         text_files.write(node, path, text)
-    components = ["kube-apiserver", *stopped] if stopped else []
+    components = ["kube-apiserver", *pods_to_restart] if pods_to_restart else []
     node.run(["sh", "-c", _RESTART, "sh", *components], timeout=120)
 
 
 def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
     # The number of restarts after which a container counts as crash-looping.
-    restart_limit = crash_loops.TIMES if cluster.slow == 1 else crash_loops.SLOW_TIMES
+    restart_limit = crash_loops.TIMES if cluster.slowdown == 1 else crash_loops.SLOW_TIMES
     checked_at = time.monotonic()
 
     def read_unless_failing() -> list[str]:
@@ -152,7 +163,9 @@ def _list_pending(api: Kube, edits: Mapping[Node, Sequence[Edit]]) -> list[str]:
 
 
 def _is_nothing_pending(pending: Sequence[str]) -> CheckResult:
-    return not pending, f"not running yet: {', '.join(pending)}" if pending else "all running"
+    if pending:
+        return False, f"not running yet: {', '.join(pending)}"
+    return True, "all running"
 
 
 def _replace_corefile(cluster: Cluster, console: Reporter) -> None:

@@ -1,10 +1,12 @@
 """Stop, start, pause and resume a cluster, and wait until it is healthy.
 
-This module is behind `invoke stop`, `start`, `pause` and `resume`. Other commands use its waits. In
-function names, "whole" means healthy: the API responds, all nodes are Ready, and the pod network
-and CoreDNS work. A lab is an exercise of `invoke course`, in which a learner has to repair a broken
-cluster. Nothing is repaired automatically while a lab is open. `cluster.limit(seconds)` lengthens a
-time limit for slow nodes, such as emulated VMs.
+This module is behind `invoke stop`, `start`, `pause` and `resume`. Other commands use its waits.
+In function names, "whole" means healthy: the API responds, all nodes are Ready, and the pod network
+and CoreDNS work.
+
+A lab is an exercise of `invoke course`, in which a learner has to repair a broken cluster. Nothing
+is repaired automatically while a lab is open. `cluster.limit(seconds)` lengthens a time limit for
+slow nodes, such as emulated VMs.
 
 Nodes keep their disks and addresses, so a cluster is the same after a restart. Nodes stop in this
 order: workers, control planes, nodes of an external etcd, load balancer. They start in the opposite
@@ -127,19 +129,7 @@ def start(cluster: Cluster, console: Steps) -> bool:
         Whether any node had to be started or resumed.
     """
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
-    # An interrupted `remove-node` is allowed to have removed nodes already.
-    node_count = cluster.spec.count_nodes()
-    if len(cluster.nodes) < node_count and not cluster.removing:
-        node_names = ", ".join(node.name for node in cluster.nodes) or "none"
-        raise NotFound(
-            f"{cluster.spec.name} has only {len(cluster.nodes)} of {node_count} nodes",
-            evidence=[f"nodes: {node_names}"],
-            todo=[
-                f"if a node was being added: invoke add-node --name {cluster.spec.name}",
-                f"else create the missing nodes: invoke up --name {cluster.spec.name}",
-            ],
-        )
-
+    _require_all_nodes(cluster)
     stopped_members = [
         node.name for node in etcd.etcd_nodes(cluster.nodes) if node.state() == "stopped"
     ]
@@ -169,6 +159,21 @@ def start(cluster: Cluster, console: Steps) -> bool:
         console,
         one_member_at_a_time,
     )
+
+
+def _require_all_nodes(cluster: Cluster) -> None:
+    """Raise if nodes are missing, unless an interrupted `remove-node` has removed them."""
+    node_count = cluster.spec.count_nodes()
+    if len(cluster.nodes) < node_count and not cluster.removing:
+        node_names = ", ".join(node.name for node in cluster.nodes) or "none"
+        raise NotFound(
+            f"{cluster.spec.name} has only {len(cluster.nodes)} of {node_count} nodes",
+            evidence=[f"nodes: {node_names}"],
+            todo=[
+                f"if a node was being added: invoke add-node --name {cluster.spec.name}",
+                f"else create the missing nodes: invoke up --name {cluster.spec.name}",
+            ],
+        )
 
 
 def pause(cluster: Cluster, console: Steps) -> bool:
@@ -213,7 +218,6 @@ def start_and_wait(
     cluster.require_finished(ignore=["upgrade", "add-node"])
     if certificates.renew(cluster, console):
         has_changed = True
-    control_planes = of_role(cluster.nodes, "control-plane")
     # Do not wait if a fault has removed the API servers' manifests: the API cannot come back.
     if leftover_error and not outage.has_api_manifest(cluster) and not outage.is_api_ready(cluster):
         raise leftover_error
@@ -226,18 +230,13 @@ def start_and_wait(
     # All nodes were running already, yet the API is down. Restart the kubelets.
     if not has_changed and not outage.is_api_ready(cluster):
         has_changed = True
-        # Spare kubelets that have only just started, as after a reboot of the host.
-        stuck_nodes = [
-            node for node in control_planes if not outage.is_starting(node, cluster.slow)
-        ]
-        if stuck_nodes:
-            message = "the API does not respond: restarted the kubelets of its control planes"
-            with console.step(message):
-                _change_in_parallel(stuck_nodes, _restart_kubelet)
+        _restart_stuck_kubelets(cluster, console)
 
-    def register(api: Kube) -> None:
+    def register_deleted_nodes(api: Kube) -> None:
         if not fault_journals.has_lab(cluster.spec.name):
-            deleted_nodes.register_again(cluster.spec, cluster.nodes, api, console, cluster.slow)
+            deleted_nodes.register_again(
+                cluster.spec, cluster.nodes, api, console, cluster.slowdown
+            )
 
     wait_until_whole(
         cluster,
@@ -246,10 +245,22 @@ def start_and_wait(
         since=began_at,
         resumed=_names_in_state(old_states, "paused"),
         within=within,
-        once_responding=register,
-        suspect=fault_journals.suspect(leftover_error, cluster.limit(outage.STARTING)),
+        once_responding=register_deleted_nodes,
+        suspect=fault_journals.blame_after(leftover_error, cluster.limit(outage.STARTING)),
     )
     return has_changed
+
+
+def _restart_stuck_kubelets(cluster: Cluster, console: Steps) -> None:
+    """Restart the control planes' kubelets, except those that have only just started."""
+    control_planes = of_role(cluster.nodes, "control-plane")
+    stuck_nodes = [
+        node for node in control_planes if not outage.is_starting(node, cluster.slowdown)
+    ]
+    if stuck_nodes:
+        message = "the API does not respond: restarted the kubelets of its control planes"
+        with console.step(message):
+            _change_in_parallel(stuck_nodes, _restart_kubelet)
 
 
 def _restart_kubelet(node: Node) -> None:
@@ -321,8 +332,8 @@ def wait_until_whole(
         since += node_clock.ahead(control_planes[0])
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
     node_names = names(of_role(cluster.nodes, *KUBERNETES))
-    flannel = cluster.spec.has_flannel
-    is_starting = any(outage.is_starting(node, cluster.slow) for node in control_planes)
+    has_flannel = cluster.spec.has_flannel
+    is_starting = any(outage.is_starting(node, cluster.slowdown) for node in control_planes)
     # Finds out why system pods are missing, for the error message.
     missing_pods = MissingPods(
         api,
@@ -344,11 +355,11 @@ def wait_until_whole(
             because=lambda: suspect() or outage.find_cause(cluster),
         )
     once_responding(api)
-    with console.step(checks.goal(flannel=flannel)):
+    with console.step(checks.goal(flannel=has_flannel)):
         until(
             lambda: look(api),
             lambda snapshot: is_whole(
-                snapshot, node_names, booted, since, resumed, flannel=flannel
+                snapshot, node_names, booted, since, resumed, flannel=has_flannel
             ),
             every=0.3,
             within=max(1.0, within - (time.monotonic() - began_at)),
@@ -386,6 +397,7 @@ def is_whole(
     results = [
         checks.heard_since(seen.heartbeats, interrupted_nodes, since),
         checks.cluster_ready(wanted, flannel=flannel)(seen.cluster),
+        # A result is (whether the check passed, a description of the state).
         checks.started_since(restarted_pods, since) if booted_nodes else (True, "no node was off"),
         checks.led_since(seen.leaders, since) if resumed else (True, "no node was paused"),
     ]
@@ -405,7 +417,7 @@ def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> No
     is_whole_cluster_affected = set(states(cluster).values()) == wrong_states
     if is_whole_cluster_affected:
         message = f"the cluster {name} is {description}"
-    elif quorum_error := outage.without_majority(cluster):
+    elif quorum_error := outage.find_lost_quorum(cluster):
         message = quorum_error.what
     else:
         message = f"nodes of {name} are {description}"

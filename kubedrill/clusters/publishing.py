@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
 
 
-def publisher(
+def make_publisher(
     cluster: Cluster, merge: bool, unwritten: list[KubedrillError]
 ) -> Callable[[str], str]:
     """Return a callback that turns the text of admin.conf into a kubeconfig for this machine.
@@ -44,7 +44,7 @@ def publisher(
     return publish
 
 
-def not_updated(name: str, error: KubedrillError) -> KubedrillError:
+def build_update_error(name: str, error: KubedrillError) -> KubedrillError:
     """Return the error that says how to update the user's kubeconfig later.
 
     The cluster itself works.
@@ -128,7 +128,7 @@ def remove(name: str) -> bool:
     return any(were_removed)
 
 
-def published() -> list[str]:
+def list_published() -> list[str]:
     """Return the names of the clusters that the user's kubeconfig has."""
     names: list[str] = []
     for path in kubeconfig_files.listed():
@@ -142,3 +142,9 @@ def _find_file_with(name: str) -> Path | None:
         if name in kubeconfig.entries(path):
             return path
     return None
+
+
+# Names of earlier releases.
+published = list_published
+not_updated = build_update_error
+publisher = make_publisher

@@ -1,8 +1,8 @@
 """Check that the host can run a new cluster, and choose subnets that are free on it.
 
 `invoke up` calls these functions before it creates nodes: `require_*` functions raise if something
-is missing, and `tell_*` functions print a note. `invoke doctor` shows some of the same checks as
-rows of its table (`findings`).
+is missing, and `report_*` functions print a note. `invoke doctor` shows some of the same checks as
+rows of its table (`list_doctor_findings`).
 
 Docker's host may be another machine or a VM. If this machine cannot reach containers at their own
 addresses, Docker is called remote, and the nodes are reached through an HTTP proxy in their
@@ -50,7 +50,7 @@ def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
 
 
 @old_parameters(engine="docker")
-def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
+def require_privileged_containers(docker: Docker, missing: frozenset[str]) -> None:
     """Raise if Docker refuses to start containers with the privileges of a node.
 
     This takes a second.
@@ -62,7 +62,7 @@ def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
 
 
 @old_parameters(engine="docker")
-def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
+def ensure_inspection_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """If Docker is remote, build the base image of nodes early, unless a suitable image exists.
 
     kubedrill inspects a remote host's memory and routes from a container, which needs an image.
@@ -78,15 +78,15 @@ def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
         build.ensure_base(docker, console.say)
 
 
-def require_proxy(docker: Docker, spec: ClusterSpec, listed: parts.Parts) -> None:
+def require_proxy(docker: Docker, spec: ClusterSpec, node_parts: parts.Parts) -> None:
     """Raise if Docker is remote, and the node image lacks the proxy that leads to the nodes.
 
     Args:
-        listed: the software that the nodes were built with. Empty if it is unknown.
+        node_parts: the software that the nodes were built with. Empty if it is unknown.
     """
     if (
-        listed
-        and not parts.find(listed, parts.PROXY)
+        node_parts
+        and not parts.find(node_parts, parts.PROXY)
         and spec.kind.shares_kernel
         and daemon_host.is_remote(docker)
     ):
@@ -104,7 +104,7 @@ def require_proxy(docker: Docker, spec: ClusterSpec, listed: parts.Parts) -> Non
         )
 
 
-def tell_open_ports(
+def report_open_ports(
     provider: Provider, docker: Docker, spec: ClusterSpec, console: Reporter
 ) -> None:
     """Say at which addresses a cluster's ports are published, and who else reaches them."""
@@ -122,7 +122,7 @@ def tell_open_ports(
         )
 
 
-def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
+def report_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
     """Print a note if `vm.driver: auto` falls back from KVM to VirtualBox or emulation."""
     if spec.provider != VMS or spec.vm.driver != "auto":
         return
@@ -142,7 +142,7 @@ def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
 
 
 @old_parameters(engine="docker")
-def require_room(
+def require_memory_and_disk(
     docker: Docker, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None
 ) -> None:
     """Raise if the host of the nodes lacks the memory or disk space for a cluster.
@@ -211,14 +211,14 @@ def with_free_subnets(
         InvalidSpec: the user chose a subnet that has a name server of this host.
     """
     clashes = _find_subnet_clashes(spec, host or DockerHost())
-    settled_spec = subnets.settled(spec, clashes)
+    adjusted_spec = subnets.settled(spec, clashes)
     for clash in clashes:
         console.say(str(clash))
-    return settled_spec
+    return adjusted_spec
 
 
 @old_parameters(engine="docker")
-def node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Network:
+def choose_node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Network:
     """Return a free /24 for the nodes of a new cluster."""
     host = read_docker_host(docker, spec)
     taken = [
@@ -228,12 +228,14 @@ def node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Ne
         *map(IPv4Network, host.nameservers()),
     ]
     if spec.provider == VMS and vm_drivers.choose(spec.vm.driver) == vm_drivers.VIRTUALBOX:
-        return _virtualbox_subnet(taken, host.networks())
+        return _choose_virtualbox_subnet(taken, host.networks())
     pools = subnets.docker_pools(docker.info()) if spec.kind.shares_kernel else ()
     return subnets.free_subnet(taken, host.networks(), pools)
 
 
-def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Network]) -> IPv4Network:
+def _choose_virtualbox_subnet(
+    taken: Sequence[IPv4Network], routes: Sequence[IPv4Network]
+) -> IPv4Network:
     """Return a free /24 in the ranges that VirtualBox allows for host-only networks."""
     allowed = virtualbox.allowed_ranges()
     networks = virtualbox.VBox().host_only_networks()
@@ -256,7 +258,7 @@ def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Networ
 
 
 @old_parameters(engine="docker")
-def findings(
+def list_doctor_findings(
     provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]
 ) -> list[DoctorFinding]:
     """Return the rows of `invoke doctor` about privileged containers, the API and subnets.
@@ -304,13 +306,14 @@ def _api_row(location: docker_check.DockerLocation) -> DoctorFinding:
 def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> DoctorFinding:
     clashes = _find_subnet_clashes(spec, read_docker_host(docker, spec))
     try:
+        # `settled` is the spec with free subnets in place of those that clash.
         settled = subnets.settled(spec, clashes)
-        nodes = node_subnet(provider, docker, settled)
+        node_subnet = choose_node_subnet(provider, docker, settled)
     except KubedrillError as error:
         return DoctorFinding(
             "addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo)
         )
-    summary = f"nodes {nodes}, pods {settled.pod_subnet}, Services {settled.service_subnet}"
+    summary = f"nodes {node_subnet}, pods {settled.pod_subnet}, Services {settled.service_subnet}"
     return DoctorFinding("addresses", summary, "ok", "; ".join(map(str, clashes)))
 
 
@@ -321,6 +324,10 @@ def _find_subnet_clashes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnet
 
 
 # Names of earlier releases.
+findings = list_doctor_findings
+node_subnet = choose_node_subnet
+require_room = require_memory_and_disk
+require_image = ensure_inspection_image
 computer = read_docker_host
 require_usable_engine = require_usable_docker
-require_willing_engine = require_willing_docker
+require_willing_engine = require_privileged_containers

@@ -3,8 +3,8 @@
 A build is the node image plus the preloaded images of one Kubernetes version. A source is where the
 nodes' software comes from: 'packages' (the official binaries and images), 'conda-forge' (prebuilt
 binaries) or 'modules' (compiled from Go modules). A build can succeed and still be broken, so it is
-unproven until its first cluster has come up. `invoke up` runs that bring-up inside `on_trial`,
-which records the outcome. After a failure, the next `up` prefers another source.
+unproven until its first cluster has come up. `invoke up` runs that bring-up inside
+`record_outcome`. After a failure, the next `up` prefers another source.
 """
 
 from __future__ import annotations
@@ -33,17 +33,17 @@ def describe_settings(spec: ClusterSpec) -> str:
     settings' fault rather than the build's.
     """
     default_spec = ClusterSpec()
-    harmless = {"name", "kubernetes", "pod_subnet", "service_subnet", "load_balancer"}
+    harmless_fields = {"name", "kubernetes", "pod_subnet", "service_subnet", "load_balancer"}
     if spec.workers < default_spec.workers:
-        harmless.add("workers")
+        harmless_fields.add("workers")
     defaults = default_spec.model_dump(mode="json")
-    values = spec.model_dump(mode="json", exclude=harmless)
+    values = spec.model_dump(mode="json", exclude=harmless_fields)
     changed_values = {key: value for key, value in values.items() if value != defaults[key]}
     return json.dumps(changed_values, sort_keys=True) if changed_values else first_clusters.PLAIN
 
 
 @contextlib.contextmanager
-def on_trial(
+def record_outcome(
     built: build.Built | None, requested_spec: ClusterSpec, *, keep: bool
 ) -> Iterator[None]:
     """Record whether the bring-up of a new cluster in the `with` block succeeds.
@@ -51,7 +51,7 @@ def on_trial(
     If the build may have caused a failure, add advice to the error.
 
     Args:
-        built: the build on trial. If None, as for VMs and existing clusters, nothing is recorded.
+        built: the nodes' build. If None, as for VMs and existing clusters, nothing is recorded.
         requested_spec: the cluster's settings, before an exact Kubernetes version was chosen.
         keep: whether the nodes stay after a failure, so that the user must remove them first.
     """
@@ -66,9 +66,9 @@ def on_trial(
 
 
 def _may_be_cause(built: build.Built, error: KubedrillError) -> bool:
+    """Return whether the build may be to blame for an error."""
     # Never blame a build from `invoke build --load`. The user chose it, and may be offline, with no
     # other source to turn to.
-    """Return whether the build may be to blame for an error."""
     if built.store.volume in loaded.names():
         return False
     cause: BaseException | None = error
@@ -88,16 +88,10 @@ def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -
     # download. A typo in a flag must not lead to a long compilation.
     if user_settings and source != build.CONDA_FORGE:
         return ()
-    # `note_failure` returns False if this build has started a cluster before.
-    if not first_clusters.note_failure(built, user_settings) or source is None:
+    is_unproven = first_clusters.note_failure(built, user_settings)
+    if not is_unproven or source is None:
         return ()
-    command = f"invoke up --source {source}"
-    if version != versions.DEFAULT:
-        command += f" --kubernetes {version.removeprefix(versions.ABOUT)}"
-    if requested_spec.name != DEFAULT_CLUSTER:
-        command += f" --name {requested_spec.name}"
-    if keep:
-        command = f"invoke down --name {requested_spec.name} && {command}"
+    command = _format_retry_command(requested_spec, source, are_nodes_kept=keep)
     if user_settings:
         return (
             "if your settings are not the cause, take the next source, "
@@ -107,3 +101,16 @@ def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -
         f"no cluster has come up from this build of {built.source}; "
         f"take the next source: {command}",
     )
+
+
+def _format_retry_command(spec: ClusterSpec, source: str, *, are_nodes_kept: bool) -> str:
+    """Return the command line that creates the cluster again from another source."""
+    version = spec.wanted_kubernetes()
+    command = f"invoke up --source {source}"
+    if version != versions.DEFAULT:
+        command += f" --kubernetes {version.removeprefix(versions.ABOUT)}"
+    if spec.name != DEFAULT_CLUSTER:
+        command += f" --name {spec.name}"
+    if are_nodes_kept:
+        command = f"invoke down --name {spec.name} && {command}"
+    return command

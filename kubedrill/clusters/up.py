@@ -1,8 +1,8 @@
 """Create a cluster, or repair an existing one: `invoke up`.
 
-`up_while_locked` is the main function. It finds the nodes that exist, builds the images for the
-missing ones, runs the bring-up (creating nodes and running kubeadm, see `BringUp`), and installs
-add-ons. Running it again is safe: nodes that have joined are kept.
+`up` locks the cluster, and `_UpRun.run` then lists the phases: find the nodes that exist, build
+the images for the missing ones, run the bring-up (`BringUp` creates nodes and runs kubeadm), and
+install add-ons. Running `up` again is safe: nodes that have joined are kept.
 
 Terms in this file:
 
@@ -12,7 +12,6 @@ Terms in this file:
 - A provider runs the nodes: as Docker containers, as Vagrant VMs, or as pods of another cluster.
 - The image store is a Docker volume with the unpacked container images and the binaries of one
   Kubernetes version. Nodes mount it instead of pulling images.
-- `existing` holds the nodes that have joined, and `reset` those on which `kubeadm reset` ran.
 - A twin is a cluster whose settings were imported from production (`spec.imported`).
 
 Modules that are needed late or rarely are imported inside functions, so that `up` starts fast.
@@ -22,8 +21,8 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import old_parameters
@@ -32,7 +31,12 @@ from kubedrill.bootstrap import bare_nodes, node_specs
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.bootstrap.repair import losses
-from kubedrill.bootstrap.repair.existing import examine, prepare_repair, remove_remains
+from kubedrill.bootstrap.repair.existing import (
+    ExistingNodes,
+    examine,
+    prepare_repair,
+    remove_remains,
+)
 from kubedrill.bootstrap.steps import user_settings
 from kubedrill.clusters import fault_journals, publishing, surroundings, unproven_builds, up_plan
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
@@ -40,7 +44,7 @@ from kubedrill.clusters.health import host_sysctls, logs
 from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.config import versions
 from kubedrill.config.network_plugin import NetworkPlugin
-from kubedrill.config.node_kinds import CONTAINERS, PODS, VMS
+from kubedrill.config.node_kinds import PODS, VMS
 from kubedrill.config.node_settings import skew_problems
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError, NotFound
@@ -109,8 +113,11 @@ def up(
         if bare:
             _require_new(platform.provider, spec)
         leftover_error = None
-        if fault_journals.find_left(spec.name) and spec.name in platform.provider.clusters():
-            leftover_error = fault_journals.announce_left(spec.name, console.say)
+        if (
+            fault_journals.find_leftover_faults(spec.name)
+            and spec.name in platform.provider.clusters()
+        ):
+            leftover_error = fault_journals.announce_leftover_faults(spec.name, console.say)
         return up_while_locked(
             platform,
             spec,
@@ -160,136 +167,273 @@ def up_while_locked(
         leftover_error: if a killed drill has left faults in the cluster, the error that blames
             them. It is raised if the cluster does not become ready.
     """
-    provider = platform.provider
     if merge:
         publishing.require_writable(spec.name)
     surroundings.require_usable_docker(platform.docker, spec)
-
     # Find out which nodes exist. Raise if a node that must be replaced has the user's data.
-    data_guard = functools.partial(_require_no_data, provider, spec, console, delete_data)
-    survey = examine(provider, spec, data_guard)
-    is_new = survey.is_new
-    existing = survey.joined
-    reset = survey.reset
-    spec = _with_stored_version(platform, spec) if existing else _choose_version_for_workers(spec)
-    describe_plan = functools.partial(up_plan.describe, spec, survey, merge=merge, bare=bare)
-    wanted_version = spec.version() if existing else spec.wanted_kubernetes()
-    # Prepare everything that is needed before nodes are created. A dry run stops here, with its
-    # plan, if something would have to be built or removed.
-    with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
-        installer = _prepare_plugin(platform, spec, console, existing)
-        if installer and is_new:
-            # Store the plugin's replaced values with the spec, so that they can be shown later.
-            imported = spec.imported.with_files({}, installer.changes)
-            spec = spec.model_copy(update={"imported": imported})
-        remove_remains(provider, spec.name, survey, console)
-        if not existing:
-            spec = _fit_to_host(platform, spec, console)
-        requested_spec = spec
-        images = _ensure_images_for_new_nodes(
-            platform, spec, console, source, {**existing, **reset}
-        )
-    if dry_run.is_on():
-        # Make the two checks with which `_create_network` begins, only for their errors.
-        if is_new:
-            _read_provider_settings(provider, spec, images)
-            surroundings.node_subnet(provider, platform.docker, spec)
-        dry_run.stop_before_change(*describe_plan(version=_version_of(images)))
-    prepare_repair(provider, spec, survey, console)
+    data_guard = functools.partial(_require_no_data, platform.provider, spec, console, delete_data)
+    existing_nodes = examine(platform.provider, spec, data_guard)
+    return _UpRun(
+        platform,
+        spec,
+        console,
+        existing_nodes,
+        source=source,
+        keep_after_failure=keep,
+        merge_kubeconfig=merge,
+        is_bare=bare,
+        user_manifests=UserManifests(manifests, console),
+        on_api_serving=once_serving,
+        list_control_plane_files=plane_files,
+        leftover_error=leftover_error,
+    ).run()
 
-    # Create the missing nodes, and let them join.
-    stopwatch = cpu.Stopwatch()
-    kubeconfig_errors: list[KubedrillError] = []
-    user_manifests = UserManifests(manifests, console)
-    try:
-        if is_new:
-            spec = spec.with_version(_version_of(images))
-            _create_network(platform, spec, images, {"install": "by hand"} if bare else {})
-        cluster = attach(provider, spec.name)
-        restore_volumes = None
-        if existing:
-            restore_volumes = _start_existing(
-                platform, cluster, existing, reset, console, leftover_error
+
+@dataclass
+class _UpRun:
+    """One run of `up`. Most fields are the arguments of `up_while_locked`.
+
+    Args:
+        spec: the requested settings. The phases fill in the exact version and free subnets.
+        existing: the nodes from before this run. `joined` has those that belong to the cluster,
+            and `reset` those on which `kubeadm reset` ran, both by name.
+        kubeconfig_errors: failures to update the user's kubeconfig. The cluster works despite
+            them, so the first one is raised only at the end.
+    """
+
+    platform: Platform
+    spec: ClusterSpec
+    console: Reporter
+    existing: ExistingNodes
+    source: str
+    keep_after_failure: bool
+    merge_kubeconfig: bool
+    is_bare: bool
+    user_manifests: UserManifests
+    on_api_serving: Callable[[Node], None] | None
+    list_control_plane_files: Callable[[ClusterSpec], Sequence[File]] | None
+    leftover_error: Hopeless | None
+    kubeconfig_errors: list[KubedrillError] = field(default_factory=list)
+
+    def run(self) -> Cluster:
+        """Create or repair the cluster, and return it."""
+        provider = self.platform.provider
+        images, plugin_installer = self._prepare()
+        requested_spec = self.spec  # a new cluster has no exact Kubernetes version yet
+        prepare_repair(provider, self.spec, self.existing, self.console)
+
+        stopwatch = cpu.Stopwatch()
+        with self._clean_up_on_failure():
+            if self.existing.is_new:
+                self._record_new_cluster(images)
+            cluster = self._attach()
+            restore_volumes = self._start_existing(cluster) if self.existing.joined else None
+            steps = self._configure_bring_up(cluster, images, plugin_installer)
+            if self.is_bare:
+                steps.create_bare_nodes()
+                self._report_open_ports()
+                return self._attach()
+            self._run_bring_up(steps, cluster, images, requested_spec)
+        time_taken = stopwatch.taken()
+
+        cluster = self._attach()
+        if restore_volumes is None:  # the cluster is new
+            _add_to_history(self.platform, self.spec, cluster, time_taken)
+        else:
+            restore_volumes(cluster)
+            _equip_new_nodes(cluster, self.existing.joined, self.console)
+            cluster = _end_add_node(provider, cluster, self.kubeconfig_errors)
+        self._warn_about_host_sysctls(cluster)
+        _install_add_ons(self.platform, self.spec, cluster, self.existing.joined, self.console)
+        self._report_open_issues(cluster)
+        self.user_manifests.finish(cluster)
+        return cluster
+
+    def _prepare(self) -> tuple[NodeImages, PluginInstaller | None]:
+        """Complete the spec, check the host, and build images. A dry run ends here.
+
+        Return the images for new nodes, and the installer of the user's network plugin, if any.
+        """
+        platform = self.platform
+        if self.existing.joined:
+            self.spec = _with_stored_version(platform, self.spec)
+            wanted_version = self.spec.version()
+        else:
+            self.spec = _choose_version_for_workers(self.spec)
+            wanted_version = self.spec.wanted_kubernetes()
+        describe_plan = functools.partial(
+            up_plan.describe,
+            self.spec,
+            self.existing,
+            merge=self.merge_kubeconfig,
+            bare=self.is_bare,
+        )
+        # If something would have to be built or removed, a dry run ends inside this block.
+        with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
+            plugin_installer = self._prepare_plugin()
+            remove_remains(platform.provider, self.spec.name, self.existing, self.console)
+            if not self.existing.joined:
+                self.spec = _fit_to_host(platform, self.spec, self.console)
+            images = _ensure_images_for_new_nodes(
+                platform, self.spec, self.console, self.source, self._list_kept_nodes()
+            )
+        if dry_run.is_on():
+            if self.existing.is_new:
+                # Discard the results: a dry run only needs the errors that these calls can raise.
+                _read_provider_settings(platform.provider, self.spec, images)
+                surroundings.choose_node_subnet(platform.provider, platform.docker, self.spec)
+            change, details = describe_plan(version=_version_of(images))
+            dry_run.stop_before_change(change, details)
+        return images, plugin_installer
+
+    def _prepare_plugin(self) -> PluginInstaller | None:
+        """Validate the user's network plugin, and return its installer; None if there is none."""
+        if not isinstance(self.spec.network, NetworkPlugin):
+            return None
+        from kubedrill.clusters.network_plugin import install
+
+        joined_nodes = self.existing.joined
+        # A cluster that has been ready once has its plugin already.
+        is_installed = losses.was_ready(list(joined_nodes.values()))
+        installer = install.prepare(
+            self.platform, self.spec, self.console, joined_nodes, is_installed=is_installed
+        )
+        if self.existing.is_new:
+            # Store the plugin's replaced values with the spec, so that they can be shown later.
+            imported = self.spec.imported.with_files({}, installer.changes)
+            self.spec = self.spec.model_copy(update={"imported": imported})
+        return installer
+
+    @contextlib.contextmanager
+    def _clean_up_on_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as error:
+            keep_nodes = self.keep_after_failure or bool(self.existing.joined)
+            _clean_up(self.platform.provider, self.spec.name, self.console, error, keep=keep_nodes)
+            raise
+
+    def _record_new_cluster(self, images: NodeImages) -> None:
+        """Fix the exact Kubernetes version, and create the network, which stores the record."""
+        self.spec = self.spec.with_version(_version_of(images))
+        unfinished: dict[Task, str] = {"install": "by hand"} if self.is_bare else {}
+        _create_network(self.platform, self.spec, images, unfinished)
+
+    def _start_existing(self, cluster: Cluster) -> Callable[[Cluster], None]:
+        """Start an existing cluster if necessary, and make sure that its API can respond.
+
+        Return a function to call after the repair. It restores the volumes of replaced nodes.
+        """
+        from kubedrill.clusters import lifecycle
+        from kubedrill.clusters.data import lost_volumes
+        from kubedrill.clusters.health import outage
+
+        kept_nodes = self._list_kept_nodes()
+        are_all_running = len(cluster.running()) == len(kept_nodes)
+        have_all_joined = len(self.existing.joined) == cluster.spec.count_nodes()
+        reset_nodes = self.existing.reset.values()
+        if have_all_joined and not (are_all_running and outage.is_api_ready(cluster)):
+            # The cluster was stopped, or needs repair. At first its API still reports the nodes as
+            # they were before, so wait for new reports.
+            lifecycle.start_and_wait(cluster, self.console, leftover_error=self.leftover_error)
+        elif (
+            self.leftover_error
+            and not outage.has_api_manifest(cluster)
+            and not outage.is_api_ready(cluster)
+        ):
+            # A drill's fault has removed the API servers' manifests, so waiting is pointless.
+            raise self.leftover_error
+        elif are_all_running and all(node.role == "worker" for node in reset_nodes):
+            # Skip this check if a control plane or etcd node was reset. That takes its member out
+            # of etcd, and `examine` has checked the quorum already.
+            outage.require_api(cluster)
+        old_volumes = lost_volumes.survey_before_replacement(cluster, kept_nodes)
+
+        def restore_volumes(repaired_cluster: Cluster) -> None:
+            lost_volumes.restore_after_replacement(
+                self.platform.docker, repaired_cluster, kept_nodes, old_volumes, self.console
             )
 
-        # Configure the bring-up with the user's own settings, files and callbacks.
-        full_spec = user_settings.add_lines(cluster.spec, spec)
-        steps = bring_up(platform, replace(cluster, spec=full_spec), images, console, existing)
-        steps.reset = reset
-        steps.plane_files = [
-            *user_settings.list_files(spec, existing),
-            *(plane_files(spec) if plane_files else ()),
-        ]
-        steps.suspect = fault_journals.suspect(
-            leftover_error, cluster.limit(_BLAME_FAULTS_AFTER_SECONDS)
+        return restore_volumes
+
+    def _configure_bring_up(
+        self, cluster: Cluster, images: NodeImages, plugin_installer: PluginInstaller | None
+    ) -> BringUp:
+        """Return the bring-up, with the user's own settings, files and callbacks."""
+        joined_nodes = self.existing.joined
+        full_spec = user_settings.add_lines(cluster.spec, self.spec)
+        steps = bring_up(
+            self.platform, replace(cluster, spec=full_spec), images, self.console, joined_nodes
         )
-        if installer:
-            steps.install_plugin = functools.partial(installer.install, spec)
-        elif spec.control_planes == 1:
+        steps.reset = self.existing.reset
+        control_plane_files = list(user_settings.list_files(self.spec, joined_nodes))
+        if self.list_control_plane_files:
+            control_plane_files += self.list_control_plane_files(self.spec)
+        steps.plane_files = control_plane_files
+        blame_seconds = cluster.limit(_BLAME_FAULTS_AFTER_SECONDS)  # longer on slow nodes
+        steps.suspect = fault_journals.blame_after(self.leftover_error, blame_seconds)
+        if plugin_installer:
+            steps.install_plugin = functools.partial(plugin_installer.install, self.spec)
+        elif self.spec.control_planes == 1:
             # Apply manifests early only with one control plane. Further control planes join
             # without their taint, and the user's pods could be scheduled on them.
-            steps.once_serving = once_serving or user_manifests.apply_early
-        if bare:
-            steps.create_bare_nodes()
-            surroundings.tell_open_ports(provider, platform.docker, spec, console)
-            return attach(provider, spec.name)
-        with unproven_builds.on_trial(images.built if is_new else None, requested_spec, keep=keep):
-            steps.run(publishing.publisher(cluster, merge, kubeconfig_errors))
+            steps.once_serving = self.on_api_serving or self.user_manifests.apply_early
+        return steps
+
+    def _run_bring_up(
+        self, steps: BringUp, cluster: Cluster, images: NodeImages, requested_spec: ClusterSpec
+    ) -> None:
+        """Create the missing nodes, and let them join."""
+        # Note whether a new cluster comes up, so that the next `up` can avoid a broken build.
+        build_to_judge = images.built if self.existing.is_new else None
+        with unproven_builds.record_outcome(
+            build_to_judge, requested_spec, keep=self.keep_after_failure
+        ):
+            publish_kubeconfig = publishing.make_publisher(
+                cluster, self.merge_kubeconfig, self.kubeconfig_errors
+            )
+            steps.run(publish_kubeconfig)
         # A twin also gets the settings that were edited by hand on production's nodes.
-        if spec.imported.like:
+        is_twin = bool(self.spec.imported.like)
+        if is_twin:
             from kubedrill.clusters import hand_edits
 
-            hand_edits.apply(attach(provider, spec.name), console)
-    except BaseException as error:
-        _clean_up(provider, spec.name, console, error, keep=keep or bool(existing))
-        raise
+            hand_edits.apply(self._attach(), self.console)
 
-    # The cluster works. A new cluster's time goes into the history; in a repaired cluster, the new
-    # nodes get the volumes, images and settings of the old ones.
-    time_taken = stopwatch.taken()
-    cluster = attach(provider, spec.name)
-    if restore_volumes is None:
-        _add_to_history(platform, spec, cluster, time_taken)
-    else:
-        restore_volumes(cluster)
-        _equip_new_nodes(cluster, existing, console)
-        cluster = _end_add_node(provider, cluster, kubeconfig_errors)
-    # Warn if the user's pods could change the host's sysctls.
-    if existing or spec.network == "none":
-        first_node = cluster.node(spec.node_keys()[0])
-        for line in host_sysctls.describe_danger(spec, first_node):
-            console.say(line)
-    _install_add_ons(platform, spec, cluster, existing, console)
+    def _warn_about_host_sysctls(self, cluster: Cluster) -> None:
+        """Warn if the user's pods could change the kernel settings of the host."""
+        if self.existing.joined or self.spec.network == "none":
+            first_node = cluster.node(self.spec.node_keys()[0])
+            for line in host_sysctls.describe_danger(self.spec, first_node):
+                self.console.say(line)
 
-    if cluster.upgrading:
-        unfinished_upgrade = record.describe(spec.name, "upgrade", cluster.upgrading)
-        console.say(f"{spec.name} has an {unfinished_upgrade}")
-    surroundings.tell_open_ports(provider, platform.docker, spec, console)
-    if kubeconfig_errors:
-        raise publishing.not_updated(spec.name, kubeconfig_errors[0])
-    user_manifests.finish(cluster)
-    return cluster
+    def _report_open_issues(self, cluster: Cluster) -> None:
+        """Mention an unfinished upgrade and open ports. Raise if the kubeconfig is out of date."""
+        name = self.spec.name
+        if cluster.upgrading:
+            unfinished_upgrade = record.describe(name, "upgrade", cluster.upgrading)
+            self.console.say(f"{name} has an {unfinished_upgrade}")
+        self._report_open_ports()
+        if self.kubeconfig_errors:
+            raise publishing.build_update_error(name, self.kubeconfig_errors[0])
+
+    def _report_open_ports(self) -> None:
+        platform = self.platform
+        surroundings.report_open_ports(platform.provider, platform.docker, self.spec, self.console)
+
+    def _list_kept_nodes(self) -> dict[str, Node]:
+        """Return, by name, the existing nodes that this run does not replace."""
+        return {**self.existing.joined, **self.existing.reset}
+
+    def _attach(self) -> Cluster:
+        """Read the cluster's current record and nodes from its provider."""
+        return attach(self.platform.provider, self.spec.name)
 
 
 def _version_of(images: NodeImages) -> str:
     """Return the Kubernetes version of the nodes that are made from these images."""
     # `stores` has a single entry: {Kubernetes version: its image store}.
     return next(iter(images.stores))
-
-
-def _prepare_plugin(
-    platform: Platform, spec: ClusterSpec, console: Reporter, existing: Mapping[str, Node]
-) -> PluginInstaller | None:
-    """Return the installer of the user's network plugin, if the spec names one.
-
-    Raise if it cannot be used.
-    """
-    if not isinstance(spec.network, NetworkPlugin):
-        return None
-    from kubedrill.clusters.network_plugin import install
-
-    is_installed = losses.was_ready(list(existing.values()))
-    return install.prepare(platform, spec, console, existing, is_installed=is_installed)
 
 
 def _with_stored_version(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
@@ -300,17 +444,17 @@ def _with_stored_version(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
 def _fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
     """Raise if the host cannot run a new cluster. Return its spec with subnets that are free."""
     surroundings.require_limits(platform.docker, spec, console)
-    surroundings.require_image(platform.docker, spec, console)
-    surroundings.tell_vm_driver(spec, console)
+    surroundings.ensure_inspection_image(platform.docker, spec, console)
+    surroundings.report_vm_driver(spec, console)
     is_built = build.is_built(platform.docker, spec.wanted_kubernetes())
     if not is_built:
         system_errors.require_writable(paths.cache())
-        surroundings.require_willing_docker(platform.docker, platform.missing)
+        surroundings.require_privileged_containers(platform.docker, platform.missing)
         console.say(
             "nodes must be built first. If you have a saved build, press Ctrl-C: "
             "invoke build --load FILE"
         )
-    surroundings.require_room(platform.docker, spec, built=is_built)
+    surroundings.require_memory_and_disk(platform.docker, spec, built=is_built)
     docker_host = surroundings.read_docker_host(platform.docker, spec)
     return surroundings.with_free_subnets(spec, console, docker_host)
 
@@ -322,9 +466,11 @@ def _choose_version_for_workers(spec: ClusterSpec) -> ClusterSpec:
     `versions.FIXED`). Raise if no version is within Kubernetes' version skew policy.
     """
     requested_version = spec.wanted_kubernetes()
+    kubelet_versions = [settings.kubernetes for settings in spec.nodes.values()]
+    has_pinned_kubelet = any(version not in ("", versions.PREVIOUS) for version in kubelet_versions)
     if requested_version not in versions.FIXED:
         require_supported_skew(spec, requested_version)
-    elif any(node.kubernetes not in ("", versions.PREVIOUS) for node in spec.nodes.values()):
+    elif has_pinned_kubelet:
         # What 'default' and 'previous' mean differs between sources, and might not suit these
         # workers. So pick the first definite version that does.
         is_default = requested_version == versions.DEFAULT
@@ -346,7 +492,7 @@ def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
         )
 
 
-def own_kubelet(
+def ensure_kubelet_bundle(
     platform: Platform, key: str, kubernetes: str, console: Reporter, *, prefer: str
 ) -> Bundle:
     """Return the binaries for a worker whose kubelet has another version than the cluster.
@@ -381,7 +527,7 @@ def _ensure_images_for_new_nodes(
     for key, settings in spec.nodes.items():
         if settings.kubernetes and f"{spec.name}-{key}" not in existing:
             kubelet_version = versions.of_worker(settings.kubernetes, version)
-            kubelets[key] = own_kubelet(
+            kubelets[key] = ensure_kubelet_bundle(
                 platform, key, kubelet_version, console, prefer=images.source
             )
     images = replace(images, kubelets=kubelets)
@@ -390,55 +536,20 @@ def _ensure_images_for_new_nodes(
     return images
 
 
-def _start_existing(
-    platform: Platform,
-    cluster: Cluster,
-    existing: dict[str, Node],
-    reset: dict[str, Node],
-    console: Reporter,
-    leftover_error: Hopeless | None,
-) -> Callable[[Cluster], None]:
-    """Start an existing cluster if necessary, and make sure that its API can respond.
-
-    Return a function to call after the repair. It restores the volumes of replaced nodes.
-    """
-    from kubedrill.clusters import lifecycle
-    from kubedrill.clusters.data import lost_volumes
-    from kubedrill.clusters.health import outage
-
-    kept_nodes = {**existing, **reset}
-    are_all_running = len(cluster.running()) == len(kept_nodes)
-    have_all_joined = len(existing) == cluster.spec.count_nodes()
-    if have_all_joined and not (are_all_running and outage.is_api_ready(cluster)):
-        # The cluster was stopped, or needs repair. At first its API still reports the nodes as they
-        # were before, so wait for new reports.
-        lifecycle.start_and_wait(cluster, console, leftover_error=leftover_error)
-    elif (
-        leftover_error and not outage.has_api_manifest(cluster) and not outage.is_api_ready(cluster)
-    ):
-        # A drill's fault has removed the API servers' manifests, so waiting is pointless.
-        raise leftover_error
-    elif are_all_running and all(node.role == "worker" for node in reset.values()):
-        # Skip this check if a control plane or etcd node was reset. That takes its member out of
-        # etcd, and `examine` has checked the quorum already.
-        outage.require_api(cluster)
-    old_volumes = lost_volumes.before_replacement(cluster, kept_nodes)
-    return lambda repaired_cluster: lost_volumes.after_replacement(
-        platform.docker, repaired_cluster, kept_nodes, old_volumes, console
-    )
-
-
 def _add_to_history(
     platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.Taken
 ) -> None:
     """Add the duration of a new cluster's bring-up to the history of measurements."""
     from kubedrill.results import history
 
-    machine = surroundings.read_docker_host(platform.docker, spec).words()
-    history.append(history.of_bring_up(spec, time_taken, machine, made=cluster.made))
+    host_description = surroundings.read_docker_host(platform.docker, spec).words()
+    history.append(
+        history.of_bring_up(spec, time_taken, host_description, made=cluster.measurement_tags)
+    )
     # Nodes that are pods can vanish with their disks, so note in the record that the cluster was
     # ready once.
-    if spec.kind.elsewhere:
+    are_nodes_pods = spec.kind.elsewhere
+    if are_nodes_pods:
         stored = record.load(platform.provider, spec.name)
         record.save(platform.provider, stored, replace(stored, was_ready=True))
 
@@ -454,28 +565,39 @@ def _install_add_ons(
     from kubedrill.clusters.add_ons import applications
 
     new_nodes = [node for node in cluster.nodes if node.name not in existing]
-    applications.provide(cluster, platform.docker, new_nodes, console)
+    applications.install_essentials(cluster, platform.docker, new_nodes, console)
     # Custom settings may forbid the add-ons' pods, so check that they start. Do this for a twin of
     # a kubeadm cluster, and for a new cluster with custom settings. In an existing cluster, the
     # user may have removed these pods on purpose.
     if spec.imported.is_kubeadms or (user_settings.has_any(spec) and not existing):
         applications.await_running(cluster, console)
     if spec.load_balancer:
-        applications.provide_addresses(cluster, addresses(platform.provider, spec.name), console)
-    # Hollow nodes are Node objects without a machine. The program kwok simulates their kubelets.
+        applications.install_metallb(cluster, addresses(platform.provider, spec.name), console)
     if spec.hollow:
-        from kubedrill.clusters.add_ons import hollow_nodes, upstream
-        from kubedrill.results import history
+        _add_hollow_nodes(platform, spec, cluster, console, is_new_cluster=not existing)
 
-        kwok = upstream.binary(cluster, hollow_nodes.COMPONENT, console.say)
-        api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
-        time_taken = hollow_nodes.add(spec, cluster.nodes, api, console, kwok)
-        if not existing:
-            machine = surroundings.read_docker_host(platform.docker, spec).words()
-            entry = history.of_bring_up(
-                spec, time_taken, machine, made=cluster.made, name=history.HOLLOW
-            )
-            history.append(entry)
+
+def _add_hollow_nodes(
+    platform: Platform,
+    spec: ClusterSpec,
+    cluster: Cluster,
+    console: Reporter,
+    *,
+    is_new_cluster: bool,
+) -> None:
+    """Add Node objects without a machine, whose kubelets the program kwok simulates."""
+    from kubedrill.clusters.add_ons import hollow_nodes, upstream
+    from kubedrill.results import history
+
+    kwok_binary = upstream.fetch_binary(cluster, hollow_nodes.COMPONENT, console.say)
+    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    time_taken = hollow_nodes.add(spec, cluster.nodes, api, console, kwok_binary)
+    if is_new_cluster:
+        host_description = surroundings.read_docker_host(platform.docker, spec).words()
+        entry = history.of_bring_up(
+            spec, time_taken, host_description, made=cluster.measurement_tags, name=history.HOLLOW
+        )
+        history.append(entry)
 
 
 def _require_no_data(
@@ -494,15 +616,15 @@ def _require_no_data(
     # Without a survey of the API, only the disks are searched. The API may never have started, or a
     # VM may be gone.
     with contextlib.suppress(node_data.NoSurvey, NotFound):
-        survey = node_data.Survey.of(provider.nodes(spec.name))
+        survey = node_data.Survey.read(provider.nodes(spec.name))
     for node in nodes:
         node_data.require_allowed(
-            node_data.on_disk(spec, node, survey),
+            node_data.list_data_on_disk(spec, node, survey),
             f"creating {node.name} again, whose join is unfinished,",
             f"invoke up --name {spec.name}",
             console,
             allowed=may_delete,
-            todo=node_data.how_to_copy(spec.name, node),
+            todo=node_data.suggest_backup(spec.name, node),
         )
 
 
@@ -521,7 +643,7 @@ def _equip_new_nodes(cluster: Cluster, existing: dict[str, Node], console: Repor
         if node.name not in existing or (cluster.adding and node != model_node)
     ]
     registry.point_like(model_node, new_nodes)
-    loaded_images.spread(cluster.spec.name, cluster.nodes, new_nodes, console)
+    loaded_images.copy_to_new_nodes(cluster.spec.name, cluster.nodes, new_nodes, console)
     addon_manager.spread(cluster, console.say)
 
 
@@ -546,8 +668,12 @@ def ensure_node_images(
 ) -> NodeImages:
     """Return the images that a cluster's nodes are created from. Build those that are missing."""
     existing_network = platform.provider.network(spec.name)
-    stored_source = existing_network.metadata.get(record.SOURCE, "") if existing_network else ""
-    version = versions.exact(spec.kubernetes) if existing_network else spec.wanted_kubernetes()
+    if existing_network:  # the cluster exists, so keep its source and its exact version
+        stored_source = existing_network.metadata.get(record.SOURCE, "")
+        version = versions.exact(spec.kubernetes)
+    else:
+        stored_source = ""
+        version = spec.wanted_kubernetes()
     settings = unproven_builds.describe_settings(spec)
     node_build = build.ensure(
         platform.docker,
@@ -559,20 +685,15 @@ def ensure_node_images(
         settings=settings,
     )
     surroundings.require_proxy(platform.docker, spec, node_build.store.parts)
-    image_makers: Mapping[str, Callable[[], NodeImages]] = {
-        CONTAINERS: lambda: replace(
-            node_specs.of_containers(
-                node_build, platform.missing, surroundings.read_docker_host(platform.docker, spec)
-            ),
-            proxy=proxy.of_docker(platform.docker.info()),
-            built=node_build,
-        ),
-        VMS: lambda: node_specs.of_vms(
-            platform.docker, node_build, console, driver_of(spec, existing_network)
-        ),
-        PODS: lambda: node_specs.of_pods(node_build, spec.host_cluster.image),
-    }
-    return image_makers[spec.provider]()
+    if spec.provider == VMS:
+        vm_driver = driver_of(spec, existing_network)
+        return node_specs.of_vms(platform.docker, node_build, console, vm_driver)
+    if spec.provider == PODS:
+        return node_specs.of_pods(node_build, spec.host_cluster.image)
+    docker_host = surroundings.read_docker_host(platform.docker, spec)
+    container_images = node_specs.of_containers(node_build, platform.missing, docker_host)
+    proxy_settings = proxy.of_docker(platform.docker.info())
+    return replace(container_images, proxy=proxy_settings, built=node_build)
 
 
 @old_parameters(place="platform", made="images")
@@ -618,7 +739,7 @@ def _create_network(
     provider_settings = _read_provider_settings(provider, spec, images)
     # Hold the lock until the network exists. Otherwise two processes could choose the same subnet.
     with in_turn("networks"):
-        subnet = surroundings.node_subnet(provider, platform.docker, spec)
+        subnet = surroundings.choose_node_subnet(provider, platform.docker, spec)
         # This machine reaches the API at a published port of 127.0.0.1 if possible, and otherwise
         # at the API endpoint's own address.
         if spec.kind.publishes_ports and record.PROXY not in provider_settings:

@@ -36,17 +36,22 @@ def describe(
         change += f", Kubernetes {version.removeprefix(versions.ABOUT)}"
     details = [] if survey.is_new else _describe_repairs(spec, survey)
     if survey.is_new and isinstance(spec.network, NetworkPlugin):
-        source = f"the chart {spec.network.chart}" if spec.network.chart else "its manifests"
-        # `without_places` shortens the paths of the files of values to their names.
-        if values := spec.network.without_places().values:
-            source += f" with {' and '.join(values)}"
-        kube_proxy_note = "" if spec.has_kube_proxy else ", and no kube-proxy"
-        details.append(f"it would install the network plugin from {source}{kube_proxy_note}")
+        details.append(_describe_plugin(spec.network, spec.has_kube_proxy))
     if bare:
         details.append("it would not run kubeadm")
     elif merge:
         details.append(f"it would make {spec.name} the current context of your kubeconfig")
     return change, details
+
+
+def _describe_plugin(plugin: NetworkPlugin, has_kube_proxy: bool) -> str:
+    source = f"the chart {plugin.chart}" if plugin.chart else "its manifests"
+    # `without_places` returns the plugin with file names in place of full paths.
+    values_files = plugin.without_places().values
+    if values_files:
+        source += f" with {' and '.join(values_files)}"
+    kube_proxy_note = "" if has_kube_proxy else ", and no kube-proxy"
+    return f"it would install the network plugin from {source}{kube_proxy_note}"
 
 
 def _describe_nodes(spec: ClusterSpec) -> str:
@@ -62,8 +67,8 @@ def _describe_nodes(spec: ClusterSpec) -> str:
 
 
 def _describe_repairs(spec: ClusterSpec, survey: ExistingNodes) -> list[str]:
-    # A key is a node's name without the cluster's name, such as 'worker-2'.
     """Return a line for each kind of repair that the nodes of an existing cluster need."""
+    # A key is a node's name without the cluster's name, such as 'worker-2'.
     keys = [*spec.etcd_keys(), *spec.node_keys()]
     if spec.control_planes > 1:
         keys.insert(0, "load-balancer")

@@ -29,13 +29,13 @@ _DIRECTORY = "/var/lib/kubedrill/apply"
 _ADMIN_CONF = "/etc/kubernetes/admin.conf"
 # Matches kubectl's errors that go away once another object exists: a namespace, a service account,
 # a CRD, a PriorityClass, or the pods of a webhook.
-_TOO_EARLY = re.compile(
+_MISSING_DEPENDENCY = re.compile(
     r"not found|no matches for kind|could not find the requested resource|no PriorityClass|webhook"
 )
-_WEBHOOK = "failed calling webhook"
+_WEBHOOK_ERROR = "failed calling webhook"
 # kubectl's error for an object, usually a CRD, that is too large for the annotation in which
 # client-side apply keeps a copy. Server-side apply has no such limit.
-_TOO_LARGE = "metadata.annotations: Too long"
+_TOO_LARGE_ERROR = "metadata.annotations: Too long"
 # Time limits for retries: while nodes join, and once the cluster is up.
 _EARLY_SECONDS = 10
 _LATE_SECONDS = 10
@@ -76,8 +76,8 @@ class UserManifests:
         control_plane = of_role(cluster.nodes, "control-plane")[0]
         with contextlib.suppress(TimedOut):
             self._apply(control_plane, _ADMIN_CONF, cluster.limit(_LATE_SECONDS))
-        if not self._is_applied and self._describe_awaited():
-            self._console.say(f"waiting for {self._describe_awaited()}")
+        if not self._is_applied and self._describe_starting_dependency():
+            self._console.say(f"waiting for {self._describe_starting_dependency()}")
             with contextlib.suppress(TimedOut):
                 self._apply(control_plane, _ADMIN_CONF, cluster.limit(_STARTING_SECONDS))
         if not self._is_applied:
@@ -88,12 +88,12 @@ class UserManifests:
                 todo=[f"correct them, then: invoke up --name {name} --apply PATH"],
             )
 
-    def _describe_awaited(self) -> str:
+    def _describe_starting_dependency(self) -> str:
         """Name the webhook or CRD that the last attempt failed on because it is still starting.
 
         Return '' if the attempt failed for another reason.
         """
-        if _WEBHOOK in self._stderr:
+        if _WEBHOOK_ERROR in self._stderr:
             return "a webhook of the manifests"
         for item in objects(list(self._files.values())):
             applied_line = f"customresourcedefinition.apiextensions.k8s.io/{item.name} "
@@ -112,18 +112,18 @@ class UserManifests:
         if self._is_applied:
             return
         node.write([File(path, file.text, 0o600) for path, file in self._files.items()])
-        attempt = functools.partial(self._attempt, node, kubeconfig)
+        attempt = functools.partial(self._run_kubectl, node, kubeconfig)
         try:
             # Do not count the first attempt: on a busy machine it alone may exceed the limit.
-            is_over, _ = attempt()
-            if not is_over:
+            should_stop, _ = attempt()
+            if not should_stop:
                 until(attempt, lambda result: result, within=within, every=0.5, what="kubectl")
         finally:
             node.run(["rm", "-rf", _DIRECTORY], check=False, show=False)
         if self._is_applied:
             self._console.say(f"applied {several(len(self._files), 'manifest')}")
 
-    def _attempt(self, node: Node, kubeconfig: str) -> CheckResult:
+    def _run_kubectl(self, node: Node, kubeconfig: str) -> CheckResult:
         """Run kubectl once. Return (whether to stop retrying, kubectl's error output).
 
         Retrying stops after a success, and after an error that waiting would not fix.
@@ -136,8 +136,9 @@ class UserManifests:
         # In error messages, show the user's file names instead of the copies' paths.
         for path, file in self._files.items():
             self._stderr = self._stderr.replace(path, file.name)
-        if _TOO_LARGE in self._stderr and not self._flags:
+        if _TOO_LARGE_ERROR in self._stderr and not self._flags:
             self._flags = ["--server-side"]
-            return self._attempt(node, kubeconfig)
-        may_work_later = _TOO_EARLY.search(self._stderr) or client.unanswered(self._stderr)
-        return self._is_applied or not may_work_later, self._stderr
+            return self._run_kubectl(node, kubeconfig)
+        may_work_later = _MISSING_DEPENDENCY.search(self._stderr) or client.unanswered(self._stderr)
+        should_stop = self._is_applied or not may_work_later
+        return should_stop, self._stderr

@@ -55,7 +55,7 @@ _TIMEOUT = 60
 
 def bring_image(cluster: Cluster, say: Say) -> None:
     """Load the image of metrics-server into the nodes that lack it. A new cluster lacks it."""
-    spare_images.bring(cluster, spare_images.METRICS_SERVER, say)
+    spare_images.load_into_nodes(cluster, spare_images.METRICS_SERVER, say)
 
 
 def pause(cluster: Cluster) -> None:
@@ -66,6 +66,7 @@ def pause(cluster: Cluster) -> None:
         if has_file(node, PAUSED):
             until(
                 partial(node.run, ["pgrep", "-x", manifests.NAME], check=False, show=False),
+                # pgrep exits with 1 if no process has that name.
                 lambda result: (result.status == 1, result.output.strip()),
                 within=60,
                 every=0.5,
@@ -178,11 +179,14 @@ def _list_files(node: Node) -> list[str]:
 
 def _has_valid_credentials(node: Node) -> bool:
     """Return whether the manager's kubeconfig is unexpired and names admin.conf's API server."""
-    certificate = f"sed -n 's/^ *client-certificate-data: //p' {manifests.KUBECONFIG} | base64 -d"
-    server = "sed -n 's/^ *server: //p'"
+    print_certificate = (
+        f"sed -n 's/^ *client-certificate-data: //p' {manifests.KUBECONFIG} | base64 -d"
+    )
+    print_server = "sed -n 's/^ *server: //p'"
     script = (
-        f"{certificate} | openssl x509 -noout -checkend 0 && "
-        f'[ "$({server} {manifests.KUBECONFIG})" = "$({server} /etc/kubernetes/admin.conf)" ]'
+        f"{print_certificate} | openssl x509 -noout -checkend 0 && "
+        f'[ "$({print_server} {manifests.KUBECONFIG})" = '
+        f'"$({print_server} /etc/kubernetes/admin.conf)" ]'
     )
     return node.run(["sh", "-c", script], check=False, show=False).status == 0
 

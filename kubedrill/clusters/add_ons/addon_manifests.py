@@ -52,7 +52,7 @@ ADOPTED: Mapping[str, tuple[tuple[str, str], ...]] = {
 }
 
 # Fields of `metadata` that the API server fills in.
-_FROM_THE_SERVER = (
+_SERVER_FIELDS = (
     "uid",
     "resourceVersion",
     "generation",
@@ -61,7 +61,7 @@ _FROM_THE_SERVER = (
     "selfLink",
 )
 # Annotations that controllers add.
-_FROM_CONTROLLERS = (
+_CONTROLLER_ANNOTATIONS = (
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",
 )
@@ -81,22 +81,17 @@ def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
 
     The copy lacks the fields that the API server and controllers fill in. If the manager maintains
     the object, the copy also lacks the MODE label and the annotation of `kubectl apply`.
-
-    Args:
-        item: object from the API. The result lacks the fields that the server and controllers fill
-            in. If the manager keeps the object, the result also lacks the manager's label and the
-            annotation of `kubectl apply`.
     """
     plain = copy.deepcopy(dict(item))
     plain.pop("status", None)
     metadata = plain["metadata"]
     is_managed = MODE in (metadata.get("labels") or {})
-    for name in _FROM_THE_SERVER:
+    for name in _SERVER_FIELDS:
         metadata.pop(name, None)
-    _drop(metadata, "labels", MODE)
-    _drop(metadata, "annotations", *_FROM_CONTROLLERS)
+    _drop_keys(metadata, "labels", MODE)
+    _drop_keys(metadata, "annotations", *_CONTROLLER_ANNOTATIONS)
     if is_managed:
-        _drop(metadata, "annotations", LAST_APPLIED)
+        _drop_keys(metadata, "annotations", LAST_APPLIED)
     template = plain.get("spec", {}).get("template", {}).get("metadata", {})
     # The API may return `creationTimestamp: null` in a pod template.
     if template.get("creationTimestamp", "") is None:
@@ -107,7 +102,7 @@ def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
 def labelled(item: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of an API object with the MODE label, ready for the manager's directory."""
     managed = as_found(item)
-    _drop(managed["metadata"], "annotations", LAST_APPLIED)
+    _drop_keys(managed["metadata"], "annotations", LAST_APPLIED)
     managed["metadata"].setdefault("labels", {})[MODE] = mode(managed["kind"])
     return managed
 
@@ -198,7 +193,7 @@ def static_pod(period: float = PERIOD) -> str:
     return to_yaml([pod])
 
 
-def _drop(metadata: dict[str, Any], field_name: str, *names: str) -> None:
+def _drop_keys(metadata: dict[str, Any], field_name: str, *names: str) -> None:
     """Remove keys from the labels or annotations in `metadata`, and the map if it becomes empty."""
     values = metadata.get(field_name) or {}
     for name in names:

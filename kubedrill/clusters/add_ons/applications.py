@@ -47,15 +47,17 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
 # Directory on a control plane with the manifests of the essentials.
-ALWAYS = "/var/lib/kubedrill/applications"
+ESSENTIALS_DIRECTORY = "/var/lib/kubedrill/applications"
 # Directory on a control plane with the manifests of MetalLB.
-BALANCER = "/var/lib/kubedrill/load-balancer"
+METALLB_DIRECTORY = "/var/lib/kubedrill/load-balancer"
 # Marker file on a control plane: the pods of volumes and network policies have been ready once.
 _PODS_WERE_READY_MARKER = "/var/lib/kubedrill/applications-have-run"
 
 
 @old_parameters(engine="docker")
-def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter) -> None:
+def install_essentials(
+    cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter
+) -> None:
     """Install the volume provisioner and the NetworkPolicy enforcer, unless the cluster has them.
 
     Do not wait for their pods. In a cluster without flannel, the user's network plugin is
@@ -67,7 +69,7 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
     nodes = of_role(cluster.nodes, *KUBERNETES)
     new_nodes = of_role(new, *KUBERNETES)
     control_plane = of_role(nodes, "control-plane")[0]
-    volumes_image, *helper_images = essentials.volumes_images(cluster.parts)
+    volumes_image, *helper_images = essentials.list_volume_image_names(cluster.parts)
     manifests = _render_manifests(cluster, volumes_image, helper_images)
 
     is_new_cluster = len(new_nodes) == len(nodes)
@@ -76,22 +78,37 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
         if manifests:
             # Store the manifests before creating the StorageClasses. If `up` is interrupted in
             # between, the next `up` would otherwise mistake the StorageClasses for the user's own.
-            deferred_manifests.store(control_plane, ALWAYS, list(manifests.values()))
+            deferred_manifests.store(control_plane, ESSENTIALS_DIRECTORY, list(manifests.values()))
             _create_storage_classes(cluster, manifests.get(volumes_image, ""))
-            deferred_manifests.start(control_plane, ALWAYS)
+            deferred_manifests.start(control_plane, ESSENTIALS_DIRECTORY)
         return
 
     _finish_metallb_install(cluster, new_nodes, console)
     if not manifests:
         return
-    if manifest_node := _find_control_plane_with(cluster, ALWAYS):
+    if manifest_node := _find_control_plane_with(cluster, ESSENTIALS_DIRECTORY):
         _finish_essentials_install(docker, manifest_node, nodes, new_nodes, manifests, console)
         return
+    _install_in_existing_cluster(docker, nodes, manifests, volumes_image, console)
 
-    # The cluster exists, but the essentials were never installed in it.
+
+def _install_in_existing_cluster(
+    docker: Docker,
+    nodes: Sequence[Node],
+    manifests: dict[str, str],
+    volumes_image: str,
+    console: Reporter,
+) -> None:
+    """Install the essentials in a cluster that has never had them.
+
+    Args:
+        manifests: {image name: manifest}.
+        volumes_image: the key of the volume provisioner in `manifests`.
+    """
+    control_plane = of_role(nodes, "control-plane")[0]
     compiled_images = _select_compiled(manifests)
     _send_essentials(docker, nodes, compiled_images, console)
-    if _nodes_without([control_plane], *compiled_images):
+    if _find_nodes_without([control_plane], *compiled_images):
         return  # the images could not be built, so their pods would not start
     list_classes = ["kubectl", "get", "storageclass", "-o", "name"]
     storage_classes = control_plane.run(list_classes).stdout.split()
@@ -99,7 +116,7 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
     if storage_classes:
         console.say(f"volumes are left to {', '.join(storage_classes)}")
         manifests.pop(volumes_image, None)
-    deferred_manifests.apply(control_plane, ALWAYS, list(manifests.values()))
+    deferred_manifests.apply(control_plane, ESSENTIALS_DIRECTORY, list(manifests.values()))
 
 
 def _render_manifests(
@@ -128,18 +145,18 @@ def _select_compiled(images: Iterable[str]) -> list[str]:
 
 def _finish_metallb_install(cluster: Cluster, new_nodes: Sequence[Node], console: Reporter) -> None:
     """If the cluster has MetalLB, give new nodes its image, and finish its installation."""
-    manifest_node = _find_control_plane_with(cluster, BALANCER)
+    manifest_node = _find_control_plane_with(cluster, METALLB_DIRECTORY)
     if not manifest_node:
         return
     if not cluster.pulls or _uses_compiled_metallb(manifest_node):
         _send_metallb(new_nodes, console)
-    deferred_manifests.finish(manifest_node, BALANCER, "MetalLB", console)
+    deferred_manifests.finish(manifest_node, METALLB_DIRECTORY, "MetalLB", console)
 
 
 def _uses_compiled_metallb(manifest_node: Node) -> bool:
-    return (
-        metallb.image_name() in manifest_node.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout
-    )
+    image = metallb.image_name()
+    stored_manifest = manifest_node.run(["cat", f"{METALLB_DIRECTORY}/0.yaml"], show=False).stdout
+    return image in stored_manifest
 
 
 def _finish_essentials_install(
@@ -160,8 +177,10 @@ def _finish_essentials_install(
     first_image = next(iter(manifests))
     were_sent = _send_essentials(docker, new_nodes, compiled_images, console)
     # Usually the new nodes had the images, or the stored manifests name the current images.
-    if not were_sent or first_image in manifest_node.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
-        deferred_manifests.finish(manifest_node, ALWAYS, "volumes and network policies", console)
+    if not were_sent or first_image in _read_first_manifest(manifest_node):
+        deferred_manifests.finish(
+            manifest_node, ESSENTIALS_DIRECTORY, "volumes and network policies", console
+        )
         return
     # An older kubedrill installed the essentials, with images that can no longer be built. Switch
     # all nodes to the current images.
@@ -170,9 +189,13 @@ def _finish_essentials_install(
     installed_manifests = [
         text
         for number, text in enumerate(manifests.values())
-        if has_file(manifest_node, f"{ALWAYS}/{number}.yaml")
+        if has_file(manifest_node, f"{ESSENTIALS_DIRECTORY}/{number}.yaml")
     ]
-    deferred_manifests.apply(manifest_node, ALWAYS, installed_manifests)
+    deferred_manifests.apply(manifest_node, ESSENTIALS_DIRECTORY, installed_manifests)
+
+
+def _read_first_manifest(manifest_node: Node) -> str:
+    return manifest_node.run(["cat", f"{ESSENTIALS_DIRECTORY}/0.yaml"]).stdout
 
 
 def await_running(cluster: Cluster, console: Reporter) -> None:
@@ -224,12 +247,12 @@ def _await_pods(cluster: Cluster, console: Reporter) -> None:
         )
 
 
-def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter) -> None:
+def install_metallb(cluster: Cluster, addresses: Addresses, console: Reporter) -> None:
     """Install MetalLB, so that Services of type LoadBalancer get an address.
 
     Do nothing if kubedrill or the user has installed MetalLB already.
     """
-    if _find_control_plane_with(cluster, BALANCER):
+    if _find_control_plane_with(cluster, METALLB_DIRECTORY):
         return
     control_plane = of_role(cluster.nodes, "control-plane")[0]
     list_deployments = ["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]
@@ -241,7 +264,9 @@ def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter)
         )
         return
     pool = pool_manifest(addresses.subnet, ipv6=cluster.spec.ip_family != "ipv4")
-    deferred_manifests.apply(control_plane, BALANCER, [prepare_metallb(cluster, console), pool])
+    deferred_manifests.apply(
+        control_plane, METALLB_DIRECTORY, [prepare_metallb(cluster, console), pool]
+    )
 
 
 def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
@@ -276,7 +301,7 @@ def _create_storage_classes(cluster: Cluster, manifest: str) -> None:
                 api.make_class(document)
 
 
-def _nodes_without(nodes: Sequence[Node], *images: str) -> list[Node]:
+def _find_nodes_without(nodes: Sequence[Node], *images: str) -> list[Node]:
     """Return the nodes that lack any of these images."""
     if not images:
         return []
@@ -285,8 +310,11 @@ def _nodes_without(nodes: Sequence[Node], *images: str) -> list[Node]:
 
 
 def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
-    if lacking := _nodes_without(nodes, metallb.image_name()):
-        with metallb.built(console.say) as archive, console.step("MetalLB's image on all nodes"):
+    if lacking := _find_nodes_without(nodes, metallb.image_name()):
+        with (
+            metallb.build_archive(console.say) as archive,
+            console.step("MetalLB's image on all nodes"),
+        ):
             load.archive(archive, lacking)
 
 
@@ -297,7 +325,7 @@ def _send_essentials(
 
     Return whether any node needed the images and got them. Without Go, print a warning instead.
     """
-    lacking = _nodes_without(nodes, *images)
+    lacking = _find_nodes_without(nodes, *images)
     if not lacking:
         return False
     compiler = build.compiler_or_none()
@@ -320,6 +348,12 @@ def _send_essentials(
             load.archive(directory / "image.tar", lacking)
     return True
 
+
+# Names of earlier releases.
+BALANCER = METALLB_DIRECTORY
+ALWAYS = ESSENTIALS_DIRECTORY
+provide_addresses = install_metallb
+provide = install_essentials
 
 # A released name that has moved to another module.
 _MOVED = {"without_address": "kubedrill.clusters.health.status"}

@@ -3,7 +3,7 @@
 `invoke up` installs add-ons this way, so that it need not wait for them. The manifests are stored
 in a directory of the node as 0.yaml, 1.yaml and so on, beside a script that runs kubectl. systemd
 retries the script, also after a reboot, until the API has accepted all manifests. The script then
-creates the marker file APPLIED, and never runs again. So if the user later changes or deletes the
+creates the file APPLIED_MARKER, and never runs again. So if the user later changes or deletes the
 objects, they are not restored.
 """
 
@@ -20,7 +20,7 @@ from kubedrill.providers.base import File, Node
 from kubedrill.terminal.console import Reporter
 
 # Names of two files in the manifests' directory: the marker of success, and the script.
-APPLIED = "applied"
+APPLIED_MARKER = "applied"
 SCRIPT = "apply.sh"
 _KUBECTL = "kubectl --kubeconfig=/etc/kubernetes/admin.conf"
 # Commands for the script. `{}` stands for the path of a manifest.
@@ -60,11 +60,11 @@ def store(node: Node, directory: str, manifests: Sequence[str]) -> None:
     node.write([*files, *_service_files(directory, _APPLY, [file.path for file in files])])
 
 
-def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
+def finish(node: Node, directory: str, add_on_name: str, console: Reporter) -> None:
     """Restart the systemd unit of a directory, unless its manifests were already applied.
 
     Args:
-        what: the name of the add-on, for the progress line.
+        add_on_name: only for the progress line.
     """
     # {file name: content} of all files in the node's directory.
     texts = {
@@ -72,18 +72,18 @@ def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
         for path, text in logs.texts_of(node.read_tree(directory)).items()
     }
     manifests = sorted(name for name in texts if re.fullmatch(r"\d\.yaml", name))
-    if APPLIED in texts or not manifests:
+    if APPLIED_MARKER in texts or not manifests:
         return
     # An older release stored these manifests, without a script or a marker. Find out whether they
     # were applied. If not, create only the missing objects.
     if SCRIPT not in texts:
         if _was_applied(node, texts[manifests[-1]]):
-            node.write([File(f"{directory}/{APPLIED}", "")])
+            node.write([File(f"{directory}/{APPLIED_MARKER}", "")])
             return
         node.write(
             _service_files(directory, _CREATE, [f"{directory}/{name}" for name in manifests])
         )
-    console.say(f"finishing the installation of {what}")
+    console.say(f"finishing the installation of {add_on_name}")
     start(node, directory)
 
 
@@ -113,8 +113,12 @@ def _unit_name(directory: str) -> str:
 
 def _service_files(directory: str, command: str, paths: Sequence[str]) -> list[File]:
     """Return the systemd unit, and the script that runs `command` for each manifest in `paths`."""
-    lines = ["set -e", *(command.format(path) for path in paths), f"touch {directory}/{APPLIED}"]
-    unit = _UNIT.format(directory=directory, applied=APPLIED, script=SCRIPT)
+    lines = [
+        "set -e",
+        *(command.format(path) for path in paths),
+        f"touch {directory}/{APPLIED_MARKER}",
+    ]
+    unit = _UNIT.format(directory=directory, applied=APPLIED_MARKER, script=SCRIPT)
     return [
         File(f"/etc/systemd/system/{_unit_name(directory)}", unit),
         File(f"{directory}/{SCRIPT}", "\n".join(lines) + "\n"),
@@ -126,7 +130,7 @@ def start(node: Node, directory: str) -> None:
     # --no-reload saves time. It is safe because the unit's text never changes.
     unit = _unit_name(directory)
     script = (
-        f"rm -f {directory}/{APPLIED}; systemctl reset-failed {unit} 2>/dev/null; "
+        f"rm -f {directory}/{APPLIED_MARKER}; systemctl reset-failed {unit} 2>/dev/null; "
         f"systemctl enable --quiet --no-reload {unit} && systemctl restart --no-block {unit}"
     )
     node.run(["sh", "-c", script])

@@ -52,8 +52,7 @@ def add(
     nodes_by_name = {node.name: node for node in nodes}
     control_plane = nodes_by_name[f"{spec.name}-control-plane-1"]
     kwok_node = nodes_by_name.get(f"{spec.name}-{BALANCER}", control_plane)
-    # `loaded.program` returns a directory of binaries, and compiles them if necessary.
-    binary = kwok or loaded.program(COMPONENT, console.say) / "kwok"
+    binary = kwok or loaded.ensure_binaries(COMPONENT, console.say) / "kwok"
     stopwatch = Stopwatch()
     with console.step(f"kwok on {kwok_node.name}"):
         _install_kwok(spec, kwok_node, control_plane, binary)
@@ -88,21 +87,24 @@ def add(
 def _create_nodes(control_plane: Node, numbers: Sequence[int]) -> None:
     create = ["kubectl", "create", "-f", "-"]
     for start in range(0, len(numbers), _BATCH_SIZE):
-        objects = hollow_parts.nodes(numbers[start : start + _BATCH_SIZE])
+        objects = hollow_parts.render_nodes(numbers[start : start + _BATCH_SIZE])
         control_plane.run(create, stdin=objects, show=False, timeout=_LIMIT_SECONDS)
 
 
 def _install_kwok(spec: ClusterSpec, kwok_node: Node, control_plane: Node, binary: Path) -> None:
     """Give kwok its RBAC permissions and a kubeconfig, and start it as a systemd unit."""
-    control_plane.run(["kubectl", "apply", "-f", "-"], stdin=hollow_parts.rights())
+    control_plane.run(["kubectl", "apply", "-f", "-"], stdin=hollow_parts.render_rbac())
     print_kubeconfig = ["sh", "-c", kubeconfig.script(hollow_parts.USER)]
     credentials = control_plane.run(print_kubeconfig, show=False).stdout
-    path = services.place(kwok_node, binary)
+    path = services.install_binary(kwok_node, binary)
     kwok_node.write(
         [
             File(f"{hollow_parts.DIRECTORY}/kubeconfig", credentials, 0o600),
-            File(f"{hollow_parts.DIRECTORY}/stages.yaml", hollow_parts.stages(spec.version())),
-            File(hollow_parts.UNIT_PATH, hollow_parts.unit(path)),
+            File(
+                f"{hollow_parts.DIRECTORY}/stages.yaml",
+                hollow_parts.render_kwok_config(spec.version()),
+            ),
+            File(hollow_parts.UNIT_PATH, hollow_parts.render_unit(path)),
         ]
     )
     services.start(kwok_node, hollow_parts.UNIT)

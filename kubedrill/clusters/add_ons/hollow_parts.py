@@ -13,15 +13,15 @@ import json
 from collections.abc import Iterable
 
 from kubedrill.kube.access import rbac
-from kubedrill.kube.client import HOLLOW as LABEL
+from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.network import to_yaml
 
 # Label of the nodes whose kubelet kwok simulates. If the label is removed, the node's heartbeats
-# stop, as if its machine had died. (LABEL marks all hollow nodes.)
-PLAYED = "kubedrill.io/hollow-kubelet"
+# stop, as if its machine had died. (HOLLOW_LABEL marks all hollow nodes.)
+SIMULATED_LABEL = "kubedrill.io/hollow-kubelet"
 # Keeps pods away that are not meant for hollow nodes: they would be reported as running, but would
 # not run.
-TAINT = {"key": LABEL, "value": "true", "effect": "NoSchedule"}
+TAINT = {"key": HOLLOW_LABEL, "value": "true", "effect": "NoSchedule"}
 # The Kubernetes user as which kwok calls the API.
 USER = "kubedrill-hollow"
 # Directory in a node with kwok's configuration and kubeconfig.
@@ -47,7 +47,7 @@ def name(number: int) -> str:
     return f"hollow-{number}"
 
 
-def nodes(numbers: Iterable[int]) -> str:
+def render_nodes(numbers: Iterable[int]) -> str:
     """Return Node objects for `kubectl create -f -`.
 
     They have no label kubernetes.io/os. kube-proxy and flannel select nodes by this label, so they
@@ -62,7 +62,11 @@ def nodes(numbers: Iterable[int]) -> str:
             "kind": "Node",
             "metadata": {
                 "name": name(number),
-                "labels": {LABEL: "true", PLAYED: "runs", "kubernetes.io/hostname": name(number)},
+                "labels": {
+                    HOLLOW_LABEL: "true",
+                    SIMULATED_LABEL: "runs",
+                    "kubernetes.io/hostname": name(number),
+                },
             },
             "spec": {"taints": [TAINT]},
         }
@@ -71,7 +75,7 @@ def nodes(numbers: Iterable[int]) -> str:
     return json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
 
 
-def stages(version: str) -> str:
+def render_kwok_config(version: str) -> str:
     """Return kwok's configuration, whose Stages say how the status of nodes and pods changes.
 
     A node becomes Ready. A pod runs immediately, and disappears as soon as it is deleted.
@@ -120,7 +124,7 @@ def stages(version: str) -> str:
     )
 
 
-def rights() -> str:
+def render_rbac() -> str:
     """Return the RBAC objects for kwok's own user, which allow only what kwok does."""
     rules = [
         rbac.rule("", "nodes", "get list watch"),
@@ -142,7 +146,7 @@ def rights() -> str:
     )
 
 
-def unit(path: str) -> str:
+def render_unit(path: str) -> str:
     """Return the systemd unit that runs the kwok binary at `path`.
 
     The leases of hollow nodes last as long as a kubelet's: 40 s, renewed every 10 s.
@@ -153,7 +157,7 @@ After=network-online.target
 
 [Service]
 ExecStart={path} --kubeconfig={DIRECTORY}/kubeconfig --config={DIRECTORY}/stages.yaml \\
-    --manage-all-nodes=false --manage-nodes-with-label-selector={PLAYED}=runs \\
+    --manage-all-nodes=false --manage-nodes-with-label-selector={SIMULATED_LABEL}=runs \\
     --node-lease-duration-seconds=40 --node-name={USER} --v=WARN
 Restart=always
 RestartSec=2
@@ -228,3 +232,11 @@ phase: Running
 startTime: {{ $now | Quote }}
 """  # noqa: E501
 )
+
+
+# Names of earlier releases.
+nodes = render_nodes
+unit = render_unit
+stages = render_kwok_config
+rights = render_rbac
+PLAYED = SIMULATED_LABEL

@@ -13,7 +13,7 @@ from kubedrill.providers.base import Node
 PROGRAMS = "/usr/local/lib/kubedrill"
 
 
-def place(node: Node, program: Path) -> str:
+def install_binary(node: Node, program: Path) -> str:
     """Copy a program into a node, unless the node has it, and return the program's path there."""
     # In this machine's cache, a binary's directory is named after the hash of its build. Use that
     # name in the node, so that a different build gets a different path.
@@ -30,3 +30,7 @@ def start(node: Node, unit: str) -> None:
     node.run(["systemctl", "daemon-reload"])
     node.run(["systemctl", "enable", unit])
     node.run(["systemctl", "restart", unit])
+
+
+# Name of earlier releases.
+place = install_binary

@@ -5,7 +5,7 @@ the image, which requires that the nodes reach public registries (`cluster.pulls
 fails, a progress line says why, and the caller compiles the add-on from its Go modules instead.
 
 Nothing is pulled if the user has installed the add-on's binaries with `invoke build --load`
-(`loaded.programs_of`).
+(`loaded.find_binaries`).
 """
 
 from __future__ import annotations
@@ -47,21 +47,21 @@ cp "$at/$2" "$3"
 """
 
 
-def image_of(component: str) -> tuple[str, str]:
+def locate_binary(component: str) -> tuple[str, str]:
     """Return upstream's image of 'kwok' or 'registry', and the path of the binary in it."""
     name, path = _IMAGES[component]
     return name.format(components.load(component).version.removeprefix("v")), path
 
 
-def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path | None:
+def fetch_binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path | None:
     """Return the path of upstream's 'kwok' or 'registry' binary in this machine's cache.
 
     If the cache lacks the binary, a control plane pulls the image and extracts the binary. Return
     None if the caller has to provide the binary itself.
     """
-    if not cluster.pulls or loaded.programs_of(component):
+    if not cluster.pulls or loaded.find_binaries(component):
         return None
-    image, path = image_of(component)
+    image, path = locate_binary(component)
     node = _first_control_plane(cluster)
     copy_in_node = f"/var/lib/kubedrill/{component}.new"
 
@@ -89,10 +89,10 @@ def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
 
     Return '' if the caller has to compile MetalLB.
     """
-    if not cluster.pulls or loaded.programs_of("metallb"):
+    if not cluster.pulls or loaded.find_binaries("metallb"):
         return ""
     try:
-        published = official_downloads.pinned_text("metallb")
+        published = official_downloads.download_pinned_text("metallb")
         for image in re.findall(r"^ +image: (\S+)$", published, flags=re.MULTILINE):
             say(f"pulling {image}")
             _pull(_first_control_plane(cluster), image)
@@ -120,7 +120,8 @@ def _point_at_mirror(node: Node, image: str) -> None:
     """
     registry = image.partition("/")[0]
     path = f"/etc/containerd/certs.d/{registry}/hosts.toml"
-    if (mirror := official_downloads.mirror()) and not has_file(node, path):
+    mirror = official_downloads.mirror()
+    if mirror and not has_file(node, path):
         node.write([File(path, f'server = "{mirror}/{registry}/v2"\noverride_path = true\n')])
 
 

@@ -115,7 +115,7 @@ def open_archive(docker: Docker, image: str, name: str = "") -> Iterator[Archive
     # Accept a directory only if it is an OCI layout. An ordinary directory often has the same name
     # as the image that is built in it.
     if file.is_file() or (file / "index.json").is_file():
-        with _converted(file, name) as archive:
+        with _convert_to_archive(file, name) as archive:
             yield archive
         return
     if "/" in image and file.suffix in (".tar", ".oci", ".gz", ".tgz", ".zst"):
@@ -132,12 +132,12 @@ def open_archive(docker: Docker, image: str, name: str = "") -> Iterator[Archive
             evidence=evidence,
             todo=["see all images: docker images; a name without a tag means :latest"],
         )
-    with _exported(docker, image, name) as archive:
+    with _export_from_docker(docker, image, name) as archive:
         yield archive
 
 
 @contextlib.contextmanager
-def _exported(docker: Docker, image: str, new_name: str) -> Iterator[Archive]:
+def _export_from_docker(docker: Docker, image: str, new_name: str) -> Iterator[Archive]:
     """Yield an image of Docker as an archive, with the digests that Docker knows for it."""
     pinned_names = _to_full_names(docker.image_digests(image))
     names = [*_to_full_names(docker.image_names(image)), *pinned_names]
@@ -154,7 +154,7 @@ def _exported(docker: Docker, image: str, new_name: str) -> Iterator[Archive]:
         with export.open("wb") as sink:
             for piece in docker.export_image(image):
                 sink.write(piece)
-        with _converted(export, new_name, trusted=True) as archive:
+        with _convert_to_archive(export, new_name, trusted=True) as archive:
             # Delete the export early. Otherwise the kernel flushes it to disk, which delays etcd's
             # writes.
             export.unlink()
@@ -176,12 +176,14 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
     Args:
         nodes: load balancers and nodes of an external etcd are skipped.
     """
-    with _converted(file) as converted:
+    with _convert_to_archive(file) as converted:
         import_into_each(converted, of_role(nodes, *KUBERNETES))
 
 
 @contextlib.contextmanager
-def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterator[Archive]:
+def _convert_to_archive(
+    source: Path, name: str = "", *, trusted: bool = False
+) -> Iterator[Archive]:
     """Yield a temporary OCI archive with the images of `source`, for the nodes' platform.
 
     Args:
@@ -231,14 +233,14 @@ def distribute(
     targets = of_role(nodes, *KUBERNETES)
     unpacked_images = []
     fallback_reasons: list[str] = []
-    if targets and shared_images.are_sharing(targets):
+    if targets and shared_images.have_shared_volume(targets):
         try:
             unpacked_images = shared_images.unpack(archive.file, targets[0])
         except shared_images.NotShared as error:
             fallback_reasons.append(error.what)
     named_by = BY_DIGEST if any("@" in name for name in archive.names) else BY_TAG
 
-    def give(node: Node) -> None:
+    def load_on(node: Node) -> None:
         problem = _try_links(node, unpacked_images, named_by)
         if problem:
             fallback_reasons.append(problem)
@@ -246,10 +248,11 @@ def distribute(
             _import(node, archive.file, named_by)
         # Add the REPOSITORY@DIGEST names, so that pods can also refer to the image by digest.
         for name in archive.names:
-            if pinned := archive.pinned_names(name):
+            pinned = archive.pinned_names(name)
+            if pinned:
                 node.run([*CTR_IMAGES, "tag", "--local", "--force", name, *pinned], show=False)
 
-    _give_to_each(targets, give, archive.all_names())
+    _load_on_each(targets, load_on, archive.all_names())
     if not fallback_reasons:
         return ""
     return f"containerd unpacked {archive.names[0]} itself, which is slower: {fallback_reasons[0]}"
@@ -264,21 +267,23 @@ def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_b
         for image in images:
             shared_images.link(node, image, platform(), f"{LABEL}={named_by}")
     except CommandFailed as error:
-        return shared_images.NotShared.after(f"linking its layers on {node.name}", error).what
+        return shared_images.NotShared.from_failure(
+            f"linking its layers on {node.name}", error
+        ).what
     return ""
 
 
 def link_into_each(image: shared_images.LayeredImage, nodes: Sequence[Node], named_by: str) -> None:
     """Give nodes an image that is unpacked in their shared volume."""
     label = f"{LABEL}={named_by}"
-    _give_to_each(
+    _load_on_each(
         nodes, lambda node: shared_images.link(node, image, platform(), label), image.names
     )
 
 
 def import_into_each(archive: Archive, nodes: Sequence[Node], named_by: str = "") -> None:
     """Import an archive on each node. Unless `named_by` is '', mark its images with LABEL."""
-    _give_to_each(nodes, lambda node: _import(node, archive.file, named_by), archive.names)
+    _load_on_each(nodes, lambda node: _import(node, archive.file, named_by), archive.names)
 
 
 def _import(node: Node, file: Path, named_by: str) -> None:
@@ -293,14 +298,14 @@ def _import(node: Node, file: Path, named_by: str) -> None:
             node.run(["rm", "-f", path], check=False, show=False)
 
 
-def _give_to_each(
-    nodes: Sequence[Node], give: Callable[[Node], None], names: Sequence[str]
+def _load_on_each(
+    nodes: Sequence[Node], load_on: Callable[[Node], None], names: Sequence[str]
 ) -> None:
-    """Call `give` for all nodes in parallel, and wait until each kubelet sees the image `names`."""
+    """Call `load_on` for all nodes in parallel, and wait until each kubelet sees the images."""
 
     def find_problem(node: Node) -> str | None:
         try:
-            give(node)
+            load_on(node)
             for name in names:
                 inspect = ["crictl", "inspecti", "--quiet", name]
                 until(

@@ -1,6 +1,6 @@
 """Copy the images of `invoke load` to new nodes, and remove images that a later load replaced.
 
-`invoke up` and `invoke add-node` call `spread`; `invoke load` calls `remove_replaced`.
+`invoke up` and `invoke add-node` call `copy_to_new_nodes`; `invoke load` calls `remove_replaced`.
 
 There is no separate list of loaded images. Instead, each loaded name has a label in the nodes'
 containerd. So checkpoints include this information, and `crictl rmi` on all nodes erases it. Images
@@ -36,7 +36,7 @@ from kubedrill.terminal.console import Reporter
 _T = TypeVar("_T")
 # Safety margin in seconds when a layer's age is compared with a checkpoint's age, because the two
 # times come from different clocks.
-_CLOCK_ERROR = 5
+_CLOCK_MARGIN_SECONDS = 5
 # Matches the images that nodes are created with. These are never copied: after an upgrade, nodes
 # have different versions of them, and each node needs only its own.
 _PRELOADED_IMAGE = re.compile(
@@ -71,26 +71,25 @@ class _ImageName:
 _ImageNames = Mapping[str, _ImageName]
 
 
-def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Reporter) -> None:
+def copy_to_new_nodes(
+    cluster_name: str, nodes: Sequence[Node], new_nodes: Sequence[Node], console: Reporter
+) -> None:
     """Copy loaded images to the nodes that lack them.
 
     If a copy fails, tell the user how to load the image again, and go on.
 
     Args:
-        cluster: the cluster's name.
-        new: the nodes that have just joined. If a node has the same name for a different image,
-            that name is overwritten only on a new node.
+        new_nodes: the nodes that have just joined. If a node has the same name for a different
+            image, that name is overwritten only on a new node.
     """
     kubernetes_nodes = [*of_role(nodes, "control-plane"), *of_role(nodes, "worker")]
-    names_by_node = dict(
-        zip(names(kubernetes_nodes), _map_in_parallel(kubernetes_nodes, _list_names), strict=True)
-    )
+    names_by_node = _read_from_each(kubernetes_nodes, _list_names)
 
     def lacks(node: Node, name: _ImageName) -> bool:
         present = names_by_node[node.name].get(name.text)
-        return present is None or (node in new and present.digest != name.digest)
+        return present is None or (node in new_nodes and present.digest != name.digest)
 
-    old_nodes_first = sorted(kubernetes_nodes, key=lambda node: node in new)
+    old_nodes_first = sorted(kubernetes_nodes, key=lambda node: node in new_nodes)
     for source, image in _list_loaded(old_nodes_first, names_by_node):
         targets = [node for node in kubernetes_nodes if any(lacks(node, name) for name in image)]
         if not targets:
@@ -99,11 +98,11 @@ def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Re
         title = image[0].text
         try:
             with console.step(f"{target_names}: {title} copied from {source.name}"):
-                _give(image, source, targets)
+                _link_or_copy(image, source, targets)
         except (KubedrillError, OSError) as error:
             reason = error.what if isinstance(error, KubedrillError) else error.strerror
             console.say(f"{title} could not be copied to {target_names}: {reason}")
-            console.say(f"to load it again: invoke load {shlex.quote(title)} --name {cluster}")
+            console.say(f"to load it again: invoke load {shlex.quote(title)} --name {cluster_name}")
 
 
 def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> None:
@@ -113,33 +112,43 @@ def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> 
     """
     kubernetes_nodes = of_role(cluster.nodes, *KUBERNETES)
     try:
-        replaced_per_node = _map_in_parallel(kubernetes_nodes, _list_replaced)
-        if any(replaced_per_node):
-            containers_json = "".join(_map_in_parallel(kubernetes_nodes, _describe_containers))
-            by_node = dict(zip(names(kubernetes_nodes), replaced_per_node, strict=True))
-            _map_in_parallel(
-                kubernetes_nodes,
-                lambda node: _remove_unused(node, by_node[node.name], containers_json),
-            )
+        _remove_untagged_images(kubernetes_nodes)
         # Remove shared layers only if all nodes can be asked. The disk that a missing node has left
         # may link to any layer.
         has_all_nodes = len(kubernetes_nodes) == cluster.spec.control_planes + cluster.spec.workers
-        if has_all_nodes and shared_images.are_sharing(kubernetes_nodes[:1]):
-            linked = set[str]().union(
-                *_map_in_parallel(kubernetes_nodes, shared_images.list_linked)
-            )
-            # Keep the layers from before the last checkpoint, which may link to them.
-            age = _seconds_since_checkpoint(provider, cluster.spec.name)
-            shared_images.remove_layers(kubernetes_nodes[0], but=linked, younger_than=age)
+        if has_all_nodes and shared_images.have_shared_volume(kubernetes_nodes[:1]):
+            _remove_unlinked_layers(provider, cluster.spec.name, kubernetes_nodes)
     except KubedrillError as error:
         console.say(f"replaced images stay in the nodes for now: {error.what}")
+
+
+def _remove_untagged_images(nodes: Sequence[Node]) -> None:
+    replaced_by_node = _read_from_each(nodes, _list_replaced)
+    if not any(replaced_by_node.values()):
+        return
+    containers_json = "".join(_map_in_parallel(nodes, _describe_containers))
+
+    def remove_from(node: Node) -> None:
+        _remove_unused(node, replaced_by_node[node.name], containers_json)
+
+    _map_in_parallel(nodes, remove_from)
+
+
+def _remove_unlinked_layers(provider: Provider, cluster_name: str, nodes: Sequence[Node]) -> None:
+    """Remove the layers in the shared volume to which no node links."""
+    linked_layers: set[str] = set()
+    for node_layers in _map_in_parallel(nodes, shared_images.list_linked):
+        linked_layers |= node_layers
+    # Keep the layers from before the last checkpoint, which may link to them.
+    checkpoint_age = _seconds_since_checkpoint(provider, cluster_name)
+    shared_images.remove_layers(nodes[0], keep=linked_layers, younger_than=checkpoint_age)
 
 
 def _seconds_since_checkpoint(provider: Provider, cluster: str) -> float:
     """Return the age of the newest checkpoint in seconds; the time since 1970 if there is none."""
     checkpoints = provider.saved(cluster) if isinstance(provider, CheckpointStore) else ()
     taken_at = max((checkpoint.taken for checkpoint in checkpoints), default=0)
-    return max(0, time.time() - taken_at - _CLOCK_ERROR)
+    return max(0, time.time() - taken_at - _CLOCK_MARGIN_SECONDS)
 
 
 def _list_replaced(node: Node) -> list[list[str]]:
@@ -162,6 +171,11 @@ def _remove_unused(node: Node, images: Sequence[Sequence[str]], containers: str)
     if unused:
         all_names = [name for image in unused for name in image]
         node.run([*load.CTR_IMAGES, "delete", "--sync", *all_names], show=False, timeout=120)
+
+
+def _read_from_each(nodes: Sequence[Node], read: Callable[[Node], _T]) -> dict[str, _T]:
+    """Call `read` for all nodes in parallel, and return the results by node name."""
+    return dict(zip(names(nodes), _map_in_parallel(nodes, read), strict=True))
 
 
 def _map_in_parallel(nodes: Sequence[Node], function: Callable[[Node], _T]) -> list[_T]:
@@ -216,13 +230,13 @@ def _group_by_image(all_names: Sequence[_ImageName]) -> list[list[_ImageName]]:
     return list(images.values())
 
 
-def _give(image: Sequence[_ImageName], source: Node, targets: Sequence[Node]) -> None:
+def _link_or_copy(image: Sequence[_ImageName], source: Node, targets: Sequence[Node]) -> None:
     """Give nodes an image of another node: as links to shared layers, or else as a copy."""
     texts = [name.text for name in image]
     is_pinned = any(name.named_by == load.BY_DIGEST for name in image)
     named_by = load.BY_DIGEST if is_pinned else load.BY_TAG
     unpacked = shared_images.find(source, texts, image[0].digest)
-    if unpacked and shared_images.are_sharing(targets):
+    if unpacked and shared_images.have_shared_volume(targets):
         load.link_into_each(unpacked, targets, named_by)
     else:
         _copy(texts, source, targets, named_by)
@@ -230,11 +244,11 @@ def _give(image: Sequence[_ImageName], source: Node, targets: Sequence[Node]) ->
 
 def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by: str) -> None:
     """Export an image from one node in pieces, join them on this machine, and import the result."""
-    pieces = f"/var/lib/kubedrill/export-{uuid.uuid4().hex}"
+    pieces_directory = f"/var/lib/kubedrill/export-{uuid.uuid4().hex}"
     export = f'{" ".join(load.CTR_IMAGES)} export --local --platform {load.platform()} - "$@"'
     script = (
-        f"set -eo pipefail; mkdir {pieces}; "
-        f"{export} | split --bytes={_PIECE_SIZE} - {pieces}/; ls {pieces}"
+        f"set -eo pipefail; mkdir {pieces_directory}; "
+        f"{export} | split --bytes={_PIECE_SIZE} - {pieces_directory}/; ls {pieces_directory}"
     )
     try:
         result = source.run(["bash", "-c", script, "bash", *image], show=False, timeout=600)
@@ -243,10 +257,10 @@ def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by:
             with archive.open("wb") as sink:
                 for name in result.stdout.split():
                     # `read_tree` returns the node's file as a tar.
-                    logs.unpack(source.read_tree(f"{pieces}/{name}"), directory)
+                    logs.unpack(source.read_tree(f"{pieces_directory}/{name}"), directory)
                     sink.write((directory / name).read_bytes())
                     (directory / name).unlink()
             load.import_into_each(load.Archive(archive, tuple(image)), targets, named_by)
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone
-            source.run(["rm", "-rf", pieces], check=False, show=False)
+            source.run(["rm", "-rf", pieces_directory], check=False, show=False)

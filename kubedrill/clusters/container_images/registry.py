@@ -146,7 +146,10 @@ def host(nodes: Sequence[Node]) -> Node:
     the load balancer, or on the first control plane if there is none.
     """
     candidates = [*of_role(nodes, "load-balancer"), *of_role(nodes, "control-plane")]
-    return next((node for node in candidates if registries_on(node)), candidates[0])
+    for node in candidates:
+        if registries_on(node):
+            return node
+    return candidates[0]
 
 
 def registries_on(node: Node) -> tuple[Registry, ...]:
@@ -170,7 +173,7 @@ def serve(
     """
     binary = binary or push.program("registry", say)
     dry_run.stop_before_change(details=[f"it would run on {node.name}, at {registry.url}"])
-    path = services.place(node, binary)
+    path = services.install_binary(node, binary)
     config_path = f"{FOLDER}/{registry.name}.yml"
     node.write([File(UNIT, unit(path)), File(config_path, config(registry))])
     services.start(node, registry.unit)
@@ -248,6 +251,7 @@ def _with_hosts(text: str, new_entries: str, addresses: Sequence[str]) -> str:
     certificates and logins.
     """
     for address in addresses:
+        # Matches the table [host."http://ADDRESS:PORT..."] with the lines that `hosts` writes.
         entry = (
             rf'^\[host\."http://{re.escape(address)}:\d+(/v2/[^"]+)?"\]\n'
             r"(  (capabilities|override_path) .*\n)+\n?"
@@ -255,7 +259,8 @@ def _with_hosts(text: str, new_entries: str, addresses: Sequence[str]) -> str:
         text = re.sub(entry, "", text, flags=re.MULTILINE)
     # Keys without a table, such as `server`, must stay above the first table.
     head, *tables = re.split(r"^(?=[ \t]*\[[ \t]*host\b)", text, maxsplit=1, flags=re.MULTILINE)
-    return "\n".join(f"{part.rstrip()}\n" for part in (head, new_entries, *tables) if part.strip())
+    sections = [section for section in (head, new_entries, *tables) if section.strip()]
+    return "\n".join(f"{section.rstrip()}\n" for section in sections)
 
 
 def point_like(node: Node, others: Sequence[Node]) -> None:
@@ -277,9 +282,11 @@ def forget(nodes: Sequence[Node], address: str) -> None:
             for path, text in _read_texts(node, CERTS).items()
             if f"//{address}:" in text
         }
-        if empty_paths := [path for path, text in new_texts.items() if not text]:
+        empty_paths = [path for path, text in new_texts.items() if not text]
+        if empty_paths:
             node.run(["rm", "-f", *empty_paths])
-        if changed_files := [File(path, text) for path, text in new_texts.items() if text]:
+        changed_files = [File(path, text) for path, text in new_texts.items() if text]
+        if changed_files:
             node.write(changed_files)
 
 

@@ -34,7 +34,7 @@ from kubedrill.providers.base import Node
 _TIMEOUT_SECONDS = 600
 _LAYERS = f"{LOADED_IMAGES}/layers"
 # Script in a node that replaces links by copies, if the node needs that.
-_OWN_LAYERS = "/usr/local/sbin/kubedrill-own-layers"
+_COPY_LAYERS_SCRIPT = "/usr/local/sbin/kubedrill-own-layers"
 _SNAPSHOTS = "/var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots"
 # Shell script that extracts layers into the shared volume. Arguments: the archive, then
 # CHAIN_ID:READER:BLOB for each layer (see `Layer`).
@@ -101,7 +101,7 @@ for chain; do
     fi
     parent=sha256:$chain
 done
-flock --unlock 9; {_OWN_LAYERS}; flock 9
+flock --unlock 9; {_COPY_LAYERS_SCRIPT}; flock 9
 base64 --decode | ctr images import --local --platform "$platform" --label "$label" -
 # ctr has exempted these from garbage collection. Now the image holds them.
 for snapshot in "${{made[@]}}"; do ctr snapshots label "$snapshot" containerd.io/gc.root=; done
@@ -117,7 +117,7 @@ done
 # Shell script that deletes the layers that are younger than $1 seconds, except the chain IDs in the
 # further arguments. It also deletes archives and half-unpacked layers. These must be the remains of
 # a killed run, because the caller holds the cluster's lock.
-_SWEEP = rf"""
+_REMOVE_LAYERS = rf"""
 set -euo pipefail
 cd {LOADED_IMAGES}
 exec 9>lock; flock 9
@@ -136,7 +136,7 @@ class NotShared(KubedrillError):
     """The nodes cannot share the layers of an image, so the containerd of each unpacks them."""
 
     @classmethod
-    def after(cls, step: str, error: CommandFailed) -> NotShared:
+    def from_failure(cls, step: str, error: CommandFailed) -> NotShared:
         """Return the error for a step that failed, with the last line of its output."""
         last_line = error.output.strip().rpartition("\n")[2]
         return cls(f"{step} failed ({last_line or f'status {error.status}'})")
@@ -177,9 +177,9 @@ class LayeredImage:
     layers: tuple[Layer, ...]
 
 
-def are_sharing(nodes: Sequence[Node]) -> bool:
+def have_shared_volume(nodes: Sequence[Node]) -> bool:
     """Return whether all nodes mount the shared volume. VMs and nodes of older releases do not."""
-    command = ["sh", "-c", f"mountpoint --quiet {LOADED_IMAGES} && test -x {_OWN_LAYERS}"]
+    command = ["sh", "-c", f"mountpoint --quiet {LOADED_IMAGES} && test -x {_COPY_LAYERS_SCRIPT}"]
     try:
         return all(node.run(command, check=False, show=False).status == 0 for node in nodes)
     except KubedrillError:
@@ -212,7 +212,7 @@ def unpack(archive: Path, node: Node) -> list[LayeredImage]:
         command = ["bash", "-c", UNPACK, "bash", path_in_node, *missing_arguments]
         node.run(command, timeout=_TIMEOUT_SECONDS, show=False)
     except CommandFailed as error:
-        raise NotShared.after("unpacking it once for all nodes", error) from error
+        raise NotShared.from_failure("unpacking it once for all nodes", error) from error
     finally:
         with contextlib.suppress(KubedrillError):  # the node may be gone
             node.run(["rm", "-f", path_in_node], check=False, show=False)
@@ -255,9 +255,9 @@ def list_linked(node: Node) -> set[str]:
     return {target.rpartition("/")[2] for target in targets.split()}
 
 
-def remove_layers(node: Node, *, but: Collection[str], younger_than: float) -> None:
-    """Remove the layers that are younger than some seconds, except the chain IDs in `but`."""
-    command = ["bash", "-c", _SWEEP, "bash", str(int(younger_than)), *but]
+def remove_layers(node: Node, *, keep: Collection[str], younger_than: float) -> None:
+    """Remove the layers that are younger than some seconds, except the chain IDs in `keep`."""
+    command = ["bash", "-c", _REMOVE_LAYERS, "bash", str(int(younger_than)), *keep]
     node.run(command, timeout=_TIMEOUT_SECONDS, show=False)
 
 

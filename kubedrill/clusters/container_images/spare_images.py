@@ -34,7 +34,7 @@ AGNHOST = "agnhost"
 
 
 @old_parameters(engine="docker")
-def named(image: str, kubernetes: str, docker: Docker) -> str | None:
+def match_name(image: str, kubernetes: str, docker: Docker) -> str | None:
     """Return the spare image that the argument of `invoke load` refers to, or None.
 
     The user may type the short name, such as 'agnhost', or the exact full name. If a file or an
@@ -50,12 +50,11 @@ def named(image: str, kubernetes: str, docker: Docker) -> str | None:
 
 
 @contextlib.contextmanager
-def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[Path]:
+def build_archive(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[Path]:
     """Build a spare image, and yield its archive, which is removed when the `with` block ends."""
-    # agnhost is part of Kubernetes' own sources. `loaded.program` returns a directory with the
-    # binary, and compiles the binary if necessary.
+    # agnhost is part of Kubernetes' own sources.
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
-    binary = loaded.program(component, say) / spare
+    binary = loaded.ensure_binaries(component, say) / spare
     image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": binary}, [f"/{spare}"])
     with cache.workplace(paths.cache()) as directory:
         oci.archive(image, processor.of_nodes(), directory / "image.tar")
@@ -81,11 +80,11 @@ def full_name(spare: str, kubernetes: str) -> str:
     return f"registry.k8s.io/e2e-test-images/agnhost:{version}"
 
 
-def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
+def load_into_nodes(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
     """Load a spare image into the nodes that lack it, unless they can pull it themselves."""
     # Nodes that reach public registries pull the image. But if the user has supplied the binary
     # with `invoke build --load`, the nodes may be offline, so load the image anyway.
-    if cluster.pulls and not loaded.programs_of(spare):
+    if cluster.pulls and not loaded.find_binaries(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)
     nodes = of_role(cluster.nodes, *KUBERNETES)
@@ -94,7 +93,7 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
         lacking = [node for node, is_present in zip(nodes, presence, strict=True) if not is_present]
     if not lacking:
         return
-    with built(spare, cluster.spec.kubernetes, say) as file:
+    with build_archive(spare, cluster.spec.kubernetes, say) as file:
         dry_run.stop_before_change(f"load {image} into the nodes")
         load.archive(file, lacking)
     say(f"{image} is on {', '.join(node.name for node in lacking)}")
@@ -102,3 +101,9 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
 
 def _has_image(node: Node, image: str) -> bool:
     return node.run(["crictl", "inspecti", "--quiet", image], check=False, show=False).status == 0
+
+
+# Names of earlier releases.
+bring = load_into_nodes
+built = build_archive
+named = match_name

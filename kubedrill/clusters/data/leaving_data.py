@@ -23,22 +23,24 @@ from kubedrill.terminal.console import Reporter
 class LeavingData:
     """The data on a node that is about to be removed.
 
-    Both public methods raise DataInTheWay if they find data and `allowed` is False.
+    Both public methods raise DataInTheWay if they find data and `may_delete` is False.
 
     Args:
-        name: the node's host name. The node's container or VM may be missing already.
-        allowed: whether the user has passed `--delete-data`.
+        node_name: the node's container or VM may be missing already.
+        may_delete: whether the user has passed `--delete-data`.
     """
 
     cluster: Cluster
-    name: str
+    node_name: str
     console: Reporter
-    allowed: bool
+    may_delete: bool
 
     @property
     def retry_command(self) -> str:
         """The command that continues the removal."""
-        return f"{self._command} {node_data.FLAG}" if self.allowed else self._command
+        if self.may_delete:
+            return f"{self._removal_command} {node_data.DELETE_DATA_FLAG}"
+        return self._removal_command
 
     def check_if_api_is_down(self) -> None:
         """If the API is down, look for volumes directly on the node's disk.
@@ -46,9 +48,11 @@ class LeavingData:
         Call this before etcd is changed. `find` needs the API, which may only come back after that
         change.
         """
-        if self._node and not self.allowed and not outage.is_api_ready(self.cluster):
-            data = node_data.on_disk(self.cluster.spec, self._node, survey=None)
-            self._require_allowed(data, node_data.how_to_copy(self.cluster.spec.name, self._node))
+        if self._node and not self.may_delete and not outage.is_api_ready(self.cluster):
+            data = node_data.list_data_on_disk(self.cluster.spec, self._node, survey=None)
+            self._require_allowed(
+                data, node_data.suggest_backup(self.cluster.spec.name, self._node)
+            )
 
     def find(self, provider: Provider) -> list[Data]:
         """Return the data that is affected by the removal, and raise if the user must allow that.
@@ -57,44 +61,47 @@ class LeavingData:
         """
         spec = self.cluster.spec
         # Read all volumes, nodes and pods from the API.
-        survey = Survey.of(self.cluster.nodes, self.cluster.slow, [self.name])
-        used_volumes = [volume for volume in survey.volumes_on(self.name) if volume.in_use]
+        survey = Survey.read(self.cluster.nodes, self.cluster.slowdown, [self.node_name])
+        used_volumes = [volume for volume in survey.volumes_on(self.node_name) if volume.in_use]
         if self._node:
-            data_on_disk = node_data.on_disk(spec, self._node, survey)
-            self._require_allowed(data_on_disk, node_data.how_to_copy(spec.name, self._node))
+            data_on_disk = node_data.list_data_on_disk(spec, self._node, survey)
+            self._require_allowed(data_on_disk, node_data.suggest_backup(spec.name, self._node))
             volumes_on_host = [volume for volume in used_volumes if self._is_on_host(volume)]
             return [*data_on_disk, *volumes_on_host]
-        if disk := losses.lost_disks(provider, spec.name).get(self.name):
-            # The container is gone, but its disk (a Docker volume) remains. The disk cannot be
-            # inspected, so assume that every volume that a pod uses there holds data.
-            candidates = [*used_volumes, *survey.host_paths(self.name)]
-            data_on_disk = [
-                data for data in candidates if data.in_use and not self._is_on_host(data)
-            ]
-            advice = (
-                f"to replace the node, with its PersistentVolumes: invoke up --name {spec.name}"
-            )
-            self._require_allowed(data_on_disk, [advice])
-            self.console.say(
-                f"the disk that {self.name} has left, {disk}, is kept until `invoke down`"
-            )
+        orphaned_disk = losses.lost_disks(provider, spec.name).get(self.node_name)
+        if orphaned_disk:
+            self._check_orphaned_disk(orphaned_disk, survey, used_volumes)
         return used_volumes
 
+    def _check_orphaned_disk(self, disk: str, survey: Survey, used_volumes: Sequence[Data]) -> None:
+        """Check the disk (a Docker volume) of a node whose container is gone.
+
+        The disk cannot be inspected, so assume that every volume that a pod uses there holds data.
+        """
+        candidates = [*used_volumes, *survey.host_paths(self.node_name)]
+        data_on_disk = [data for data in candidates if data.in_use and not self._is_on_host(data)]
+        up_command = f"invoke up --name {self.cluster.spec.name}"
+        advice = f"to replace the node, with its PersistentVolumes: {up_command}"
+        self._require_allowed(data_on_disk, [advice])
+        self.console.say(
+            f"the disk that {self.node_name} has left, {disk}, is kept until `invoke down`"
+        )
+
     def _is_on_host(self, data: Data) -> bool:
-        return bool(node_data.on_host(self.cluster.spec, self.name, data.path))
+        return bool(node_data.find_host_path(self.cluster.spec, self.node_name, data.path))
 
     @property
     def _node(self) -> Node | None:
-        return next((node for node in self.cluster.nodes if node.name == self.name), None)
+        return next((node for node in self.cluster.nodes if node.name == self.node_name), None)
 
     @property
-    def _command(self) -> str:
+    def _removal_command(self) -> str:
         cluster_name = self.cluster.spec.name
-        key = self.name.removeprefix(f"{cluster_name}-")
+        key = self.node_name.removeprefix(f"{cluster_name}-")
         return f"invoke remove-node {key} --name {cluster_name}"
 
     def _require_allowed(self, data: Sequence[Data], todo: Sequence[str]) -> None:
-        action = f"removing {self.name}"
+        action = f"removing {self.node_name}"
         node_data.require_allowed(
-            data, action, self._command, self.console, allowed=self.allowed, todo=todo
+            data, action, self._removal_command, self.console, allowed=self.may_delete, todo=todo
         )

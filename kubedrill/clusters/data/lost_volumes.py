@@ -2,7 +2,7 @@
 
 `invoke status` lists the affected PersistentVolumeClaims (`lost_claims`). When `invoke up` replaces
 a missing node, it copies volumes back from the old disk if Docker still has that disk
-(`before_replacement`, `after_replacement`).
+(`survey_before_replacement`, `restore_after_replacement`).
 
 Most losses are visible as a missing node or a missing directory. But on a new node of the same
 name, the kubelet creates an empty directory for a hostPath volume, which hides the loss. So volumes
@@ -93,7 +93,9 @@ def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
     claims = []
     for volume in bound_volumes:
         content = contents.get(volume.name, "")
-        if claim := _find_loss(cluster, api, volume, nodes_by_volume.get(volume.name), content):
+        usable_nodes = nodes_by_volume.get(volume.name)
+        claim = _find_loss(cluster, api, volume, usable_nodes, content)
+        if claim:
             claims.append(claim)
     return tuple(sorted(claims, key=lambda claim: claim.claim))
 
@@ -125,29 +127,31 @@ def _find_loss(
     cluster_name = cluster.spec.name
     has_no_usable_node = usable_nodes == []
 
-    def report(node: str, reason: str) -> LostClaim:
-        steps = _list_recovery_steps(cluster_name, api, volume, stranded=has_no_usable_node)
+    def build_lost_claim(node: str, reason: str) -> LostClaim:
+        steps = _list_recovery_steps(
+            cluster_name, api, volume, has_no_usable_node=has_no_usable_node
+        )
         return LostClaim(volume.claim, volume.name, node, reason, steps)
 
     if marked_node := volume.annotation(LOST):
         node = printable(marked_node)
-        return report(node, f"the volume {volume.name} was on the former disk of {node}")
+        return build_lost_claim(node, f"the volume {volume.name} was on the former disk of {node}")
     if has_no_usable_node:
         # The node was removed. Only the volume's node affinity still has its name.
         match = re.search(rf"'({cluster_name}-(worker|control-plane)-\d+)'", str(volume.terms))
         if match:
             node = match[1]
             reason = f"the volume {volume.name} was on {node}, which is no longer in the cluster"
-            return report(node, reason)
+            return build_lost_claim(node, reason)
     if not usable_nodes:
         return None
     first_node = usable_nodes[0]
     if content == node_files.MISSING:
         reason = f"{printable(volume.path)} of the volume {volume.name} is missing on {first_node}"
-        return report(first_node, reason)
+        return build_lost_claim(first_node, reason)
     # The data is safe if the node's container or VM exists, or if the directory is on the host.
     has_node = any(node.name in usable_nodes for node in cluster.nodes)
-    if has_node or node_data.on_host(cluster.spec, first_node, volume.path):
+    if has_node or node_data.find_host_path(cluster.spec, first_node, volume.path):
         return None
     advice = (
         "replace the node, which restores the volume if Docker still has the disk: "
@@ -159,17 +163,14 @@ def _find_loss(
 
 
 def _list_recovery_steps(
-    cluster: str, api: Kube, volume: Volume, *, stranded: bool
+    cluster: str, api: Kube, volume: Volume, *, has_no_usable_node: bool
 ) -> tuple[str, ...]:
-    """Return the lines that tell the user how to recover from the loss of a volume.
-
-    `stranded` means that no node matches the volume's node affinity any more.
-    """
+    """Return the lines that tell the user how to recover from the loss of a volume."""
     namespace, _, claim = volume.claim.partition("/")
     kubectl = f"kubectl --context {kubeconfig.PREFIX}{cluster}"
     # The pod of a hostPath volume keeps running with an empty directory, and may have written new
     # data since. So do not suggest deleting the volume.
-    if volume.path and not volume.local and not stranded:
+    if volume.path and not volume.local and not has_no_usable_node:
         return (
             "once you have restored the data or given it up: "
             f"{kubectl} annotate pv {volume.name} {LOST}-",
@@ -197,7 +198,7 @@ def annotate_volumes(
     """
     has_lost_data = False
     for volume in [item.volume for item in data if item.volume]:
-        host_path = node_data.on_host(spec, node, volume.path)
+        host_path = node_data.find_host_path(spec, node, volume.path)
         if host_path:
             console.say(
                 f"the data of the volume {volume.name} stays on the host: {printable(host_path)}"
@@ -220,45 +221,45 @@ def report_lost_claims(cluster: Cluster, console: Reporter) -> None:
             console.say(line)
 
 
-def before_replacement(cluster: Cluster, joined: Mapping[str, Node]) -> Survey | None:
+def survey_before_replacement(cluster: Cluster, kept_nodes: Mapping[str, Node]) -> Survey | None:
     """Survey the cluster before `up` replaces missing nodes, while the API still has their pods.
 
     Those pods tell which volumes were in use.
 
     Args:
-        joined: the nodes that still exist, by name.
+        kept_nodes: the nodes that still exist, by name.
 
     Returns:
         None if no node is missing, or if the API does not respond.
     """
-    missing = _list_replaced(cluster, joined)
+    missing = _list_replaced(cluster, kept_nodes)
     if not missing:
         return None
     try:
-        return Survey.of(list(joined.values()), cluster.slow, missing)
+        return Survey.read(list(kept_nodes.values()), cluster.slowdown, missing)
     except NoSurvey:
         return None
 
 
-def after_replacement(
+def restore_after_replacement(
     docker: Docker,
     cluster: Cluster,
-    joined: Mapping[str, Node],
-    before: Survey | None,
+    kept_nodes: Mapping[str, Node],
+    earlier_survey: Survey | None,
     console: Reporter,
 ) -> None:
     """Copy volumes from the disks of lost nodes to their successors, and name the lost data.
 
     Args:
-        joined: the nodes that were not replaced.
-        before: the result of `before_replacement`.
+        kept_nodes: the nodes that were not replaced.
+        earlier_survey: the result of `survey_before_replacement`.
     """
     spec = cluster.spec
-    replaced = _list_replaced(cluster, joined)
+    replaced = _list_replaced(cluster, kept_nodes)
     old_disks = salvage.kept_disks(docker, spec.name)
     if not replaced and not old_disks:
         return
-    survey = before or Survey.of(cluster.nodes, cluster.slow)
+    survey = earlier_survey or Survey.read(cluster.nodes, cluster.slowdown)
     has_lost_data = False
     for node in cluster.nodes:
         name = node.name
@@ -272,16 +273,20 @@ def after_replacement(
             continue
         lost_data = [item for item in data if item.in_use and item not in copied]
         for item in lost_data:
-            line = f"the new {name} lacks the data of: {item}"
-            # Only /var of a node is in the Docker volume.
-            if old_disk and volumes.is_below(item.path, "/var"):
-                line += f"; look for it in the Docker volume {old_disk}"
-            console.say(line)
+            console.say(_describe_loss(name, item, old_disk))
         control_plane = of_role(cluster.nodes, "control-plane")[0]
         if annotate_volumes(control_plane, spec, name, lost_data, console):
             has_lost_data = True
     if has_lost_data:
         report_lost_claims(cluster, console)
+
+
+def _describe_loss(node_name: str, data: Data, old_disk: str | None) -> str:
+    line = f"the new {node_name} lacks the data of: {data}"
+    # Only /var of a node is in the Docker volume.
+    if old_disk and volumes.is_below(data.path, "/var"):
+        line += f"; look for it in the Docker volume {old_disk}"
+    return line
 
 
 def _copy_back(
@@ -304,14 +309,14 @@ def _copy_back(
 
 def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:
     is_already_lost = data.volume and data.volume.annotation(LOST)
-    return not node_data.on_host(spec, node, data.path) and not is_already_lost
+    return not node_data.find_host_path(spec, node, data.path) and not is_already_lost
 
 
-def _list_replaced(cluster: Cluster, joined: Mapping[str, Node]) -> list[str]:
+def _list_replaced(cluster: Cluster, kept_nodes: Mapping[str, Node]) -> list[str]:
     """Return the names of the nodes that `up` has to create again.
 
     A node that `add-node` is adding is left out, because it replaces nothing.
     """
     keys = [key for key in cluster.spec.node_keys() if key != cluster.adding]
     names = [node_name(cluster.spec, key) for key in keys]
-    return [name for name in names if name not in joined]
+    return [name for name in names if name not in kept_nodes]

@@ -6,8 +6,6 @@ they look for data in three steps:
 1. `Survey` reads volumes, pods and workloads from the API, and lists where data may be.
 2. `select_existing` looks at the node's disk, and keeps the places that really have files.
 3. `require_allowed` raises, unless the user has passed `--delete-data`.
-
-In the methods of `Survey`, `name` is a node's name, and `but` lists namespaces to ignore.
 """
 
 from __future__ import annotations
@@ -33,13 +31,17 @@ from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable
 
 # The flag with which the user allows the deletion.
-FLAG = "--delete-data"
+DELETE_DATA_FLAG = "--delete-data"
 # The kinds of objects that a survey reads, as an argument of `kubectl get`.
 KINDS = "persistentvolumes,nodes,pods,deployments,statefulsets,cronjobs"
 
 
 class DataInTheWay(KubedrillError):
     """Refusal of a command that would delete users' data. The evidence names the data."""
+
+
+class NoSurvey(KubedrillError):
+    """A survey failed, because no API server responds."""
 
 
 @dataclass(frozen=True)
@@ -50,8 +52,8 @@ class Data:
         description: a phrase that names the data for the user.
         path: the directory on the node; '' if it is unknown, or there is none.
         volume: the PersistentVolume, if the data is one.
-        stops: whether deleting the data needs the user's permission. If False, the command only
-            mentions the data.
+        needs_permission: whether deleting the data needs the user's permission. If False, the
+            command only mentions the data.
         in_use: whether the volume is bound to this node or mounted by a pod there. On a stopped
             node, such data is assumed to exist without a look at the disk.
         pod: NAMESPACE/NAME of the pod whose eviction deletes the data; '' if no eviction does.
@@ -60,7 +62,7 @@ class Data:
     description: str
     path: str = ""
     volume: Volume | None = None
-    stops: bool = True
+    needs_permission: bool = True
     in_use: bool = False
     pod: str = ""
 
@@ -80,25 +82,26 @@ class Survey:
     names: Sequence[str]
 
     @classmethod
-    def of(cls, nodes: Sequence[Node], slow: float = 1, missing: Sequence[str] = ()) -> Survey:
+    def read(
+        cls, nodes: Sequence[Node], slowdown: float = 1, missing: Sequence[str] = ()
+    ) -> Survey:
         """Read the objects through the first control plane whose API responds.
 
         Args:
-            slow: how many times slower than real hardware the nodes are. Time limits are scaled
-                accordingly.
+            slowdown: how many times slower than real hardware the nodes are.
             missing: names of nodes that no longer exist.
 
         Raises:
             NoSurvey: no API server responds.
         """
-        timeout = f"--request-timeout={speed.limit(30, slow):g}s"
+        timeout = f"--request-timeout={speed.limit(30, slowdown):g}s"
         command = ["kubectl", "get", KINDS, "--all-namespaces", timeout, "-o", "json"]
         evidence = ["no control plane is running"]
         for control_plane in of_role(nodes, "control-plane"):
             if control_plane.state() != "running":
                 continue
             try:
-                result = control_plane.run(command, show=False, timeout=speed.limit(120, slow))
+                result = control_plane.run(command, show=False, timeout=speed.limit(120, slowdown))
             except CommandFailed as error:
                 last_lines = error.output.strip().splitlines()[-1:]
                 evidence = [f"{control_plane.name}: {line}" for line in last_lines]
@@ -116,18 +119,18 @@ class Survey:
         """Return all PersistentVolumes."""
         return [Volume(item) for item in self._select("PersistentVolume")]
 
-    def volumes_on(self, name: str) -> Iterator[Data]:
+    def volumes_on(self, node_name: str) -> Iterator[Data]:
         """Yield the PersistentVolumes that may have data on a node."""
         node_labels = volumes.labels_of(self._select("Node"), self.names)
-        pods = self._pods_on(name)
+        pods = self._pods_on(node_name)
         for volume in self.volumes():
             possible_nodes = volume.nodes(node_labels)
             # `terms` is the volume's node affinity.
-            is_pinned = bool(volume.terms) and possible_nodes == [name]
+            is_pinned = bool(volume.terms) and possible_nodes == [node_name]
             has_user_path = volume.path and not pod_volumes.is_system_path(volume.path)
             # The user has deleted this volume's claim, so its data is about to be deleted anyway.
             is_given_up = volume.phase == "Released" and volume.policy == "Delete"
-            if name not in possible_nodes or not (is_pinned or has_user_path) or is_given_up:
+            if node_name not in possible_nodes or not (is_pinned or has_user_path) or is_given_up:
                 continue
             is_bound_here = is_pinned and volume.phase == "Bound"
             is_used = is_bound_here or any(volume.used_by(pod) for pod in pods)
@@ -136,15 +139,17 @@ class Survey:
             description = f"PersistentVolume {volume.name}{claim} ({volume.phase}, {volume.policy})"
             yield Data(description, volume.path, volume, in_use=in_use)
 
-    def host_paths(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
+    def host_paths(
+        self, node_name: str, ignored_namespaces: Collection[str] = ()
+    ) -> Iterator[Data]:
         """Yield the hostPath volumes that may have data on a node, including read-only ones.
 
         All pods and workloads count, because a pod that runs elsewhere may have left data here.
         """
-        pods_on_node = self._pods_on(name)
+        pods_on_node = self._pods_on(node_name)
         seen_paths = set()
         for item in (*pods_on_node, *self._select("Pod", "Deployment", "StatefulSet", "CronJob")):
-            if _is_system(item) or item["metadata"]["namespace"] in but:
+            if _is_system(item) or item["metadata"]["namespace"] in ignored_namespaces:
                 continue
             for volume in pod_volumes.mounted(pod_spec(item)):
                 path = volume.host_path
@@ -153,9 +158,11 @@ class Survey:
                     in_use = item in pods_on_node
                     yield Data(f"hostPath volume of {_describe(item)}", path, in_use=in_use)
 
-    def empty_dirs(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
+    def empty_dirs(
+        self, node_name: str, ignored_namespaces: Collection[str] = ()
+    ) -> Iterator[Data]:
         """Yield the emptyDir volumes that a drain of a node deletes, except in some namespaces."""
-        for pod in self._evicted_from(name, but):
+        for pod in self._evicted_from(node_name, ignored_namespaces):
             for volume in pod_volumes.written(pod["spec"]):
                 if volume.type == pod_volumes.EMPTY_DIR:
                     path = pod_volumes.empty_dir_path(pod, volume)
@@ -163,37 +170,45 @@ class Survey:
                         f"emptyDir '{volume.name}' of {_describe(pod)}", path, pod=named(pod)
                     )
 
-    def lone_pods(self, name: str, but: Collection[str] = ()) -> list[Data]:
-        """Return the pods of a node that no controller creates again, except in some namespaces."""
-        pods = [pod for pod in self._evicted_from(name, but) if not _owner_kinds(pod)]
+    def list_unmanaged_pods(
+        self, node_name: str, ignored_namespaces: Collection[str] = ()
+    ) -> list[Data]:
+        """Return the pods of a node that no controller creates again after an eviction."""
+        pods = [
+            pod
+            for pod in self._evicted_from(node_name, ignored_namespaces)
+            if not _owner_kinds(pod)
+        ]
         return [
             Data(
-                f"{_describe(pod)}, which no controller creates again", stops=False, pod=named(pod)
+                f"{_describe(pod)}, which no controller creates again",
+                needs_permission=False,
+                pod=named(pod),
             )
             for pod in pods
         ]
 
-    def _evicted_from(self, name: str, but: Collection[str]) -> list[Item]:
-        """Return the users' pods that a drain evicts, except those in the namespaces of `but`."""
+    def _evicted_from(self, node_name: str, ignored_namespaces: Collection[str]) -> list[Item]:
+        """Return the users' pods that a drain evicts, except those in some namespaces."""
         pods = []
-        for pod in self._pods_on(name):
+        for pod in self._pods_on(node_name):
             metadata = pod["metadata"]
-            if _is_system(pod) or _belongs_to_node(pod) or metadata["namespace"] in but:
+            if (
+                _is_system(pod)
+                or _belongs_to_node(pod)
+                or metadata["namespace"] in ignored_namespaces
+            ):
                 continue
             has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
             if not has_ended and not metadata.get("deletionTimestamp"):
                 pods.append(pod)
         return pods
 
-    def _pods_on(self, name: str) -> list[Item]:
-        return [pod for pod in self._select("Pod") if pod["spec"].get("nodeName") == name]
+    def _pods_on(self, node_name: str) -> list[Item]:
+        return [pod for pod in self._select("Pod") if pod["spec"].get("nodeName") == node_name]
 
     def _select(self, *kinds: str) -> list[Item]:
         return [item for item in self.items if item["kind"] in kinds]
-
-
-class NoSurvey(KubedrillError):
-    """Failed survey: no API server responds."""
 
 
 def select_existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
@@ -223,7 +238,7 @@ def select_existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
     return [candidate for candidate in candidates if exists(candidate)]
 
 
-def on_host(spec: ClusterSpec, node: str, path: str) -> str:
+def find_host_path(spec: ClusterSpec, node: str, path: str) -> str:
     """Return the host directory behind `path` in a node; '' if `path` is on the node's own disk.
 
     The user can mount directories of the host into nodes. Data in them survives the node.
@@ -239,8 +254,8 @@ def on_host(spec: ClusterSpec, node: str, path: str) -> str:
     return volumes.normal(f"{innermost.host_path}/{relative_path}")
 
 
-def on_disk(
-    spec: ClusterSpec, node: Node, survey: Survey | None, but: Collection[str] = ()
+def list_data_on_disk(
+    spec: ClusterSpec, node: Node, survey: Survey | None, ignored_namespaces: Collection[str] = ()
 ) -> list[Data]:
     """Return the user's data that would be lost with a node's disk.
 
@@ -249,22 +264,24 @@ def on_disk(
     Args:
         survey: None if the API does not respond. Then only the volumes of kubedrill's default
             StorageClasses are found, which are the subdirectories of `storage.FOLDER`.
-        but: namespaces whose pods do not count.
+        ignored_namespaces: namespaces whose pods do not count.
     """
     if node.role not in KUBERNETES:
         return []
-    name = node.name
-    are_volumes_on_host = bool(on_host(spec, name, storage.FOLDER))
+    node_name = node.name
+    are_volumes_on_host = bool(find_host_path(spec, node_name, storage.FOLDER))
     if survey is None:
         if are_volumes_on_host:
             return []
         return [Data("volume", path) for path in node_files.list_filled(node, storage.FOLDER)]
     candidates = [
-        *survey.volumes_on(name),
-        *survey.host_paths(name, but),
-        *survey.empty_dirs(name, but),
+        *survey.volumes_on(node_name),
+        *survey.host_paths(node_name, ignored_namespaces),
+        *survey.empty_dirs(node_name, ignored_namespaces),
     ]
-    candidates = [candidate for candidate in candidates if not on_host(spec, name, candidate.path)]
+    candidates = [
+        candidate for candidate in candidates if not find_host_path(spec, node_name, candidate.path)
+    ]
     data = select_existing(node, candidates)
     # Also mention directories whose PersistentVolume no longer exists. Skip this on a stopped node,
     # where reading all volumes would take long.
@@ -272,13 +289,15 @@ def on_disk(
         volume_paths = {volume.path for volume in survey.volumes()}
         for path in node_files.list_filled(node, storage.FOLDER):
             if path not in volume_paths:
-                data.append(Data("files of a deleted PersistentVolume", path, stops=False))
-    return [*data, *survey.lone_pods(name, but)]
+                data.append(
+                    Data("files of a deleted PersistentVolume", path, needs_permission=False)
+                )
+    return [*data, *survey.list_unmanaged_pods(node_name, ignored_namespaces)]
 
 
 def require_allowed(
     data: Sequence[Data],
-    doing: str,
+    action: str,
     command: str,
     console: Reporter,
     *,
@@ -288,25 +307,25 @@ def require_allowed(
     """Name the data that a command deletes, and raise unless the user has allowed that.
 
     Args:
-        doing: the action, as the subject of a sentence: 'removing lab-worker-2'.
-        command: the command line to which the user can add FLAG.
-        allowed: whether the user has passed FLAG.
+        action: the action, as the subject of a sentence: 'removing lab-worker-2'.
+        command: the command line to which the user can add DELETE_DATA_FLAG.
+        allowed: whether the user has passed DELETE_DATA_FLAG.
         todo: advice on how to keep the data.
 
     Raises:
         DataInTheWay: there is data, and no permission.
     """
-    if not allowed and any(item.stops for item in data):
+    if not allowed and any(item.needs_permission for item in data):
         raise DataInTheWay(
-            f"{doing} would delete data; nothing was deleted",
+            f"{action} would delete data; nothing was deleted",
             evidence=[str(item) for item in data],
-            todo=[*todo, f"to delete the data: {command} {FLAG}"],
+            todo=[*todo, f"to delete the data: {command} {DELETE_DATA_FLAG}"],
         )
     for item in data:
-        console.say(f"{doing} deletes: {item}")
+        console.say(f"{action} deletes: {item}")
 
 
-def how_to_copy(cluster: str, node: Node) -> list[str]:
+def suggest_backup(cluster: str, node: Node) -> list[str]:
     """Return the commands that save a directory of a node."""
     advice = []
     if node.state() != "running":

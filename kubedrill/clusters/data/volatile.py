@@ -33,7 +33,7 @@ _FLANNEL_DIRECTORY = "/run/flannel"
 # Shell script that takes paths as arguments, and prints the index (from 0) of each path with data
 # that a reboot would erase. Such a path is on a tmpfs, or below a /tmp that systemd empties at
 # boot, as it does in nodes of older releases.
-LOOK = """
+FIND_VOLATILE_SCRIPT = """
 number=0
 for path; do
     real=$(realpath -e -- "$path" 2>/dev/null) && mount=$(findmnt -n -o FSTYPE,TARGET -T "$real" | tail -n 1) || mount=
@@ -47,13 +47,13 @@ done
 _TIMEOUT_SECONDS = 20
 
 
-def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
+def warn_about_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
     """Print a line for each piece of data that stopping the nodes will lose.
 
     If the API or a node does not respond, print a general warning instead of raising.
     """
     states = {node.name: node.state() for node in of_role(cluster.nodes, *KUBERNETES)}
-    if set(states.values()) <= {"stopped"}:
+    if all(state == "stopped" for state in states.values()):
         return
     running = [node for node in cluster.nodes if states.get(node.name) == "running"]
     # Do not call the API if a node is paused, because the request might hang.
@@ -68,7 +68,8 @@ def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
             say(line)
     # While a learner installs Kubernetes by hand (`installing`), no API is expected.
     is_api_down = api_objects is None and not cluster.installing
-    if is_api_down or None in reports:
+    has_silent_node = None in reports
+    if is_api_down or has_silent_node:
         say(
             "not examined, and lost when nodes stop: "
             "data in /run, in /dev/shm, and in emptyDir with medium Memory"
@@ -95,13 +96,14 @@ def describe_host_mounts(spec: ClusterSpec) -> list[str]:
     return lines
 
 
-def paths_of(
+def list_candidate_paths(
     node: str, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Mapping[str, Any]]
 ) -> dict[str, str]:
     """Return {path: owner} for the paths on a node in which pods may have data in memory."""
     owners = dict(_ALWAYS_EXAMINED)
     for volume in volumes:
-        if source := volume["spec"].get("hostPath") or volume["spec"].get("local"):
+        source = volume["spec"].get("hostPath") or volume["spec"].get("local")
+        if source:
             owners[source["path"]] = f"PersistentVolume {volume['metadata']['name']}"
     for pod in pods:
         if pod["spec"].get("nodeName") == node:
@@ -148,19 +150,20 @@ def _describe_losses(
     Return None if the node does not respond.
     """
     mounts = cluster.spec.settings(node.name.removeprefix(f"{cluster.spec.name}-")).mounts
-    owners = paths_of(node.name, pods, volumes)
+    owners = list_candidate_paths(node.name, pods, volumes)
     # Skip directories that are mounted from the host. They outlive the node, even on a tmpfs.
     paths = [
         path
         for path in owners
         if not any(node_paths.is_within(path, mount.node_path) for mount in mounts)
     ]
-    command = ["sh", "-c", LOOK, "sh", *paths]
+    command = ["sh", "-c", FIND_VOLATILE_SCRIPT, "sh", *paths]
     try:
         result = node.run(command, show=False, timeout=cluster.limit(_TIMEOUT_SECONDS))
     except KubedrillError:
         return None
     lost_paths = [paths[int(number)] for number in result.stdout.split()]
+    # These paths belong to a volume, unlike a plain /tmp or /dev/shm.
     volume_paths = [path for path in lost_paths if owners[path] != _ALWAYS_EXAMINED.get(path)]
     lines = []
     for path in lost_paths:

@@ -2,7 +2,7 @@
 
 kubeadm's certificates are valid for a year. A running kubelet renews its own certificate, but
 nothing renews the certificates of a stopped cluster. So `invoke start` and `invoke resume` call
-`renew`, and `invoke status` uses `expired` to explain why the API is down. See
+`renew`, and `invoke status` uses `find_expired` to explain why the API is down. See
 https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/
 """
 
@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import external_etcd, kubeadm_config
 from kubedrill.clusters import publishing
 from kubedrill.errors import KubedrillError
@@ -32,7 +33,7 @@ _KUBERNETES_DIRECTORY = "/etc/kubernetes"
 # Shell script that prints a line 'PATH:' for each certificate and kubeconfig of a node, and then
 # their expiry times in the same order. One openssl process reads all certificates, because a
 # starting cluster has no CPU to spare.
-LOOK = f"""cd {_KUBERNETES_DIRECTORY}
+EXPIRY_SCRIPT = f"""cd {_KUBERNETES_DIRECTORY}
 for f in pki/*.crt pki/etcd/*.crt {kubeadm_config.KUBELET_CERTIFICATE}; do [ -e "$f" ] && files="$files $f"; done
 for f in admin.conf super-admin.conf controller-manager.conf scheduler.conf; do [ -e $f ] && configs="$configs $f"; done
 printf '%s:\\n' $files $configs
@@ -53,29 +54,31 @@ _RENEWED_KUBELET_PEM = "/var/lib/kubelet/pki/kubelet-client-renewed.pem"
 _TIMEOUT_SECONDS = 120
 
 
-def expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
+def find_expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
     """Return the expired certificates of the running nodes: {node name: {path: expiry time}}."""
     running = [node for node in nodes if node.role != "load-balancer" and node.state() == "running"]
 
-    def find_expired(node: Node) -> dict[str, str]:
-        result = node.run(["sh", "-c", LOOK], check=False, show=False, timeout=_TIMEOUT_SECONDS)
-        return ended(result.stdout, time.time())
+    def read_expired(node: Node) -> dict[str, str]:
+        result = node.run(
+            ["sh", "-c", EXPIRY_SCRIPT], check=False, show=False, timeout=_TIMEOUT_SECONDS
+        )
+        return parse_expired(result.stdout, time.time())
 
     with ThreadPoolExecutor(max_workers=8) as pool:
-        results = list(pool.map(find_expired, running))
+        results = list(pool.map(read_expired, running))
     return {
         node.name: expiries for node, expiries in zip(running, results, strict=True) if expiries
     }
 
 
-def ended(said: str, now: float) -> dict[str, str]:
-    """Return {path: expiry time} of the expired certificates in the output of the script LOOK.
+@old_parameters(said="output")
+def parse_expired(output: str, now: float) -> dict[str, str]:
+    """Return {path: expiry time} of the expired certificates in the output of EXPIRY_SCRIPT.
 
     Args:
-        said: the script's output.
         now: the current time, in seconds since 1970.
     """
-    lines = said.splitlines()
+    lines = output.splitlines()
     paths = [line.removesuffix(":") for line in lines if line.endswith(":")]
     expiry_times = [ssl.cert_time_to_seconds(line) for line in lines if line.endswith(" GMT")]
     return {
@@ -86,7 +89,7 @@ def ended(said: str, now: float) -> dict[str, str]:
 
 
 def describe_expired(found: Mapping[str, Mapping[str, str]]) -> list[str]:
-    """Return a result of `expired` in words, one line for each node."""
+    """Return a result of `find_expired` in words, one line for each node."""
     return [
         f"{node}: {', '.join(expiries)} (since {min(expiries.values())})"
         for node, expiries in found.items()
@@ -103,7 +106,7 @@ def renew(cluster: Cluster, console: Steps) -> bool:
     Returns:
         Whether any certificate had expired.
     """
-    expired_by_node = expired(cluster.nodes)
+    expired_by_node = find_expired(cluster.nodes)
     if not expired_by_node:
         return False
     name = cluster.spec.name
@@ -119,16 +122,7 @@ def renew(cluster: Cluster, console: Steps) -> bool:
     ]
     counts = ", ".join(f"{len(paths)} on {node}" for node, paths in expired_by_node.items())
     with console.step(f"renewed certificates, since some had expired: {counts}"):
-        for node in etcd_nodes:
-            node.run(["sh", "-c", _RENEW_ON_ETCD_NODE], timeout=_TIMEOUT_SECONDS)
-        for node in control_planes:
-            if etcd_nodes:
-                external_etcd.copy_client_certificate(etcd_nodes[0], node)
-            node.run(
-                ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
-                stdin=_render_kubeadm_config(cluster, node),
-                timeout=_TIMEOUT_SECONDS,
-            )
+        _renew_kubeadm_certificates(cluster, etcd_nodes, control_planes)
         for node in running:
             if kubeadm_config.KUBELET_CERTIFICATE in expired_by_node.get(node.name, {}):
                 _renew_kubelet(cluster, control_planes[0], node)
@@ -136,6 +130,22 @@ def renew(cluster: Cluster, console: Steps) -> bool:
             list(pool.map(_restart, nodes_to_restart))
     publishing.republish(cluster, renewed=True)
     return True
+
+
+def _renew_kubeadm_certificates(
+    cluster: Cluster, etcd_nodes: Sequence[Node], control_planes: Sequence[Node]
+) -> None:
+    """Renew all certificates that kubeadm manages, first on the nodes of an external etcd."""
+    for node in etcd_nodes:
+        node.run(["sh", "-c", _RENEW_ON_ETCD_NODE], timeout=_TIMEOUT_SECONDS)
+    for node in control_planes:
+        if etcd_nodes:
+            external_etcd.copy_client_certificate(etcd_nodes[0], node)
+        node.run(
+            ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
+            stdin=_render_kubeadm_config(cluster, node),
+            timeout=_TIMEOUT_SECONDS,
+        )
 
 
 def _require_valid_cas(name: str, expired_by_node: Mapping[str, Mapping[str, str]]) -> None:
@@ -192,5 +202,8 @@ def _render_kubeadm_config(cluster: Cluster, node: Node) -> str:
     return kubeadm_config.phase_config(to_yaml([settings]), node.name, node.address)
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+LOOK = EXPIRY_SCRIPT
+ended = parse_expired
+expired = find_expired
 told = describe_expired

@@ -71,6 +71,15 @@ def _collect(node: Node, directory: Path) -> list[str]:
     """Write one node's logs to a directory, and return a line for each log that was unreadable."""
     # Logs of pods and command lines of processes may contain secrets.
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    return [
+        *_save_system_logs(node, directory),
+        *_save_trees(node, directory),
+        *_save_state(node, directory),
+    ]
+
+
+def _save_system_logs(node: Node, directory: Path) -> list[str]:
+    """Save a node's systemd journal and console output, and return the problems."""
     problems = []
     for name, read in (("journal.txt", node.journal), ("console.txt", node.console)):
         try:
@@ -79,11 +88,17 @@ def _collect(node: Node, directory: Path) -> list[str]:
             problems.append(f"{node.name}: {name}: {error.what}")
         except OSError as error:
             problems.append(f"{node.name}: {name}: {error}")
+    return problems
+
+
+def _save_trees(node: Node, directory: Path) -> list[str]:
+    """Copy the paths in _TREES from a node, and return the problems."""
+    problems = []
     # Read all trees with one command if possible. Otherwise read them one by one.
-    packed = _pack_trees(node)
+    tars_by_tree = _pack_trees(node)
     for tree in _TREES:
         try:
-            tar = packed[tree] if packed else node.read_tree(tree)
+            tar = tars_by_tree[tree] if tars_by_tree else node.read_tree(tree)
             if tar:
                 unpack(tar, directory)
         except NotFound:
@@ -91,14 +106,19 @@ def _collect(node: Node, directory: Path) -> list[str]:
             continue
         except KubedrillError as error:
             problems.append(f"{node.name}: {tree}: {error.what}")
+    return problems
+
+
+def _save_state(node: Node, directory: Path) -> list[str]:
+    """If a node is running, save the output of _STATE_COMMANDS. Return the problem, if any."""
     try:
         if node.state() == "running":
             for name, command in _STATE_COMMANDS:
                 result = node.run(command, check=False, show=False, timeout=20)
                 (directory / name).write_text(result.output)
     except KubedrillError as error:
-        problems.append(f"{node.name}: {error.what}")
-    return problems
+        return [f"{node.name}: {error.what}"]
+    return []
 
 
 def _pack_trees(node: Node) -> dict[str, bytes]:
@@ -137,6 +157,7 @@ def texts_of(tree: bytes) -> dict[str, str]:
 
 def text_of(tree: bytes) -> str:
     """Return the text of a tar's only file."""
-    for text in texts_of(tree).values():
-        return text
-    raise NotFound("the archive contains no file")
+    texts = list(texts_of(tree).values())
+    if not texts:
+        raise NotFound("the archive contains no file")
+    return texts[0]

@@ -1,7 +1,8 @@
 """Check running nodes directly for two problems that the API shows late or not at all.
 
 The problems are that somebody ran `kubeadm reset` on the node, and that the node's etcd member is
-not running. `invoke status` calls `ask` for each node, and sums up the results in `NodeProblems`.
+not running. `invoke status` calls `find_problem` for each node, and collects the results in
+`NodeProblems`.
 """
 
 from __future__ import annotations
@@ -37,22 +38,22 @@ class NodeProblems:
     without_etcd: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, nodes: Sequence[Node], answers: Sequence[str]) -> NodeProblems:
-        """Return the problems, given the result of `ask` for each node."""
-        pairs = list(zip(nodes, answers, strict=True))
+    def from_results(cls, nodes: Sequence[Node], results: Sequence[str]) -> NodeProblems:
+        """Return the problems, given the result of `find_problem` for each node."""
+        pairs = list(zip(nodes, results, strict=True))
         return cls(
-            tuple(node.name for node, answer in pairs if answer == RESET),
-            tuple(node.name for node, answer in pairs if answer == NO_ETCD),
+            reset=tuple(node.name for node, result in pairs if result == RESET),
+            without_etcd=tuple(node.name for node, result in pairs if result == NO_ETCD),
         )
 
 
-def ask(node: Node, *, is_member: bool, timeout: float) -> str:
+def find_problem(node: Node, *, has_etcd_member: bool, timeout: float) -> str:
     """Return a node's problem: RESET, NO_ETCD, or '' if it has none or does not respond in time.
 
     Args:
-        is_member: whether the node should run a member of etcd.
+        has_etcd_member: whether the node should run a member of etcd.
     """
-    command = ["sh", "-c", SCRIPT, "sh", "member" if is_member else "other"]
+    command = ["sh", "-c", SCRIPT, "sh", "member" if has_etcd_member else "other"]
     try:
         return node.run(command, check=False, show=False, timeout=timeout).stdout.strip()
     except KubedrillError:

@@ -1,8 +1,7 @@
 """Find out why a cluster's API is down: etcd has no quorum, or certificates have expired.
 
 `invoke status` shows the cause. Commands that wait for the API use it to give up early. A cause is
-returned as a `Hopeless` error, which means that waiting will not help. `slow` is how many times
-slower than real hardware the nodes are. Time limits are scaled accordingly.
+returned as a `Hopeless` error, which means that waiting will not help.
 """
 
 from __future__ import annotations
@@ -40,6 +39,7 @@ _READ_KUBELET_AGE = [
     "-c",
     "read -r up idle </proc/uptime; show() { systemctl show kubelet --property=$1 --value; }; "
     "again=$(show NRestarts); since=$(show ActiveEnterTimestampMonotonic); "
+    # The node's uptime in whole seconds, minus the kubelet's start in microseconds since boot.
     "echo ${again:-0} $((${since:-0} ? ${up%.*} - ${since:-0} / 1000000 : 0))",
 ]
 # The states of an etcd member that count for the quorum.
@@ -63,8 +63,11 @@ def require_api(cluster: Cluster) -> None:
     Raises:
         Hopeless: etcd has no quorum, or certificates have expired.
     """
-    if not is_api_ready(cluster) and (reason := find_cause(cluster)):
-        raise reason
+    if is_api_ready(cluster):
+        return
+    cause = find_cause(cluster)
+    if cause:
+        raise cause
 
 
 def has_api_manifest(cluster: Cluster) -> bool:
@@ -75,9 +78,10 @@ def has_api_manifest(cluster: Cluster) -> bool:
 
 def require_no_reset(cluster: Cluster) -> None:
     """Raise Hopeless if `kubeadm reset` ran on a node. Such a node does not join by itself."""
-    if reset := [node.name for node in cluster.nodes if reset_nodes.was_reset(node)]:
+    reset_names = [node.name for node in cluster.nodes if reset_nodes.was_reset(node)]
+    if reset_names:
         raise Hopeless(
-            f"`kubeadm reset` ran on {', '.join(reset)}",
+            f"`kubeadm reset` ran on {', '.join(reset_names)}",
             todo=[f"repair the cluster: invoke up --name {cluster.spec.name}"],
         )
 
@@ -85,20 +89,20 @@ def require_no_reset(cluster: Cluster) -> None:
 def find_cause(cluster: Cluster) -> Hopeless | None:
     """Return why the API does not respond; None if etcd has a quorum and certificates are valid."""
     try:
-        if error := expired(cluster):
+        if error := find_expired_certificates(cluster):
             return error
         # Skip the quorum check while a control plane is being added or removed, because etcd may
         # then have one member fewer than the cluster's settings say.
         if "control-plane" in cluster.adding or "control-plane" in cluster.removing:
             return None
-        return without_majority(cluster)
+        return find_lost_quorum(cluster)
     except KubedrillError:  # a node that does not respond proves nothing
         return None
 
 
-def expired(cluster: Cluster) -> Hopeless | None:
+def find_expired_certificates(cluster: Cluster) -> Hopeless | None:
     """Return the error that names expired certificates, if there are any."""
-    expired_by_node = certificates.expired(cluster.nodes)
+    expired_by_node = certificates.find_expired(cluster.nodes)
     if not expired_by_node:
         return None
     first_expiry = min(min(expiries.values()) for expiries in expired_by_node.values())
@@ -109,7 +113,7 @@ def expired(cluster: Cluster) -> Hopeless | None:
     )
 
 
-def without_majority(cluster: Cluster) -> Hopeless | None:
+def find_lost_quorum(cluster: Cluster) -> Hopeless | None:
     """If etcd has no quorum, return the error that names the members that are down.
 
     A member that a kubelet is still starting counts as running.
@@ -119,7 +123,7 @@ def without_majority(cluster: Cluster) -> Hopeless | None:
     # Count the nodes of an external etcd, or else the control planes, including missing ones.
     member_count = len(cluster.spec.etcd_keys()) or cluster.spec.control_planes
     with ThreadPoolExecutor(max_workers=len(members) or 1) as pool:
-        descriptions = pool.map(lambda node: _describe_member(node, cluster.slow), members)
+        descriptions = pool.map(lambda node: _describe_member(node, cluster.slowdown), members)
         states = dict(zip([node.name for node in members], descriptions, strict=True))
     running_count = sum(state in (_MEMBER_RUNS, _MEMBER_STARTS) for state in states.values())
     quorum = member_count // 2 + 1
@@ -135,7 +139,11 @@ def without_majority(cluster: Cluster) -> Hopeless | None:
 
 
 def is_starting(node: Node, slow: float) -> bool:
-    """Return whether a node's kubelet started so recently that static pods may still be missing."""
+    """Return whether a node's kubelet started so recently that static pods may still be missing.
+
+    Args:
+        slow: how many times slower than real hardware the node is.
+    """
     words = node.run(_READ_KUBELET_AGE, check=False, show=False, timeout=30).stdout.split()
     if len(words) < 2:
         return False
@@ -144,13 +152,14 @@ def is_starting(node: Node, slow: float) -> bool:
     return restarts == "0" and seconds.isdigit() and int(seconds) < speed.limit(STARTING, slow)
 
 
-def _describe_member(node: Node, slow: float) -> str:
+def _describe_member(node: Node, slowdown: float) -> str:
     """Return a phrase that says that the node's etcd member runs, or why it does not."""
-    if (state := node.state()) != "running":
+    state = node.state()
+    if state != "running":
         return state
     if node.run(["pgrep", "-x", "etcd"], check=False, show=False, timeout=30).status == 0:
         return _MEMBER_RUNS
-    if is_starting(node, slow):
+    if is_starting(node, slowdown):
         return _MEMBER_STARTS
     crash = next((crash for crash in crash_loops.find_crashes(node) if crash.part == "etcd"), None)
     # `words` holds the last lines of the crashed container's log.
@@ -181,5 +190,7 @@ def suggest_etcd_log(cluster: str, node: str) -> str:
 
 
 # Names of earlier releases.
+expired = find_expired_certificates
+without_majority = find_lost_quorum
 answers = is_api_ready
 why = find_cause

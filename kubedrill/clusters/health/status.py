@@ -113,7 +113,9 @@ class ClusterStatus:
         """One line about the nodes that are not Ready, or else about the API and hollow nodes."""
         if self.api == ANSWERS and not self.healthy and self._list_problems():
             return ", ".join(self._list_problems())
-        return f"{self.api_in_words}; {self.of_hollow}" if self.hollow else self.api_in_words
+        if self.hollow:
+            return f"{self.api_in_words}; {self.of_hollow}"
+        return self.api_in_words
 
     def _list_problems(self) -> list[str]:
         problems = []
@@ -162,30 +164,30 @@ def cluster_status(
         also: called with the API client if the API responds, so that the caller can read more.
     """
     states = {node.name: _read_state(node) for node in cluster.nodes}
-    nodes_to_check = _list_nodes_to_ask(cluster, states)
+    nodes_to_check = _list_nodes_to_check(cluster, states)
     etcd_nodes = etcd.etcd_nodes(cluster.nodes)
 
     def check_node(node: Node) -> str:
-        return node_checks.ask(
-            node, is_member=node in etcd_nodes, timeout=cluster.limit(_RESPONSE_SECONDS)
+        return node_checks.find_problem(
+            node, has_etcd_member=node in etcd_nodes, timeout=cluster.limit(_RESPONSE_SECONDS)
         )
 
     with ThreadPoolExecutor(max_workers=16) as pool:
         # The nodes are checked in the background while this thread reads the API.
         responses = pool.map(check_node, nodes_to_check)
         status = _build_status(cluster, states, _read_api(cluster, states, also))
-        problems = NodeProblems.of(nodes_to_check, list(responses))
-    has_node_problems = problems != NodeProblems()
+        problems = NodeProblems.from_results(nodes_to_check, list(responses))
+    has_node_problems = bool(problems.reset or problems.without_etcd)
     return replace(
         status,
         healthy=status.healthy and not has_node_problems,
-        left_faults=fault_journals.find_left(cluster.spec.name),
+        left_faults=fault_journals.find_leftover_faults(cluster.spec.name),
         reset=problems.reset,
         without_etcd=problems.without_etcd,
     )
 
 
-def _list_nodes_to_ask(cluster: Cluster, states: Mapping[str, str]) -> list[Node]:
+def _list_nodes_to_check(cluster: Cluster, states: Mapping[str, str]) -> list[Node]:
     """Return the running nodes of Kubernetes and etcd; none if a learner works on the cluster."""
     if cluster.installing or fault_journals.has_lab(cluster.spec.name):
         return []

@@ -48,15 +48,7 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     new_address = addresses.endpoint(new_spec)
     old_record = record.load(provider, new_spec.name)
 
-    # The address and port at which this machine will reach the API.
-    if new_spec.kind.publishes_ports and not cluster.proxy:
-        host = LOCALHOST
-        port = facts.free_port()
-    else:
-        host = new_address
-        port = old_record.api.port
-    if old_record.balancer_port:  # an interrupted run has chosen the port already
-        port = old_record.balancer_port
+    host, port = _choose_api_address(cluster, new_spec, old_record, new_address)
     # Save the record before changing anything. It keeps the old API address (`first_api`) for a
     # later removal of the load balancer, and marks the addition as unfinished.
     new_record = replace(
@@ -67,10 +59,11 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     )
     record.save(provider, old_record, new_record)
 
-    existing = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
+    existing_balancers = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
     future_cluster = Cluster(new_spec, cluster.nodes, port, host, proxy=cluster.proxy)
     images = up.ensure_node_images(platform, new_spec, console)
-    balancer = up.bring_up(platform, future_cluster, images, console, existing).start_balancer()
+    bring_up = up.bring_up(platform, future_cluster, images, console, existing_balancers)
+    balancer = bring_up.start_balancer()
     # Configure only the first control plane as a backend: the second does not exist yet.
     first_name = kubeadm_config.node_name(new_spec, "control-plane-1")
     _reload(balancer, {first_name: addresses.node("control-plane-1")})
@@ -88,6 +81,21 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
         console.say(f"if your network plugin names the API's address, it still uses {old_address}")
     new_api = replace(new_record.api, port=port, host=host)
     record.save(provider, new_record, replace(new_record, api=new_api))
+
+
+def _choose_api_address(
+    cluster: Cluster, new_spec: ClusterSpec, old_record: ClusterRecord, balancer_address: str
+) -> tuple[str, int]:
+    """Return the host and the port at which this machine will reach the load balancer."""
+    if new_spec.kind.publishes_ports and not cluster.proxy:
+        host = LOCALHOST
+        port = facts.free_port()
+    else:
+        host = balancer_address
+        port = old_record.api.port
+    if old_record.balancer_port:  # an interrupted run has chosen the port already
+        port = old_record.balancer_port
+    return host, port
 
 
 @old_parameters(known="stored")
@@ -165,7 +173,8 @@ def configure(cluster: Cluster, spec: ClusterSpec, provider: Provider) -> None:
     balancer = cluster.node("load-balancer")
     unjoined_names = control_planes.keys() - find_joined(cluster.nodes).keys()
     # Note which HAProxy process is running, to recognize the new process after the reload.
-    old_process = loadbalancer.process(balancer.run(loadbalancer.ask()).stdout)
+    haproxy_status = balancer.run(loadbalancer.ask()).stdout
+    old_process = loadbalancer.process(haproxy_status)
     _reload(balancer, control_planes, unjoined_names)
     for name in unjoined_names:
         _admit(balancer, name, old_process)

@@ -188,7 +188,7 @@ def select_blocked_pods(
     return blocked_pods
 
 
-def name_evicted_pods(leader: Node, name: str, flags: Sequence[str]) -> set[str]:
+def list_evicted_pod_names(leader: Node, name: str, flags: Sequence[str]) -> set[str]:
     """Return NAMESPACE/NAME of each pod that `kubectl drain` would evict, or wait for."""
     output = leader.run(["kubectl", "drain", name, *flags, "--dry-run=client"], timeout=60).stdout
     return set(re.findall(r"^evicting pod (\S+)", output, re.MULTILINE))
@@ -214,7 +214,7 @@ def explain_blocks(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
 
 
 def _estimate_seconds(leader: Node, name: str, flags: Sequence[str]) -> int:
-    evicted_names = name_evicted_pods(leader, name, flags)
+    evicted_names = list_evicted_pod_names(leader, name, flags)
     if not evicted_names:
         return 0
     pods = read_pods(leader, name, evicted_names)
@@ -229,7 +229,7 @@ def _find_blocked_pods(
     leader: Node, name: str, flags: Sequence[str], *, hopeless: bool
 ) -> dict[str, list[Budget]]:
     """Return the pods that disruption budgets keep on a drained node, each with its budgets."""
-    evicted_names = name_evicted_pods(leader, name, flags)
+    evicted_names = list_evicted_pod_names(leader, name, flags)
     all_budgets = list_budgets(leader) if evicted_names else []
     if not all_budgets:
         return {}

@@ -27,7 +27,7 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Steps
 
 # Path on a control plane of the kubeadm configuration with the new endpoint.
-CONFIG = "/etc/kubernetes/kubeadm-entrance.yaml"
+CONFIG_PATH = "/etc/kubernetes/kubeadm-entrance.yaml"
 # Seconds. The API server reloads its certificate as soon as the file changes; the rest is a margin
 # for slow machines.
 _SERVE_SECONDS = 90
@@ -35,9 +35,9 @@ _SERVE_SECONDS = 90
 _ROLLOUT_SECONDS = 180
 _GET_CONFIG_MAP = ["kubectl", "--namespace", "kube-system", "get", "configmap", "kubeadm-config"]
 # Command that prints the cluster's ClusterConfiguration.
-READ = [*_GET_CONFIG_MAP, "-o", "jsonpath={.data.ClusterConfiguration}"]
+READ_CLUSTER_CONFIG = [*_GET_CONFIG_MAP, "-o", "jsonpath={.data.ClusterConfiguration}"]
 _FLANNEL_DAEMONSET = "kube-flannel-ds"
-_UPLOAD_CONFIG = ["kubeadm", "init", "phase", "upload-config", "kubeadm", "--config", CONFIG]
+_UPLOAD_CONFIG = ["kubeadm", "init", "phase", "upload-config", "kubeadm", "--config", CONFIG_PATH]
 
 
 @old_parameters(planes="control_planes", old="old_address", new="new_address")
@@ -65,26 +65,27 @@ def move(
     leader = control_planes[0]
     # How many times slower than real hardware the node is. Flags and time limits depend on it.
     slowness = control_plane_flags.slowness_of(leader)
-    is_balancer = new_address not in [node.address for node in control_planes]
+    is_moving_to_balancer = new_address not in [node.address for node in control_planes]
     with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):
-        configuration = with_endpoint(leader.run(READ).stdout, new_address)
-        if is_balancer:
+        configuration = with_endpoint(leader.run(READ_CLUSTER_CONFIG).stdout, new_address)
+        if is_moving_to_balancer:
             configuration = control_plane_flags.replace_flags(
                 configuration, slowness, is_single=False
             )
         for node in control_planes:
             _renew_api_certificate(node, configuration)
         leader.run(_UPLOAD_CONFIG, timeout=60)
-    if is_balancer:
+    if is_moving_to_balancer:
         with console.step(f"{leader.name}: flags for several control planes"):
             control_plane_flags.apply(leader, configuration, slowness)
     with console.step(f"API responding at {new_address}"):
         _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slowness))
 
     daemons = _list_daemons(flannel=flannel, proxy=proxy)
+    # These names are only for the progress line.
     *clients, last_client = ["kubelets", "kubeconfigs", *daemons]
     with console.step(f"moving {', '.join(clients)} and {last_client} to {new_address}"):
-        _point_clients(control_planes, workers, old_address, new_address, proxy=proxy)
+        _replace_address_in_clients(control_planes, workers, old_address, new_address, proxy=proxy)
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
             set_variable = ["set", "env", "daemonset", _FLANNEL_DAEMONSET, variable]
@@ -103,11 +104,11 @@ def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:
 
 def _renew_api_certificate(node: Node, configuration: str) -> None:
     """Give a control plane's API server a certificate for the names in a ClusterConfiguration."""
-    node.write([File(CONFIG, phase_config(configuration, node.name, node.address), 0o600)])
+    node.write([File(CONFIG_PATH, phase_config(configuration, node.name, node.address), 0o600)])
     # kubeadm does not replace an existing certificate.
     remove_old = "cd /etc/kubernetes/pki && rm -f apiserver.crt apiserver.key"
     node.run(
-        ["sh", "-c", f"{remove_old} && kubeadm init phase certs apiserver --config {CONFIG}"],
+        ["sh", "-c", f"{remove_old} && kubeadm init phase certs apiserver --config {CONFIG_PATH}"],
         timeout=60,
     )
 
@@ -126,7 +127,7 @@ def _await_api_at(leader: Node, address: str, within: float) -> None:
     )
 
 
-def _point_clients(
+def _replace_address_in_clients(
     control_planes: Sequence[Node],
     workers: Sequence[Node],
     old_address: str,
@@ -138,19 +139,20 @@ def _point_clients(
 
     Also replace it in the kubeconfig inside the ConfigMap cluster-info, which joining nodes read.
     """
-    edit = f"s#https://{old_address}:{API_PORT}#https://{new_address}:{API_PORT}#"
+    sed_expression = f"s#https://{old_address}:{API_PORT}#https://{new_address}:{API_PORT}#"
     admin_files = "$(ls admin.conf super-admin.conf 2>/dev/null)"
     for node in control_planes:
         # A control plane's kubelet talks to its own API server, so its kubeconfig stays as it is.
-        node.run(["sh", "-c", f"cd /etc/kubernetes && sed -i '{edit}' {admin_files}"])
+        node.run(["sh", "-c", f"cd /etc/kubernetes && sed -i '{sed_expression}' {admin_files}"])
     for node in workers:
-        node.run(["sh", "-c", f"sed -i '{edit}' {KUBELET_KUBECONFIG} && systemctl restart kubelet"])
+        edit_kubeconfig = f"sed -i '{sed_expression}' {KUBELET_KUBECONFIG}"
+        node.run(["sh", "-c", f"{edit_kubeconfig} && systemctl restart kubelet"])
     config_maps = [("kube-public", "cluster-info")]
     if proxy:
         config_maps.append(("kube-system", "kube-proxy"))
     for namespace, name in config_maps:
         get = f"kubectl -n {namespace} get configmap {name} -o yaml"
-        script = f"{get} | sed '{edit}' | kubectl replace -f -"
+        script = f"{get} | sed '{sed_expression}' | kubectl replace -f -"
         control_planes[0].run(["sh", "-c", script], timeout=60)
     if proxy:
         restart = ["rollout", "restart", "daemonset", "kube-proxy"]
@@ -181,12 +183,12 @@ def finish_move_back(
                 )
     with console.step(f"{leader.name}: flags for a single control plane"):
         slowness = control_plane_flags.slowness_of(leader)
-        old_configuration = leader.run(READ).stdout
+        old_configuration = leader.run(READ_CLUSTER_CONFIG).stdout
         configuration = control_plane_flags.replace_flags(
             old_configuration, slowness, is_single=True
         )
         config_file = phase_config(configuration, leader.name, leader.address)
-        leader.write([File(CONFIG, config_file, 0o600)])
+        leader.write([File(CONFIG_PATH, config_file, 0o600)])
         leader.run(_UPLOAD_CONFIG, timeout=60)
         control_plane_flags.apply(leader, configuration, slowness)
 
@@ -201,5 +203,7 @@ def with_endpoint(configuration: str, address: str) -> str:
     return to_yaml([cluster])
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+CONFIG = CONFIG_PATH
+READ = READ_CLUSTER_CONFIG
 wait_until_left = finish_move_back

@@ -13,7 +13,7 @@ lengthens a time limit for slow nodes, such as emulated VMs.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from kubedrill.bootstrap.kubeadm_config import node_name
@@ -23,6 +23,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import registry
 from kubedrill.clusters.data import lost_volumes
 from kubedrill.clusters.data.leaving_data import LeavingData
+from kubedrill.clusters.data.node_data import Data
 from kubedrill.clusters.health import outage
 from kubedrill.clusters.membership import balancer, drain, endpoint
 from kubedrill.config.spec import ClusterSpec
@@ -80,17 +81,17 @@ class NodeRemoval:
         self._node = next((node for node in cluster.nodes if node.name == self._name), None)
         self._other_nodes = [node for node in cluster.nodes if node.name != self._name]
 
-    def run(self, *, drained: bool, unbalanced: Callable[[], None], delete_data: bool) -> Cluster:
+    def run(
+        self, *, drained: bool, before_balancer_removal: Callable[[], None], delete_data: bool
+    ) -> Cluster:
         """Remove the node, and return the smaller cluster once it is healthy.
 
         Args:
             drained: whether to drain the node first.
-            unbalanced: called just before the load balancer is removed, if it is removed.
+            before_balancer_removal: called only if the load balancer is removed, too.
             delete_data: remove the node even if volumes or registries are on its disk.
         """
-        name = self._name
-        console = self._console
-        data = LeavingData(self._cluster, name, console, delete_data)
+        leaving_data = LeavingData(self._cluster, self._name, self._console, delete_data)
         self._require_preconditions(delete_data)
         leader = self._cluster.node("control-plane-1")
         lifecycle.require_running(self._cluster, self._other_nodes)
@@ -98,56 +99,43 @@ class NodeRemoval:
 
         # With one of two etcd members dead, there is no quorum. Restore it before using the API.
         if self._has_etcd_member and self._direct_api and not running_node:
-            data.check_if_api_is_down()
+            leaving_data.check_if_api_is_down()
             self._regain_quorum(leader)
         self._await_api(leader)
         # This raises if the node holds data that the user has not agreed to delete.
-        volumes = data.find(self._provider)
-        if running_node and drained and _has_node_object(leader, name):
-            with console.step(f"{name}: drained"):
-                drain.drain(
-                    leader,
-                    name,
-                    _DRAIN_FLAGS,
-                    within=_DRAIN_SECONDS,
-                    retry_command=data.retry_command,
-                )
+        volumes = leaving_data.find(self._provider)
+        if running_node and drained and _has_node_object(leader, self._name):
+            self._drain(leader, leaving_data.retry_command)
         # A dry run ends here, unless it has ended before the drain.
-        dry_run.stop_before_change(f"remove {name} with its disk, without a drain")
+        dry_run.stop_before_change(f"remove {self._name} with its disk, without a drain")
         if self._is_control_plane:
             self._leave_control_plane(leader, running_node)
-
-        with console.step(f"{name}: removed"):
-            leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60)
-            if self._node:
-                self._node.remove()
-            has_lost_volumes = lost_volumes.annotate_volumes(
-                leader, self._cluster.spec, name, volumes, console
-            )
-            _delete_pods(leader, name)
-        self._remove_unused_balancer(leader, unbalanced)
+        has_lost_volumes = self._delete_node(leader, volumes)
+        self._remove_unused_balancer(leader, before_balancer_removal)
         self._save_record()  # last, because a repeated removal needs the old record
 
         smaller_cluster = clusters.attach(self._provider, self._new_spec.name)
-        lifecycle.wait_until_whole(smaller_cluster, console, booted=[], since=0)
+        lifecycle.wait_until_whole(smaller_cluster, self._console, booted=[], since=0)
         if has_lost_volumes:
-            lost_volumes.report_lost_claims(smaller_cluster, console)
+            lost_volumes.report_lost_claims(smaller_cluster, self._console)
         return smaller_cluster
 
     def _require_preconditions(self, delete_data: bool) -> None:
         """Raise, before any change, if the removal would delete a registry or could not finish."""
         cluster_name = self._new_spec.name
-        api = self._direct_api
-        if api and self._balancer and not delete_data:
+        direct_api = self._direct_api
+        if direct_api and self._balancer and not delete_data:
             balancer.require_no_registry(self._balancer, cluster_name)
-        elif api and not self._balancer:
+        elif direct_api and not self._balancer:
             # An interrupted run has removed the load balancer, so use the API's direct address.
-            self._cluster = replace(self._cluster, api_port=api.port, api_host=api.host)
+            self._cluster = replace(
+                self._cluster, api_port=direct_api.port, api_host=direct_api.host
+            )
         if not dry_run.is_on():
             # Save the unchanged record, to fail early if the provider cannot change records.
             record.save(self._provider, self._record, self._record)
         # The user's kubeconfig must be writable, because the API's address will change.
-        if api and cluster_name in publishing.published():
+        if direct_api and cluster_name in publishing.list_published():
             publishing.require_writable(cluster_name)
         if self._has_etcd_member:
             _require_other_control_planes(self._cluster, self._new_spec)
@@ -166,7 +154,7 @@ class NodeRemoval:
             with self._console.step(
                 f"{leader.name}: etcd forms a new cluster without {self._name}, with all its data"
             ):
-                etcd.form_new_cluster(leader, self._cluster.slow)
+                etcd.form_new_cluster(leader, self._cluster.slowdown)
             with self._console.step(f"the API of {leader.name} responds"):
                 until_api_serves(leader, self._cluster.limit(_API_SECONDS))
 
@@ -181,6 +169,12 @@ class NodeRemoval:
         # The interrupted run may have left etcd with a single member, whose node has just started.
         with self._console.step(f"the API of {leader.name} responds"):
             until_api_serves(leader, self._cluster.limit(_API_SECONDS))
+
+    def _drain(self, leader: Node, retry_command: str) -> None:
+        with self._console.step(f"{self._name}: drained"):
+            drain.drain(
+                leader, self._name, _DRAIN_FLAGS, within=_DRAIN_SECONDS, retry_command=retry_command
+            )
 
     def _leave_control_plane(self, leader: Node, running_node: Node | None) -> None:
         """Take the node out of the load balancer and out of etcd, and stop its API server."""
@@ -203,10 +197,26 @@ class NodeRemoval:
                 addresses = clusters.addresses(provider, self._new_spec.name)
                 etcd.forget_member(leader, addresses.node(self._key))
 
+    def _delete_node(self, leader: Node, volumes: Sequence[Data]) -> bool:
+        """Delete the Node object, its container or VM, and its pods.
+
+        Return whether any of the node's `volumes` has lost its data.
+        """
+        name = self._name
+        with self._console.step(f"{name}: removed"):
+            leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60)
+            if self._node:
+                self._node.remove()
+            has_lost_volumes = lost_volumes.annotate_volumes(
+                leader, self._cluster.spec, name, volumes, self._console
+            )
+            _delete_pods(leader, name)
+        return has_lost_volumes
+
     def _remove_unused_balancer(self, leader: Node, before_removal: Callable[[], None]) -> None:
         """If one control plane is left, remove the load balancer, and update the kubeconfig."""
-        api = self._direct_api
-        if not api:
+        direct_api = self._direct_api
+        if not direct_api:
             return
         endpoint.finish_move_back(
             leader,
@@ -219,7 +229,7 @@ class NodeRemoval:
             registry.forget(self._other_nodes, self._balancer.address)
             self._balancer.remove()
         direct_cluster = replace(
-            self._cluster, nodes=(leader,), api_port=api.port, api_host=api.host
+            self._cluster, nodes=(leader,), api_port=direct_api.port, api_host=direct_api.host
         )
         # Write the API's new address to the user's kubeconfig.
         publishing.republish(direct_cluster)

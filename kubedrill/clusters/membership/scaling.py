@@ -33,8 +33,8 @@ from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
 
 MAX_CONTROL_PLANES = 5
-# The field of ClusterSpec that counts the nodes of a role.
-_COUNTS = {"control-plane": "control_planes", "worker": "workers"}
+# {role: the field of ClusterSpec with the number of such nodes}.
+_COUNT_FIELDS = {"control-plane": "control_planes", "worker": "workers"}
 
 
 @old_parameters(place="platform")
@@ -47,10 +47,9 @@ def add(
     bring-up are missing, those are created instead.
 
     Args:
-        control_plane: add a control plane instead of a worker. The second control plane of a
-            cluster brings a load balancer, and the API endpoint inside the cluster moves there.
-            Outside the cluster, the API gets another port of 127.0.0.1, or another address if nodes
-            are VMs.
+        control_plane: add a control plane instead of a worker. With its second control plane, a
+            cluster also gets a load balancer, which becomes the API endpoint. This machine then
+            reaches the API at another port of 127.0.0.1, or at another address if nodes are VMs.
 
     Raises:
         InvalidSpec: the cluster has the maximum number of such nodes, or its settings leave no room
@@ -62,51 +61,83 @@ def add(
     lifecycle.require_running(cluster)
     outage.require_api(cluster)
     # Fail early if the cluster is in the user's kubeconfig and that file cannot be updated.
-    if spec.name in publishing.published():
+    if spec.name in publishing.list_published():
         publishing.require_writable(spec.name)
 
-    # If an earlier `add-node` or `up` was interrupted, finish its nodes instead of adding one.
-    # `cluster.adding` is the key of the node whose addition was interrupted, or ''.
-    if cluster.adding or len(find_joined(cluster.nodes)) < spec.count_nodes():
-        change = f"complete the nodes of {spec.name} that an interrupted command left"
-        dry_run.stop_before_change(change)
-        console.say(
-            f"completing nodes of {spec.name} that an interrupted command left, "
-            "instead of adding one"
-        )
-        is_spec_up_to_date = cluster.adding in ("", *spec.node_keys())
-        if is_spec_up_to_date:
-            if of_role(cluster.nodes, "load-balancer"):
-                balancer.configure(cluster, spec, platform.provider)
-            return up.up_while_locked(
-                platform, spec, console, source="auto", keep=True, merge=False
-            )
-        # The interrupted run was adding a second control plane, but had only begun its load
-        # balancer. Add that control plane, whatever role was requested.
-        control_plane = True
+    if _has_incomplete_nodes(cluster):
+        return _resume_interrupted_command(platform, cluster, console)
+    role = "control-plane" if control_plane else "worker"
+    return _add_node(platform, cluster, role, console)
 
-    new_spec = _add_to_spec(spec, "control-plane" if control_plane else "worker")
-    # Check that the host has memory and disk space for the additional node.
-    surroundings.require_room(platform.docker, new_spec, built=True, beside=spec)
-    if isinstance(platform.provider, ProviderHooks):
-        platform.provider.check_for(new_spec)
-    new_key = next(key for key in new_spec.node_keys() if key not in spec.node_keys())
+
+def _has_incomplete_nodes(cluster: Cluster) -> bool:
+    """Return whether an earlier `add-node` or `up` was interrupted before all nodes had joined."""
+    if cluster.adding:  # the key of the node whose addition was interrupted
+        return True
+    return len(find_joined(cluster.nodes)) < cluster.spec.count_nodes()
+
+
+def _resume_interrupted_command(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
+    """Complete the nodes that an interrupted `add-node` or `up` was creating."""
+    spec = cluster.spec
+    change = f"complete the nodes of {spec.name} that an interrupted command left"
+    dry_run.stop_before_change(change)
+    console.say(
+        f"completing nodes of {spec.name} that an interrupted command left, instead of adding one"
+    )
+    if cluster.adding and cluster.adding not in spec.node_keys():
+        # The stored spec lacks the new node. That happens only if the command was adding a second
+        # control plane, and was interrupted while it created the load balancer.
+        return _add_node(platform, cluster, "control-plane", console)
+    if of_role(cluster.nodes, "load-balancer"):
+        balancer.configure(cluster, spec, platform.provider)
+    return _create_missing_nodes(platform, spec, console)
+
+
+def _add_node(platform: Platform, cluster: Cluster, role: str, console: Reporter) -> Cluster:
+    """Store a spec with one more node of a role, and create that node."""
+    provider = platform.provider
+    old_spec = cluster.spec
+    new_spec = _add_to_spec(old_spec, role)
+    _require_capacity(platform, old_spec, new_spec)
+    new_key = next(key for key in new_spec.node_keys() if key not in old_spec.node_keys())
     if dry_run.is_on():
-        _stop_with_plan(platform, spec, new_key)
-    if control_plane and spec.control_planes == 1:
-        balancer.create(platform, cluster, new_spec, console)
+        _stop_with_plan(platform, old_spec, new_key)
 
-    # Store the new spec with the cluster, and mark the addition as unfinished until `up` ends.
-    stored = record.load(platform.provider, spec.name)
-    new_record = replace(stored, spec=new_spec, unfinished={"add-node": new_key})
-    record.save(platform.provider, stored, new_record)
+    is_second_control_plane = role == "control-plane" and new_spec.control_planes == 2
+    if is_second_control_plane:
+        balancer.create(platform, cluster, new_spec, console)
+    _store_spec(provider, new_spec, new_key)
     if new_spec.control_planes > 1:
-        cluster = clusters.attach(platform.provider, spec.name)
-        balancer.configure(cluster, new_spec, platform.provider)
-    cluster = up.up_while_locked(platform, new_spec, console, source="auto", keep=True, merge=False)
-    if control_plane and new_spec.control_planes == 2 and new_spec.etcd == "stacked":
+        # Read the cluster again, because it may have just got its load balancer.
+        cluster = clusters.attach(provider, new_spec.name)
+        balancer.configure(cluster, new_spec, provider)
+    grown_cluster = _create_missing_nodes(platform, new_spec, console)
+    if is_second_control_plane and new_spec.etcd == "stacked":
         console.say("with two control planes, etcd tolerates no failure: add a third one")
-    return cluster
+    return grown_cluster
+
+
+def _require_capacity(platform: Platform, old_spec: ClusterSpec, new_spec: ClusterSpec) -> None:
+    """Raise if the host or the provider cannot run the additional node."""
+    surroundings.require_memory_and_disk(platform.docker, new_spec, built=True, beside=old_spec)
+    if isinstance(platform.provider, ProviderHooks):  # only some providers have checks of their own
+        platform.provider.check_for(new_spec)
+
+
+def _store_spec(provider: Provider, new_spec: ClusterSpec, new_key: str) -> None:
+    """Store a spec with its cluster, and mark the addition of a node as unfinished.
+
+    `up` removes the mark when the node has joined.
+    """
+    old_record = record.load(provider, new_spec.name)
+    new_record = replace(old_record, spec=new_spec, unfinished={"add-node": new_key})
+    record.save(provider, old_record, new_record)
+
+
+def _create_missing_nodes(platform: Platform, spec: ClusterSpec, console: Reporter) -> Cluster:
+    """Run `up`. Keep the nodes after a failure, and leave kubectl's current context alone."""
+    return up.up_while_locked(platform, spec, console, source="auto", keep=True, merge=False)
 
 
 def _stop_with_plan(platform: Platform, spec: ClusterSpec, new_key: str) -> None:
@@ -153,21 +184,36 @@ def remove(
     """
     spec = cluster.spec
     key = name.removeprefix(f"{spec.name}-")
-    if key == cluster.removing:
+    is_resuming = key == cluster.removing  # an earlier removal of this node was interrupted
+    if is_resuming:
         cluster.require_finished(ignore=["add-node", "remove-node"])
     else:
         cluster.require_finished(ignore=["add-node"])
     if key not in spec.node_keys():
         # The name is no control plane or worker. Look it up, which raises for an unknown node.
         key = cluster.node(name).name.removeprefix(f"{spec.name}-")
-    removal = NodeRemoval(provider, cluster, key, _remove_from_spec(spec, key), console)
-    return removal.run(drained=drained, unbalanced=unbalanced, delete_data=delete_data)
+    new_spec = _remove_from_spec(spec, key)
+    removal = NodeRemoval(provider, cluster, key, new_spec, console)
+    return removal.run(drained=drained, before_balancer_removal=unbalanced, delete_data=delete_data)
 
 
 def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
     """Return the spec without a node and without that node's own settings."""
     role, _, number = key.rpartition("-")
-    count = getattr(spec, _COUNTS[role]) if role in _COUNTS else 0
+    count = getattr(spec, _COUNT_FIELDS[role]) if role in _COUNT_FIELDS else 0
+    _require_removable(spec, key, role, number, count)
+    other_settings = {other: settings for other, settings in spec.nodes.items() if other != key}
+    changes = {_COUNT_FIELDS[role]: count - 1, "nodes": other_settings}
+    return _validate(spec.model_copy(update=changes))
+
+
+def _require_removable(spec: ClusterSpec, key: str, role: str, number: str, count: int) -> None:
+    """Raise if the cluster needs a node, or if the node is not the last of its role.
+
+    Args:
+        number: the end of the node's key, such as '2' for 'worker-2'.
+        count: how many nodes have this role; 0 for an etcd node or the load balancer.
+    """
     if role == "control-plane" and count == 1:
         raise InvalidSpec(
             f"{key} is the only control plane", todo=[f"remove all: invoke down --name {spec.name}"]
@@ -177,8 +223,8 @@ def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
             f"{key} belongs to the external etcd, which keeps its size",
             todo=[f"remove all: invoke down --name {spec.name}"],
         )
-    # The only other node without a count is the load balancer.
-    if not count:
+    is_load_balancer = count == 0
+    if is_load_balancer:
         raise InvalidSpec(
             f"{key} cannot be removed alone: it goes with the second control plane",
             todo=[f"see the nodes: invoke status --name {spec.name}"],
@@ -193,13 +239,11 @@ def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
             f"{key} is not the last of its role: nodes are numbered consecutively",
             todo=[f"invoke remove-node {role}-{count} --name {spec.name}"],
         )
-    nodes = {other: settings for other, settings in spec.nodes.items() if other != key}
-    return _validate(spec.model_copy(update={_COUNTS[role]: count - 1, "nodes": nodes}))
 
 
 def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
     """Return the spec with one more node of a role."""
-    count = getattr(spec, _COUNTS[role])
+    count = getattr(spec, _COUNT_FIELDS[role])
     maximum = MAX_WORKERS if role == "worker" else MAX_CONTROL_PLANES
     if count >= maximum:
         plural = "workers" if role == "worker" else "control planes"
@@ -208,7 +252,7 @@ def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
             todo=[f"remove some first: invoke remove-node NODE --name {spec.name}"],
         )
     try:
-        return _validate(spec.model_copy(update={_COUNTS[role]: count + 1}))
+        return _validate(spec.model_copy(update={_COUNT_FIELDS[role]: count + 1}))
     except InvalidSpec as error:
         raise InvalidSpec(
             f"the settings of {spec.name} leave no room for another {role}; nothing was changed",

@@ -50,6 +50,8 @@ _HOST = re.compile(
     r"(?P<flag>--[\w-]+=)?(?P<scheme>[a-z]+://)?(?P<host>[\w.-]+|\[[0-9a-fA-F:]+\]|[0-9a-fA-F:]+)"
     r"(?P<port>:\d+)?(?P<path>/\S*)?"
 )
+# A word of a value ends at white space or at a comma.
+_WORD = re.compile(r"[^\s,]+")
 # Host names that never leave the node or the cluster.
 _LOCAL_NAME = re.compile(r"localhost|.*\.(svc|cluster\.local)\.?|kubernetes\.default")
 # flannel's manifest has its subnet inside a JSON text.
@@ -61,7 +63,7 @@ class AddressTranslator:
     """Rewrites the addresses in values and objects, and collects its changes and problems.
 
     Args:
-        own: {placeholder: its value in this cluster}.
+        placeholders: {placeholder: its value in this cluster}.
         production: {address in production: the placeholder that it stands for}. Empty unless the
             cluster is a twin.
         subnets: this cluster's subnets for pods and Services.
@@ -69,14 +71,14 @@ class AddressTranslator:
         problems: receives a sentence for each value that cannot be used. The caller raises.
     """
 
-    own: Mapping[str, str]
+    placeholders: Mapping[str, str]
     production: Mapping[str, str]
     subnets: tuple[str, ...]
     changes: list[str] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
 
     @classmethod
-    def of(cls, spec: ClusterSpec, addresses: Addresses) -> AddressTranslator:
+    def for_cluster(cls, spec: ClusterSpec, addresses: Addresses) -> AddressTranslator:
         """Return the translator for a cluster."""
         values = {
             API_ENDPOINT: addresses.endpoint(spec),
@@ -86,15 +88,16 @@ class AddressTranslator:
         for number in range(1, spec.control_planes + 1):
             values[f"CONTROL_PLANE_{number}"] = addresses.node(f"control-plane-{number}")
         subnets = (*spec.pod_subnets(), *spec.service_subnets())
-        return cls(own=values, production=spec.imported.addresses, subnets=subnets)
+        return cls(placeholders=values, production=spec.imported.addresses, subnets=subnets)
 
     def fill(self, text: str) -> str:
         """Return a text in which each placeholder is replaced by its value."""
 
         def look_up(placeholder: re.Match[str]) -> str:
-            if placeholder[1] not in self.own:
+            name = placeholder[1]  # without the ${ and }
+            if name not in self.placeholders:
                 self.problems.append(f"{placeholder[0]}: the cluster has no such control plane")
-            return self.own.get(placeholder[1], "")
+            return self.placeholders.get(name, "")
 
         return _PLACEHOLDER.sub(look_up, text)
 
@@ -124,10 +127,9 @@ class AddressTranslator:
 
     def _translate_text(self, text: str, path: str) -> str:
         """Replace the pod subnet in a string, or else each host name and IP address in it."""
-        pod_subnet = self.own[POD_SUBNET]
-        is_pod_subnet = self.production.get(text) == POD_SUBNET or bool(
-            _POD_SUBNET_PATH.search(path)
-        )
+        pod_subnet = self.placeholders[POD_SUBNET]
+        is_production_subnet = self.production.get(text) == POD_SUBNET
+        is_pod_subnet = is_production_subnet or bool(_POD_SUBNET_PATH.search(path))
         translated = _FLANNEL_SUBNET.sub(rf"\g<1>{pod_subnet}", text)
         # A colon means an IPv6 subnet, which the IPv4 subnet must not replace.
         if is_pod_subnet and ":" not in text:
@@ -144,7 +146,7 @@ class AddressTranslator:
         is_document = "\n" in text.strip() or text.lstrip().startswith("{")
         if is_document:
             return text
-        return re.sub(r"[^\s,]+", lambda word: self._translate_word(word[0], path), text)
+        return _WORD.sub(lambda word: self._translate_word(word[0], path), text)
 
     def _translate_word(self, word: str, path: str) -> str:
         """If a word names a host outside the cluster, replace the host, or else note a problem."""
@@ -159,15 +161,23 @@ class AddressTranslator:
             return word
 
         placeholder = self.production.get(host, "")
-        if placeholder not in self.own:
+        if placeholder not in self.placeholders:
             self.problems.append(f"{path}: {host} is not in this cluster")
             return word
         self.changes.append(
             f"set {path} to {_describe(placeholder)}, which it names in your cluster"
         )
-        port = f":{API_PORT}" if parts["port"] and _API_HOST_PATH.search(path) else parts["port"]
-        pieces = (parts["flag"], parts["scheme"], self.own[placeholder], port, parts["path"])
-        return "".join(filter(None, pieces))
+        port = parts["port"]
+        if port and _API_HOST_PATH.search(path):
+            port = f":{API_PORT}"
+        pieces = (
+            parts["flag"],
+            parts["scheme"],
+            self.placeholders[placeholder],
+            port,
+            parts["path"],
+        )
+        return "".join(piece for piece in pieces if piece)
 
     def _is_foreign(self, host: str, path: str, *, names_server: bool) -> bool:
         """Return whether a host is outside the cluster.
@@ -187,7 +197,9 @@ class AddressTranslator:
             return names_server and "." in host
         is_local = address.is_loopback or address.is_unspecified or address.is_link_local
         is_inside = any(address in ipaddress.ip_network(subnet) for subnet in self.subnets)
-        return not (is_local or is_inside or address.is_multicast or host in self.own.values())
+        return not (
+            is_local or is_inside or address.is_multicast or host in self.placeholders.values()
+        )
 
 
 def list_overrides(values: Mapping[str, Any], translated: Mapping[str, Any]) -> dict[str, Any]:

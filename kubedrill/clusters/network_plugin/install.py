@@ -60,7 +60,7 @@ class PluginInstaller:
         """
         if self.source is None:
             new_nodes = [node for node in nodes if node.name not in self.existing]
-            loaded_images.spread(spec.name, nodes, new_nodes, self.console)
+            loaded_images.copy_to_new_nodes(spec.name, nodes, new_nodes, self.console)
             return
         # Plugins write sysctls. Raise if these writes would reach the host's kernel.
         host_sysctls.require_protected(spec, nodes[0])
@@ -110,15 +110,7 @@ class PluginInstaller:
         arguments = ["install", *flags, *rendering.list_arguments(chart)]
         with self.console.step(f"helm install {chart.release}"):
             if self.existing:
-                # An interrupted `up` may have begun this release, and Helm would refuse to install
-                # it again. Delete the Secret in which Helm records the release. Helm then adopts
-                # the existing objects.
-                release_secret = [
-                    "secret",
-                    f"--namespace={plugin.namespace}",
-                    f"--selector=owner=helm,name={chart.release}",
-                ]
-                control_plane.run(["kubectl", "delete", *release_secret])
+                _forget_release(control_plane, plugin.namespace, chart.release)
             rendering.run_helm(
                 arguments,
                 "Helm cannot install the network plugin",
@@ -173,6 +165,15 @@ def prepare(
     for change in changes:
         console.say(change)
     return PluginInstaller(platform, console, source, existing, changes)
+
+
+def _forget_release(control_plane: Node, namespace: str, release: str) -> None:
+    """Delete the Secret in which Helm records a release, if an interrupted `up` has left one.
+
+    Helm would refuse to install the release again. Without the Secret, it adopts the objects.
+    """
+    selector = f"--selector=owner=helm,name={release}"
+    control_plane.run(["kubectl", "delete", "secret", f"--namespace={namespace}", selector])
 
 
 def _list_images(value: object) -> Iterator[str]:

@@ -112,7 +112,7 @@ class PluginSource:
         Raises:
             InvalidSpec: it names a server outside the cluster, or Helm cannot render it.
         """
-        translator = AddressTranslator.of(spec, addresses)
+        translator = AddressTranslator.for_cluster(spec, addresses)
         namespace = self._plugin.namespace or _USUAL_NAMESPACE
         with tempfile.TemporaryDirectory(prefix=_DIRECTORY_PREFIX) as name:
             directory = Path(name)
@@ -209,7 +209,7 @@ def _render(chart: HelmChart, namespace: str, translator: AddressTranslator) -> 
     Raise if they still name an outside address. Such an address is hard-coded in a template, so no
     value can replace it.
     """
-    cluster_info = _make_cluster_info(translator.own[API_ENDPOINT])
+    cluster_info = _make_cluster_info(translator.placeholders[API_ENDPOINT])
     text = rendering.render_chart(chart, namespace, [cluster_info])
     rendered = objects.objects(files.split_chart(chart, text))
     # Translate only to check, and discard the result. Without production addresses to replace,

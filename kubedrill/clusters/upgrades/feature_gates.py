@@ -55,7 +55,7 @@ _PROGRAMS_BY_COMPONENT = {
 # their version, which they do after parsing the gates. The kubelet parses the gates before it
 # notices that its configuration is missing. kube-proxy only writes its defaults, and kubeadm only
 # lists images.
-ASK = r"""
+TRY_GATES_SCRIPT = r"""
 root=$1; shift
 for question in "$@"; do
     program=$(find "$root" -path "*/bin/${question%% *}" -type f | head -n 1)
@@ -90,7 +90,7 @@ class Setting:
 
     @property
     def question(self) -> str:
-        """The setting as an argument for the script ASK."""
+        """The setting as an argument for the script TRY_GATES_SCRIPT."""
         return f"{self.program} {self.gate}={self.value}"
 
     def __str__(self) -> str:
@@ -117,8 +117,8 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
         KubedrillError: the cluster or a program of the other version could not be asked.
     """
     nodes = [node for node in cluster.nodes if node.role != "load-balancer"]
-    settings = live(cluster.node("control-plane-1"), nodes)
-    refusals = refused(docker, built, [*settings, *recorded(cluster.spec)])
+    settings = read_live_gates(cluster.node("control-plane-1"), nodes)
+    refusals = find_refusals(docker, built, [*settings, *list_recorded_gates(cluster.spec)])
     refused_settings = [setting for setting in settings if setting.question in refusals]
     if refused_settings:
         name = cluster.spec.name
@@ -127,12 +127,12 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
             f"Kubernetes {built.store.kubernetes} refuses feature gates that {name} sets: {gates}; "
             "nothing was changed",
             evidence=[f"{setting}: {refusals[setting.question]}" for setting in refused_settings],
-            todo=[*ways_out(refused_settings, name), f"then: {again}"],
+            todo=[*suggest_removal(refused_settings, name), f"then: {again}"],
         )
-    return without(cluster.spec, refusals)
+    return drop_refused_gates(cluster.spec, refusals)
 
 
-def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
+def read_live_gates(first: Node, nodes: Iterable[Node]) -> list[Setting]:
     """Return the feature gates in a cluster's ConfigMaps and in the kubelet files of its nodes.
 
     Args:
@@ -143,7 +143,7 @@ def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
     config_maps = json.loads(output)["items"] if output.strip() else []
     settings = []
     for config_map in config_maps:
-        settings += of_config_map(config_map["metadata"]["name"], config_map.get("data") or {})
+        settings += parse_config_map(config_map["metadata"]["name"], config_map.get("data") or {})
     for node in nodes:
         flags = node.run(["cat", KUBELET_FLAGS], check=False, show=False).stdout
         for value in re.findall(rf"--{_FLAG}=([^\s\"']*)", flags):
@@ -157,7 +157,7 @@ def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
     return settings
 
 
-def of_config_map(name: str, data: Mapping[str, str]) -> list[Setting]:
+def parse_config_map(name: str, data: Mapping[str, str]) -> list[Setting]:
     """Return the feature gates in one of CONFIG_MAPS."""
     if name == "kubelet-config":
         return _read_field("kubelet", yaml.safe_load(data.get("kubelet", "")) or {}, name)
@@ -172,7 +172,7 @@ def of_config_map(name: str, data: Mapping[str, str]) -> list[Setting]:
     return settings
 
 
-def recorded(spec: ClusterSpec) -> list[Setting]:
+def list_recorded_gates(spec: ClusterSpec) -> list[Setting]:
     """Return the feature gates in a spec: the global gates, and those in extra flags."""
     settings = []
     for program in _PROGRAMS_BY_COMPONENT.values():
@@ -185,7 +185,7 @@ def recorded(spec: ClusterSpec) -> list[Setting]:
 
 
 @old_parameters(engine="docker")
-def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[str, str]:
+def find_refusals(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[str, str]:
     """Ask the programs of a Kubernetes version which feature gates they refuse.
 
     Returns:
@@ -196,7 +196,7 @@ def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[s
         return {}
     result, _ = docker.run_once(
         built.node_image,
-        ["sh", "-c", ASK, "ask", "/store", *questions],
+        ["sh", "-c", TRY_GATES_SCRIPT, "ask", "/store", *questions],
         host={"binds": [f"{built.store.volume}:/store:ro"]},
         labels={"kubedrill.builder": "gates"},
     )
@@ -214,30 +214,32 @@ def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[s
     return {question: messages[question] for question in questions if messages[question]}
 
 
-def ways_out(bad: Sequence[Setting], cluster: str) -> list[str]:
+def suggest_removal(bad: Sequence[Setting], cluster: str) -> list[str]:
     """Return advice with commands that remove the refused settings `bad` from the named cluster."""
     gates = "|".join(sorted({setting.gate for setting in bad}))
     # One expression for both YAML (GATE: true) and flags (GATE=true,).
-    edit = f"sed -E 's/\\b(kube:)?({gates})(=|: )(true|false),?//g'"
+    remove_gates = f"sed -E 's/\\b(kube:)?({gates})(=|: )(true|false),?//g'"
     todo = []
     config_maps = [name for name in CONFIG_MAPS if any(setting.place == name for setting in bad)]
     if config_maps:
         get = f"kubectl -n kube-system get configmap {' '.join(config_maps)} -o yaml"
-        script = f"{get} | {edit} | kubectl replace -f -"
+        script = f"{get} | {remove_gates} | kubectl replace -f -"
         command = f'invoke exec control-plane-1 "{script}" --name {cluster}'
         todo.append(f"remove them from the cluster's configuration: {command}")
     node_files = {(setting.node.name, setting.place) for setting in bad if setting.node}
     for node, place in sorted(node_files):
         todo.append(
             f"remove them from {place} of {node}: "
-            f'invoke exec {node} "{edit} -i {place}" --name {cluster}'
+            f'invoke exec {node} "{remove_gates} -i {place}" --name {cluster}'
         )
     return todo
 
 
-def without(spec: ClusterSpec, refusals: Mapping[str, str]) -> ClusterSpec:
-    """Return a spec without the feature gates in `refusals`, which is a result of `refused`."""
-    refused_gates = {setting.gate for setting in recorded(spec) if setting.question in refusals}
+def drop_refused_gates(spec: ClusterSpec, refusals: Mapping[str, str]) -> ClusterSpec:
+    """Return a spec without the feature gates in `refusals`, a result of `find_refusals`."""
+    refused_gates = {
+        setting.gate for setting in list_recorded_gates(spec) if setting.question in refusals
+    }
     arguments = {component: dict(flags) for component, flags in spec.extra_args.items()}
     for flags in arguments.values():
         if _FLAG in flags:
@@ -266,3 +268,13 @@ def _read_field(
     """Return the gates in the field featureGates of a configuration."""
     gates = config.get("featureGates") or {}
     return [Setting(program, gate, str(on).lower(), place, node) for gate, on in gates.items()]
+
+
+# Names of earlier releases.
+ASK = TRY_GATES_SCRIPT
+of_config_map = parse_config_map
+without = drop_refused_gates
+ways_out = suggest_removal
+refused = find_refusals
+recorded = list_recorded_gates
+live = read_live_gates

@@ -38,7 +38,7 @@ from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.membership import drain, endpoint
 from kubedrill.clusters.upgrades import feature_gates, upgrade_parts
 from kubedrill.clusters.upgrades.upgrade_etcd import EtcdNodes
-from kubedrill.clusters.upgrades.upgrade_kubelet import SERVES, Kubelets
+from kubedrill.clusters.upgrades.upgrade_kubelet import API_SECONDS, Kubelets
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
@@ -55,6 +55,7 @@ from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.metadata import has_file, require_no_unfinished_restore
 from kubedrill.providers.nodes import of_role, until_api_serves
+from kubedrill.providers.record import ClusterRecord
 from kubedrill.system import dry_run, paths
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -70,6 +71,9 @@ _KUBEADM_SECONDS = 1500
 # Time for kubeadm to end after its limit, even if it must be killed.
 _KILL_SECONDS = 30
 _PULL_SECONDS = 600
+_KEEP_FILES = (
+    "to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"
+)
 
 
 def target_version(there: str, to: str) -> str:
@@ -89,13 +93,14 @@ def target_version(there: str, to: str) -> str:
         raise InvalidSpec(
             f"{error}; nothing was changed", todo=["write: invoke upgrade --to 1.37"]
         ) from None
-    current_minor = versions.minor_of(there)
+    current_version = there
+    current_minor = versions.minor_of(current_version)
     next_minor = versions.next_minor(current_minor)
     wanted_number = versions.number(wanted)
     # Compare only as many parts as the user gave, so that '1.34' is no downgrade from 1.34.3.
-    if wanted_number < versions.number(there)[: len(wanted_number)]:
+    if wanted_number < versions.number(current_version)[: len(wanted_number)]:
         raise InvalidSpec(
-            f"cannot downgrade from Kubernetes {there} to {to}",
+            f"cannot downgrade from Kubernetes {current_version} to {to}",
             evidence=[
                 "kubeadm upgrades to the same or the next minor version; nothing was changed"
             ],
@@ -103,7 +108,7 @@ def target_version(there: str, to: str) -> str:
         )
     if not versions.covers(current_minor, wanted) and not versions.covers(next_minor, wanted):
         raise InvalidSpec(
-            f"from Kubernetes {there} to {to} is more than one minor version",
+            f"from Kubernetes {current_version} to {to} is more than one minor version",
             evidence=["kubeadm upgrades one minor version at a time; nothing was changed"],
             todo=[f"first: invoke upgrade --to {next_minor}"],
         )
@@ -138,81 +143,111 @@ def upgrade(
             failed.
     """
     name = cluster.spec.name
+    _require_upgradable(cluster)
+    old_record = record.load(platform.provider, name)
+    current_version = old_record.spec.version()
+    wanted_version = _resolve_target(cluster, current_version, to)
+    if not cluster.upgrading and versions.parse(wanted_version) == old_record.spec.kubernetes:
+        console.say(f"{name} already has Kubernetes {current_version}")
+        return cluster
+    for warning in versions.warn_if_untested(wanted_version):
+        console.say(warning)
+    command = f"invoke upgrade --to {wanted_version} --name {name}"
+    retry_command = f"{command} {node_data.DELETE_DATA_FLAG}" if delete_data else command
+    steps = _UpgradeSteps(cluster, console, stay, retry_command)
+
+    # Make all checks before the first change. The later ones need the new version's binaries.
+    steps.require_ready()
+    upgrade_parts.require_compatible_etcd(cluster, wanted_version)
+    upgrade_parts.require_configured_etcd_directory(cluster)
+    built, bundle = _build_version(platform, cluster, wanted_version, console)
+    is_newer = versions.number(bundle.version) > versions.number(current_version)
+    if not is_newer and not cluster.upgrading:
+        console.say(
+            f"{name} already has Kubernetes {current_version}, "
+            f"and there is no newer {wanted_version}"
+        )
+        return cluster
+    upgrade_parts.require_official_images(cluster, built, retry_command)
+    spec = feature_gates.require_known_gates(platform.docker, built, cluster, retry_command)
+    steps.require_drainable(bundle.version)
+    evicted_data = steps.list_evicted_data(bundle.version)
+    node_data.require_allowed(
+        evicted_data,
+        "draining the nodes",
+        command,
+        console,
+        allowed=delete_data,
+        todo=[_KEEP_FILES],
+    )
+    change = f"upgrade {name} from Kubernetes {current_version} to {bundle.version}, node by node"
+    dry_run.stop_before_change(change)
+
+    interim_record = _record_start(platform, old_record, bundle.version)
+    spec = _drop_other_versions(spec, bundle.version, console)
+    steps.run(bundle, done)
+    _record_end(platform, interim_record, spec.with_version(bundle.version), built)
+    upgraded_cluster = clusters.attach(platform.provider, name)
+    # The empty list and the 0 say that no node was rebooted, so old heartbeats count.
+    lifecycle.wait_until_whole(upgraded_cluster, console, [], 0)
+    return upgraded_cluster
+
+
+def _require_upgradable(cluster: Cluster) -> None:
+    """Raise if this kind of node has no upgrades, or another command must be finished first."""
     if not cluster.spec.kind.upgrades:
         raise KubedrillError(f"{cluster.spec.kind.plural} cannot be upgraded", todo=[OF_CONTAINERS])
     # An interrupted upgrade may be continued whatever else is unfinished, except a restore.
     if cluster.upgrading:
-        require_no_unfinished_restore(name, cluster.restoring)
+        require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
     else:
         cluster.require_finished()
-    old_record = record.load(platform.provider, name)
-    current_version = old_record.spec.version()
-    wanted = target_version(current_version, to)
+
+
+def _resolve_target(cluster: Cluster, current_version: str, typed_version: str) -> str:
+    """Return the version to upgrade to. An interrupted upgrade keeps its own target."""
+    wanted_version = target_version(current_version, typed_version)
     if cluster.upgrading:
-        if not versions.covers(wanted, versions.exact(cluster.upgrading)):
+        interrupted_target = versions.exact(cluster.upgrading)
+        if not versions.covers(wanted_version, interrupted_target):
             # The user asks for another version than the interrupted upgrade, so this call raises.
             cluster.require_finished()
-        wanted = versions.exact(cluster.upgrading)
-    else:
-        # For the same minor version of the official build, upgrade to its newest patch release.
-        if wanted == versions.minor_of(current_version) and cluster.source == build.PACKAGES:
-            wanted = _newest_official(wanted, current_version)
-        if versions.parse(wanted) == old_record.spec.kubernetes:
-            console.say(f"{name} already has Kubernetes {current_version}")
-            return cluster
-    for warning in versions.warn_if_untested(wanted):
-        console.say(warning)
-    command = f"invoke upgrade --to {wanted} --name {name}"
-    retry_command = f"{command} {node_data.FLAG}" if delete_data else command
-    steps = _UpgradeSteps(cluster, console, stay, retry_command)
-    steps.require_ready()
-    # Make all checks before the first change. Some of them need the new version's binaries.
-    upgrade_parts.require_etcd_serves(cluster, wanted)
-    upgrade_parts.require_etcd_in_place(cluster)
+        return interrupted_target
+    # For the same minor version of the official build, upgrade to its newest patch release.
+    is_same_minor = wanted_version == versions.minor_of(current_version)
+    if is_same_minor and cluster.source == build.PACKAGES:
+        return _newest_official(wanted_version, current_version)
+    return wanted_version
+
+
+def _build_version(
+    platform: Platform, cluster: Cluster, version: str, console: Reporter
+) -> tuple[build.Built, Bundle]:
+    """Build or fetch a version. Return the build for new nodes, and the bundle for running ones."""
     with dry_run.preparing():
-        built, bundle = build.upgrade_bundle(
+        return build.upgrade_bundle(
             platform.docker,
-            wanted,
+            version,
             platform.missing,
             console.say,
             prefer=cluster.source,
             version_only=dry_run.is_on(),
         )
-    is_newer = versions.number(bundle.version) > versions.number(current_version)
-    if not is_newer and not cluster.upgrading:
-        console.say(
-            f"{name} already has Kubernetes {current_version}, and there is no newer {wanted}"
-        )
-        return cluster
-    upgrade_parts.require_official(cluster, built, steps.command)
-    spec = feature_gates.require_known_gates(platform.docker, built, cluster, steps.command)
-    steps.require_drainable(bundle.version)
-    todo = [
-        "to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"
-    ]
-    data = steps.list_evicted_data(bundle.version)
-    node_data.require_allowed(
-        data, "draining the nodes", command, console, allowed=delete_data, todo=todo
-    )
-    change = f"upgrade {name} from Kubernetes {current_version} to {bundle.version}, node by node"
-    dry_run.stop_before_change(change)
 
-    # Mark the upgrade as unfinished in the record until all nodes are done.
-    unfinished = {**old_record.unfinished, "upgrade": versions.parse(bundle.version)}
-    interim_record = replace(old_record, unfinished=unfinished)
-    interim_record = record.save(platform.provider, old_record, interim_record)
-    spec = _drop_other_versions(spec, bundle.version, console)
-    steps.run(bundle, done)
-    new_record = replace(
-        interim_record,
-        spec=spec.with_version(bundle.version),
-        parts=upgrade_parts.list_upgraded_parts(interim_record.parts, built),
-    )
-    record.save(platform.provider, interim_record, new_record.ended("upgrade"))
-    upgraded = clusters.attach(platform.provider, name)
-    # Wait until the cluster is healthy. No node was rebooted, so no fresh heartbeats are required.
-    lifecycle.wait_until_whole(upgraded, console, [], 0)
-    return upgraded
+
+def _record_start(platform: Platform, old_record: ClusterRecord, version: str) -> ClusterRecord:
+    """Mark the upgrade to a version as unfinished, and return the stored record."""
+    unfinished = {**old_record.unfinished, "upgrade": versions.parse(version)}
+    return record.save(platform.provider, old_record, replace(old_record, unfinished=unfinished))
+
+
+def _record_end(
+    platform: Platform, old_record: ClusterRecord, new_spec: ClusterSpec, built: build.Built
+) -> None:
+    """Store the new spec and the nodes' new software, and mark the upgrade as finished."""
+    new_parts = upgrade_parts.list_upgraded_parts(old_record.parts, built)
+    new_record = replace(old_record, spec=new_spec, parts=new_parts)
+    record.save(platform.provider, old_record, new_record.ended("upgrade"))
 
 
 def _drop_other_versions(spec: ClusterSpec, version: str, console: Reporter) -> ClusterSpec:
@@ -250,12 +285,14 @@ class _UpgradeSteps:
     """The checks and steps of one run of an upgrade.
 
     Args:
-        stay: as for `upgrade`.
-        command: the command that the user runs to continue after a failure.
+        pod_selector: selects the pods that a drain evicts; '' for all pods.
+        retry_command: the command that the user runs to continue after a failure.
     """
 
-    def __init__(self, cluster: Cluster, console: Reporter, stay: str, command: str) -> None:
-        self.command = command
+    def __init__(
+        self, cluster: Cluster, console: Reporter, pod_selector: str, retry_command: str
+    ) -> None:
+        self._retry_command = retry_command
         self._cluster = cluster
         self._console = console
         self._control_planes = of_role(cluster.nodes, "control-plane")
@@ -263,17 +300,22 @@ class _UpgradeSteps:
         # The only node of a cluster is not drained, because no other could take its pods.
         self._nodes_to_drain = self._nodes if len(self._nodes) > 1 else []
         self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
-        self._leader = self._control_planes[0]
+        self._first_control_plane = self._control_planes[0]
         members = of_role(cluster.nodes, "etcd")
         self._etcd = EtcdNodes(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
         self._api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
         self._drain_flags = ["--ignore-daemonsets", "--delete-emptydir-data"]
-        if stay:
-            self._drain_flags.append(f"--pod-selector={stay}")
+        if pod_selector:
+            self._drain_flags.append(f"--pod-selector={pod_selector}")
         self._kubelets = Kubelets(
-            self._api, self._leader, console, self._drain_flags, command, cluster.slow
+            self._api,
+            self._first_control_plane,
+            console,
+            self._drain_flags,
+            retry_command,
+            cluster.slowdown,
         )
-        self._serve_seconds = cluster.limit(SERVES)
+        self._serve_seconds = cluster.limit(API_SECONDS)
 
     def require_ready(self) -> None:
         """Raise unless the cluster is complete and healthy. Called before anything is changed."""
@@ -282,7 +324,7 @@ class _UpgradeSteps:
             self._await_interrupted_run()
         outage.require_api(self._cluster)
         self._require_ready_nodes()
-        self._etcd.need_healthy()
+        self._etcd.require_healthy()
 
     def _await_interrupted_run(self) -> None:
         """Wait until no kubeadm runs any more, and give the nodes time to become Ready."""
@@ -292,7 +334,7 @@ class _UpgradeSteps:
                 self._console,
                 cluster_name=self._cluster.spec.name,
                 within=_KUBEADM_SECONDS + _KILL_SECONDS,
-                then=f"then continue: {self.command}",
+                then=f"then continue: {self._retry_command}",
             )
         with contextlib.suppress(TimedOut):  # a kubelet or the only API server may be starting
             until(
@@ -334,22 +376,24 @@ class _UpgradeSteps:
             dry_run.stop_before_change(f"continue the interrupted upgrade to Kubernetes {version}")
             # Remove the interrupted run's PodDisruptionBudget: a pod with two budgets cannot be
             # evicted.
-            drain.unprotect_dns(self._leader, BUDGET)
-        drain.require_new_pods(self._leader, self._api, self.command)
+            drain.unprotect_dns(self._first_control_plane, BUDGET)
+        drain.require_new_pods(self._first_control_plane, self._api, self._retry_command)
         for node in self._nodes_to_drain:
-            if self._kubelets.node(node.name).version != version:
-                drain.require_drainable(self._leader, node.name, self._drain_flags, self.command)
+            if self._kubelets.read_node(node.name).version != version:
+                drain.require_drainable(
+                    self._first_control_plane, node.name, self._drain_flags, self._retry_command
+                )
 
     def list_evicted_data(self, version: str) -> list[node_data.Data]:
         """Return the emptyDir volumes with files on the nodes that have yet to be drained."""
         nodes = [
             node
             for node in self._nodes_to_drain
-            if self._kubelets.node(node.name).version != version
+            if self._kubelets.read_node(node.name).version != version
         ]
         if not nodes:
             return []
-        survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
+        survey = node_data.Survey.read(self._cluster.nodes, self._cluster.slowdown)
         data = []
         for node in nodes:
             data += node_data.select_existing(node, list(survey.empty_dirs(node.name)))
@@ -357,35 +401,44 @@ class _UpgradeSteps:
 
     def run(self, bundle: Bundle, after_each: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""
-        marker = DONE.format(version=bundle.version)
-        with cache.workplace(paths.cache()) as directory:
-            for node in self._nodes:
-                with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
-                    carry_images(node, bundle, directory)
-                    bundle.install(node, "kubeadm")
-        configuration = self._leader.run(endpoint.READ, timeout=60, show=False).stdout
+        self._copy_kubeadm_and_images(bundle)
+        configuration = self._first_control_plane.run(
+            endpoint.READ_CLUSTER_CONFIG, timeout=60, show=False
+        ).stdout
         # True if the cluster does not run kubeadm's default CoreDNS image, which must then stay.
         has_own_dns = kubeadm_config.has_own_dns(configuration)
         if self._nodes_to_drain:
-            drain.protect_dns(self._leader, BUDGET)
+            drain.protect_dns(self._first_control_plane, BUDGET)
         # The add-on manager would revert kubeadm's changes to CoreDNS and kube-proxy.
         addon_manager.pause(self._cluster)
         # An interrupted run may have left a control plane out of the load balancer.
         for node in self._control_planes:
             self._set_balancer_state(node, "ready")
         for node in self._nodes:
-            with self._out_of_balancer(node):
-                if not has_file(node, marker):
-                    self._upgrade_with_kubeadm(node, bundle.version, has_own_dns)
-                    node.write([File(marker, "")])
-                self._kubelets.upgrade(node, bundle, alone=not self._nodes_to_drain)
+            self._upgrade_node(node, bundle, has_own_dns)
             after_each(node)
         self._etcd.upgrade(
             bundle.version, lambda node: bundle.install(node, "kubeadm", "kubelet", "kubectl")
         )
         addon_manager.resume(self._cluster, self._console.say)
         if self._nodes_to_drain:
-            drain.unprotect_dns(self._leader, BUDGET)
+            drain.unprotect_dns(self._first_control_plane, BUDGET)
+
+    def _copy_kubeadm_and_images(self, bundle: Bundle) -> None:
+        with cache.workplace(paths.cache()) as directory:
+            for node in self._nodes:
+                with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
+                    carry_images(node, bundle, directory)
+                    bundle.install(node, "kubeadm")
+
+    def _upgrade_node(self, node: Node, bundle: Bundle, has_own_dns: bool) -> None:
+        """Run kubeadm, unless an interrupted upgrade has done so, and replace the kubelet."""
+        kubeadm_marker = DONE.format(version=bundle.version)
+        with self._out_of_balancer(node):
+            if not has_file(node, kubeadm_marker):
+                self._upgrade_with_kubeadm(node, bundle.version, has_own_dns)
+                node.write([File(kubeadm_marker, "")])
+            self._kubelets.upgrade(node, bundle, alone=not self._nodes_to_drain)
 
     def _upgrade_with_kubeadm(self, node: Node, version: str, has_own_dns: bool) -> None:
         is_control_plane = node.role == "control-plane"
@@ -397,7 +450,7 @@ class _UpgradeSteps:
         )
         node.write([File(kubeadm_config.UPGRADE_CONFIG, config)])
         self._console.wrote(node.name, kubeadm_config.UPGRADE_CONFIG, config)
-        if node is self._leader:
+        if node is self._first_control_plane:
             self._plan_and_apply(node, version, has_own_dns)
         else:
             with self._console.step(f"{node.name}: kubeadm upgrade node"):
@@ -426,9 +479,11 @@ class _UpgradeSteps:
         if spec.has_kube_proxy:
             with self._console.step(f"kube-proxy {version} on every node"):
                 pods.until_rolled_out(
-                    self._leader, "daemonset", "kube-proxy", within=self._serve_seconds
+                    self._first_control_plane, "daemonset", "kube-proxy", within=self._serve_seconds
                 )
-        pods.until_rolled_out(self._leader, "deployment", "coredns", within=self._serve_seconds)
+        pods.until_rolled_out(
+            self._first_control_plane, "deployment", "coredns", within=self._serve_seconds
+        )
 
     def _run_kubeadm(self, node: Node, subcommand: str, *flags: str) -> Result:
         argv = ["kubeadm", "upgrade", subcommand, "--config", kubeadm_config.UPGRADE_CONFIG, *flags]
@@ -444,7 +499,7 @@ class _UpgradeSteps:
                 self._console,
                 timeout=_KUBEADM_SECONDS,
                 part=f"-{subcommand}",
-                then=f"then continue: {self.command}",
+                then=f"then continue: {self._retry_command}",
             )
         finally:
             if may_restart_etcd:
@@ -475,7 +530,8 @@ def carry_images(node: Node, bundle: Bundle, directory: Path) -> None:
     list_images = ["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"]
     present_images = set(node.run(list_images, timeout=60, show=False).stdout.split())
     for name in bundle.names():
-        if name in present_images or (node.role == "worker" and _is_control_plane_image(name)):
+        is_unneeded = node.role == "worker" and _is_control_plane_image(name)
+        if name in present_images or is_unneeded:
             continue
         if name in bundle.pulled:
             # Pull with crictl, because ctr would ignore the node's registry mirror.

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.kube.components.etcd import ETCDCTL
@@ -25,7 +26,9 @@ from kubedrill.terminal.console import Reporter
 # Marker file on an etcd node: its kubelet has this version, and etcd was healthy afterwards.
 DONE = "/var/lib/kubedrill/kubelet-of-{version}"
 # Shell script that prints the ID of this node's etcd container, and the health of all members.
-LOOK = f"crictl ps --quiet --name etcd; {ETCDCTL} endpoint health --cluster --command-timeout=3s"
+HEALTH_SCRIPT = (
+    f"crictl ps --quiet --name etcd; {ETCDCTL} endpoint health --cluster --command-timeout=3s"
+)
 # Time limit for all members to be healthy, before and after a kubelet is replaced.
 _SERVE_SECONDS = 180
 # Time limit of the first check. An interrupted upgrade may have left a member that is just
@@ -51,7 +54,7 @@ class EtcdNodes:
     members: int
     console: Reporter
 
-    def need_healthy(self) -> None:
+    def require_healthy(self) -> None:
         """Raise unless all members of etcd are healthy.
 
         The upgrade takes down one member at a time, so the quorum depends on all the others.
@@ -105,7 +108,7 @@ class EtcdNodes:
         began_at = time.monotonic()
         until(
             lambda: self._read_health(node),
-            lambda result: settled(
+            lambda result: check_settled(
                 result, old_containers, self.members, time.monotonic() - began_at
             ),
             within=_SERVE_SECONDS,
@@ -117,7 +120,7 @@ class EtcdNodes:
     def _await_healthy(self, node: Node, within: float) -> Result:
         return until(
             lambda: self._read_health(node),
-            lambda result: healthy(result, self.members),
+            lambda result: check_healthy(result, self.members),
             within=within,
             every=0.5,
             what="all members of etcd",
@@ -125,50 +128,61 @@ class EtcdNodes:
         )
 
     def _read_health(self, node: Node) -> Result:
-        return node.run(["sh", "-c", LOOK], check=False, show=False, timeout=30)
+        return node.run(["sh", "-c", HEALTH_SCRIPT], check=False, show=False, timeout=30)
+
+    # Name of earlier releases.
+    need_healthy = OldName("require_healthy")
 
 
-def parse_health(said: Result) -> tuple[frozenset[str], int]:
-    """Parse `said`, the result of the script LOOK.
+@old_parameters(said="result")
+def parse_health(result: Result) -> tuple[frozenset[str], int]:
+    """Parse the result of HEALTH_SCRIPT.
 
     Returns:
         The IDs of the node's etcd containers, and the number of healthy members.
     """
     containers = frozenset(
-        line for line in said.stdout.splitlines() if re.fullmatch(r"[0-9a-f]+", line)
+        line for line in result.stdout.splitlines() if re.fullmatch(r"[0-9a-f]+", line)
     )
-    return containers, said.output.count(" is healthy")
+    return containers, result.output.count(" is healthy")
 
 
-def healthy(said: Result, members: int) -> CheckResult:
-    """Check whether `said`, the result of the script LOOK, shows `members` healthy members."""
-    _, healthy_count = parse_health(said)
+@old_parameters(said="result")
+def check_healthy(result: Result, members: int) -> CheckResult:
+    """Check whether the result of HEALTH_SCRIPT shows `members` healthy members."""
+    _, healthy_count = parse_health(result)
     return (
-        said.status == 0 and healthy_count == members,
-        f"{healthy_count} of {members} members healthy; {said.output[-200:]}",
+        result.status == 0 and healthy_count == members,
+        f"{healthy_count} of {members} members healthy; {result.output[-200:]}",
     )
 
 
-def settled(said: Result, before: frozenset[str], members: int, passed: float) -> CheckResult:
+@old_parameters(said="result", before="old_containers", passed="seconds_passed")
+def check_settled(
+    result: Result, old_containers: frozenset[str], members: int, seconds_passed: float
+) -> CheckResult:
     """Check whether etcd is healthy, and the new kubelet is done with its etcd container.
 
     The kubelet is done if it has replaced the container, or has left it alone for long enough.
 
     Args:
-        said: the result of the script LOOK.
-        before: the IDs of etcd's containers under the old kubelet.
-        passed: seconds since the new kubelet started.
+        result: the result of HEALTH_SCRIPT.
+        old_containers: the IDs of etcd's containers under the old kubelet.
+        seconds_passed: seconds since the new kubelet started.
     """
-    containers, _ = parse_health(said)
+    containers, _ = parse_health(result)
     if not containers:
         return False, "etcd is not running"
-    is_restarted = containers.isdisjoint(before)
-    is_left_alone = containers == before and passed >= _KUBELET_SYNC_SECONDS
+    is_restarted = containers.isdisjoint(old_containers)
+    is_left_alone = containers == old_containers and seconds_passed >= _KUBELET_SYNC_SECONDS
     if not is_restarted and not is_left_alone:
         return False, "etcd runs as the old kubelet left it"
-    return healthy(said, members)
+    return check_healthy(result, members)
 
 
 # Names of earlier releases.
+settled = check_settled
+healthy = check_healthy
+LOOK = HEALTH_SCRIPT
 looked = parse_health
 EtcdComputers = EtcdNodes

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
-from kubedrill._renamed import moved_names, old_parameters
+from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.clusters.membership import drain
 from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.images.nodes.bundle import Bundle
@@ -28,30 +28,31 @@ T = TypeVar("T")
 # Marker file in a node: the upgrade cordoned this node, and so has to uncordon it.
 CORDONED = "/var/lib/kubedrill/cordoned-by-upgrade"
 # Generous time limits in seconds: for a drain, and for the API to respond or to show a change.
-DRAIN = 300
-SERVES = 180
+DRAIN_SECONDS = 300
+API_SECONDS = 180
 # Seconds after which a new kubelet is assumed not to restart its static pods. A kubelet checks them
 # as soon as it has started; the rest is a margin for slow machines.
 _KUBELET_SYNC_SECONDS = 10
 
 
+@old_parameters(first="control_plane", flags="drain_flags", again="retry_command")
 @dataclass(frozen=True)
 class Kubelets:
     """The kubelets of a cluster during its upgrade.
 
     Args:
-        first: the control plane on which kubectl runs.
-        flags: further flags for `kubectl drain`.
-        again: the command that the user runs to continue after a failure.
+        control_plane: the control plane on which kubectl runs.
+        drain_flags: further flags for `kubectl drain`.
+        retry_command: the command that the user runs to continue after a failure.
         slow: how many times slower than real hardware the nodes are. Time limits are scaled
             accordingly.
     """
 
     api: Kube
-    first: Node
+    control_plane: Node
     console: Reporter
-    flags: Sequence[str]
-    again: str
+    drain_flags: Sequence[str]
+    retry_command: str
     slow: float = 1.0
 
     @old_parameters(cargo="bundle")
@@ -61,7 +62,7 @@ class Kubelets:
         Args:
             alone: the node is the cluster's only one, so it is not drained.
         """
-        snapshot = self.node(node.name)
+        snapshot = self.read_node(node.name)
         if snapshot.version != bundle.version:
             if not alone:
                 self._drain(node, is_cordoned=snapshot.unschedulable)
@@ -73,9 +74,15 @@ class Kubelets:
         # If the user has cordoned the node, write no marker, so that the node stays cordoned.
         if not is_cordoned:
             node.write([File(CORDONED, "")])
-        seconds = round(self._limit(DRAIN))
+        seconds = round(self._limit(DRAIN_SECONDS))
         with self.console.step(f"{node.name}: drained"):
-            drain.drain(self.first, node.name, self.flags, within=seconds, retry_command=self.again)
+            drain.drain(
+                self.control_plane,
+                node.name,
+                self.drain_flags,
+                within=seconds,
+                retry_command=self.retry_command,
+            )
 
     def _replace_kubelet(self, node: Node, bundle: Bundle) -> None:
         with self.console.step(f"{node.name}: kubelet {bundle.version}"):
@@ -98,10 +105,10 @@ class Kubelets:
         uncordon = ["kubectl", "uncordon", node.name]
         with self.console.step(f"{node.name}: uncordoned"):
             # Retry, because the new kubelet may be restarting the only API server.
-            self._read_until(lambda: self.first.run(uncordon, timeout=self._limit(30)))
+            self._read_until(lambda: self.control_plane.run(uncordon, timeout=self._limit(30)))
             node.run(["rm", "-f", CORDONED])
 
-    def node(self, name: str) -> NodeSnapshot:
+    def read_node(self, name: str) -> NodeSnapshot:
         """Return what the API says of a node."""
         for node in self._read_until(self.api.nodes):
             if node.name == name:
@@ -130,7 +137,7 @@ class Kubelets:
         self._read_until(
             lambda: self.api.pods("kube-system"), are_settled, f"static pods of {node.name}"
         )
-        until_api_serves(node, self._limit(SERVES))
+        until_api_serves(node, self._limit(API_SECONDS))
 
     def _read_until(
         self,
@@ -141,8 +148,14 @@ class Kubelets:
         """Call `read` until `check` accepts its result; by default, until it does not raise."""
         errors = (ApiUnavailable, CommandFailed)
         return until(
-            read, check, within=self._limit(SERVES), every=0.5, what=what, transient=errors
+            read, check, within=self._limit(API_SECONDS), every=0.5, what=what, transient=errors
         )
+
+    # Names of earlier releases.
+    again = OldName("retry_command")
+    first = OldName("control_plane")
+    flags = OldName("drain_flags")
+    node = OldName("read_node")
 
 
 def settled(
@@ -183,6 +196,10 @@ def _has_version(nodes: tuple[NodeSnapshot, ...], name: str, version: str) -> Ch
     state = "Ready" if node.ready else node.why
     return node.ready and node.version == version, f"{state}, {node.version}"
 
+
+# Names of earlier releases.
+DRAIN = DRAIN_SECONDS
+SERVES = API_SECONDS
 
 # A released name that has moved to another module.
 _MOVED = {"install": "kubedrill._compat.clusters"}

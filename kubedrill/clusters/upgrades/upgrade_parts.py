@@ -22,7 +22,7 @@ from kubedrill.kube.components.etcd import DataDirectory
 from kubedrill.providers.nodes import of_role
 
 
-def require_etcd_serves(cluster: Cluster, wanted: str) -> None:
+def require_compatible_etcd(cluster: Cluster, wanted: str) -> None:
     """Raise if the cluster's etcd is too old for the kubeadm of the Kubernetes version `wanted`.
 
     An etcd that is not the official image keeps its version during an upgrade, but the new kubeadm
@@ -42,7 +42,7 @@ def require_etcd_serves(cluster: Cluster, wanted: str) -> None:
         )
 
 
-def require_etcd_in_place(cluster: Cluster) -> None:
+def require_configured_etcd_directory(cluster: Cluster) -> None:
     """Raise if an etcd member's data directory differs from the one in kubeadm's configuration.
 
     kubeadm rewrites etcd's manifest from that configuration, so the member would start with old
@@ -70,11 +70,13 @@ def require_etcd_in_place(cluster: Cluster) -> None:
 def _read_local_etcd_settings(cluster: Cluster) -> dict[str, Any]:
     """Return `etcd.local` of kubeadm's ClusterConfiguration; empty for an external etcd."""
     control_plane = of_role(cluster.nodes, "control-plane")[0]
-    configuration = yaml.safe_load(control_plane.run(endpoint.READ, timeout=60, show=False).stdout)
+    configuration = yaml.safe_load(
+        control_plane.run(endpoint.READ_CLUSTER_CONFIG, timeout=60, show=False).stdout
+    )
     return (configuration.get("etcd") or {}).get("local") or {}
 
 
-def require_official(cluster: Cluster, built: Built, command: str) -> None:
+def require_official_images(cluster: Cluster, built: Built, command: str) -> None:
     """Raise if the cluster runs the official images, but the new build does not have them.
 
     kubeadm would then install official etcd and CoreDNS images that the nodes cannot get.
@@ -82,8 +84,9 @@ def require_official(cluster: Cluster, built: Built, command: str) -> None:
     Args:
         command: the command that the user should run again later.
     """
-    # `pulls`: the cluster is the official build. Only an unofficial build has its own `etcd_tag`.
-    if cluster.pulls and built.store.etcd_tag:
+    is_cluster_official = cluster.pulls
+    is_build_official = not built.store.etcd_tag  # only other builds override kubeadm's etcd
+    if is_cluster_official and not is_build_official:
         raise KubedrillError(
             f"{cluster.spec.name} runs the official images, "
             f"and those of Kubernetes {built.store.kubernetes} are not "
@@ -92,14 +95,14 @@ def require_official(cluster: Cluster, built: Built, command: str) -> None:
         )
 
 
-def list_upgraded_parts(before: parts.Parts, built: Built) -> parts.Parts:
+def list_upgraded_parts(old_parts: parts.Parts, built: Built) -> parts.Parts:
     """Return the parts of an upgraded cluster.
 
     kubeadm upgrades etcd and CoreDNS only if they are the official ones.
     """
     upgraded_names = {parts.KUBERNETES}
-    for part in before:
+    for part in old_parts:
         if part.name in (parts.ETCD, parts.COREDNS) and part.origin == parts.OFFICIAL:
             upgraded_names.add(part.name)
     new_parts = {part.name: part for part in built.store.parts if part.name in upgraded_names}
-    return tuple(new_parts.get(part.name, part) for part in before)
+    return tuple(new_parts.get(part.name, part) for part in old_parts)
