@@ -118,12 +118,7 @@ def ensure(
     """
     for warning in versions.warn_if_untested(kubernetes):
         say(warning)
-    # Suspects are the builds, sources and bases whose first cluster did not come up. They are tried
-    # last.
-    suspects = first_clusters.Suspects() if prefer else first_clusters.suspects(settings)
-    # A user who names a source may want to retry its build, so only bases remain suspect.
-    if source != AUTO:
-        suspects = first_clusters.Suspects(bases=suspects.bases)
+    suspects = _find_suspects(source, prefer, settings)
     available = AvailableSources(docker, missing, say, reachable, suspects)
     built = loaded.find(docker, kubernetes, source)
     # Use a loaded build, unless the existing cluster's own source differs and is built, too.
@@ -138,12 +133,29 @@ def ensure(
                 "the loaded build is not used: images/ has changed since. "
                 "Load a new one, or remove it: invoke prune"
             )
-        built = Attempts(available).make(kubernetes, source, prefer, _build_nodes)
-    version = built.store.kubernetes.removeprefix("v")
-    if not prefer and (end_of_support := versions.support_ended(version)):
+        built = Attempts(available).try_builders(kubernetes, source, prefer, _build_nodes)
+    is_for_new_cluster = not prefer
+    if is_for_new_cluster:
+        _warn_if_unsupported(built.store.kubernetes.removeprefix("v"), say)
+    return built
+
+
+def _find_suspects(source: str, prefer: str, settings: str) -> first_clusters.Suspects:
+    """Return the builds, sources and bases to try last, because their first cluster failed."""
+    if prefer:  # an existing cluster keeps its source
+        return first_clusters.Suspects()
+    suspects = first_clusters.find_suspects(settings)
+    # A user who names a source may want to retry its build, so only bases remain suspect.
+    if source != AUTO:
+        return first_clusters.Suspects(bases=suspects.bases)
+    return suspects
+
+
+def _warn_if_unsupported(version: str, say: Callable[[str], None]) -> None:
+    end_of_support = versions.support_ended(version)
+    if end_of_support:
         advice = "for newer ones, see: invoke build --list"
         say(f"Kubernetes {version} has been out of support since {end_of_support}; {advice}")
-    return built
 
 
 def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
@@ -156,10 +168,10 @@ def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
     """
     dry_run.stop_before_change("build the base image of nodes")
     last_error: Exception | None = None
-    for suite in bases.in_order():
+    for suite in bases.list_best_first():
         if last_error:
             reason = failures.log_failure(last_error)
-            say(f"nodes are made on {bases.title(suite)} instead: {reason}")
+            say(f"nodes are made on {bases.describe(suite)} instead: {reason}")
         try:
             return node_image.ensure_rootfs(docker, suite, say)
         except failures.FAILURES as error:
@@ -206,14 +218,14 @@ def upgrade_bundle(
         The build for nodes that are added later, and the bundle for the running nodes.
     """
 
-    def make(name: str, builder: ImageSource) -> tuple[Built, Bundle]:
-        built = _build_nodes(name, builder)
+    def build_with_bundle(source_name: str, builder: ImageSource) -> tuple[Built, Bundle]:
+        built = _build_nodes(source_name, builder)
         if version_only:
-            return built, Bundle(built.store.kubernetes, {}, {}, ())
+            return built, Bundle(built.store.kubernetes, programs={}, images={})
         return built, _collect_bundle(builder)
 
     attempts = Attempts(AvailableSources(docker, missing, say, reachable))
-    return attempts.make(kubernetes, source, prefer, make)
+    return attempts.try_builders(kubernetes, source, prefer, build_with_bundle)
 
 
 def binaries(
@@ -229,16 +241,18 @@ def binaries(
     Errors as for `ensure`.
     """
     attempts = Attempts(AvailableSources(docker, missing, say), goal="get the binaries")
-    return attempts.make(kubernetes, AUTO, prefer, lambda _, builder: _collect_bundle(builder))
+    return attempts.try_builders(
+        kubernetes, AUTO, prefer, lambda _, builder: _collect_bundle(builder)
+    )
 
 
-def _collect_bundle(source: ImageSource) -> Bundle:
+def _collect_bundle(builder: ImageSource) -> Bundle:
     dry_run.stop_before_change("collect the binaries for running nodes, and fetch missing ones")
-    return source.upgrade_bundle()
+    return builder.upgrade_bundle()
 
 
-def _build_nodes(name: str, source: ImageSource) -> Built:
-    return Built(source.node_image(), source.image_store(), name)
+def _build_nodes(source_name: str, builder: ImageSource) -> Built:
+    return Built(builder.node_image(), builder.image_store(), source_name)
 
 
 @old_parameters(engine="docker")

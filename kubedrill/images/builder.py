@@ -18,6 +18,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from kubedrill._renamed import OldName
 from kubedrill.config import parts, versions
@@ -27,7 +28,7 @@ from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import bootstrap_objects, essentials, rootfs, store
-from kubedrill.images.nodes import node_image as node
+from kubedrill.images.nodes import node_image as node_images
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.prebuilt import conda_forge, debian_programs, official_downloads
 from kubedrill.images.selection import sources
@@ -39,7 +40,20 @@ from kubedrill.system import background
 # etcd before 3.6.5 lack it.
 _ETCDUTL = "etcdutl"
 # The parts whose binaries go into the node image rather than into the image store.
-_NODE_IMAGE_PARTS = (*node.BINARIES, parts.CNI)
+_NODE_IMAGE_PARTS = (*node_images.BINARIES, parts.CNI)
+
+
+class StoreContents(NamedTuple):
+    """The inputs from which an image store is filled.
+
+    Args:
+        images: the images that are assembled on this host. All others are pulled.
+        binaries: {name: file on this host} of the binaries for nodes, such as the kubelet.
+    """
+
+    record: store.Store
+    images: list[oci.Image]
+    binaries: dict[str, Path]
 
 
 class Builder:
@@ -74,19 +88,19 @@ class Builder:
         self.compiler = compiler
         # After a failure: the parts that could not be fetched or compiled, each with its error.
         self.failed: dict[NodePart, Exception] = {}
-        # {name of a part: the directory with its binaries}, filled by `_gather`.
+        # {name of a part: the directory with its binaries}, filled by `_fetch_and_compile`.
         self._directories: dict[str, Path] = {}
         self._base_layers: Mapping[str, bytes] = {}
 
     @property
     def node_name(self) -> str:
         """Name of the node image. It ends with the content address of the image's parts."""
-        return node.name_of(self.suite, self.parts)
+        return node_images.name_for_parts(self.suite, self.parts)
 
     @property
     def store_name(self) -> str:
         """Name of the store's volume. It ends with the content address of all parts."""
-        return store.name_of(self.kubernetes, self.parts)
+        return store.name_volume(self.kubernetes, self.parts)
 
     def ready(self) -> bool:
         """Return whether the node image and a finished store exist. This check is cheap."""
@@ -101,7 +115,7 @@ class Builder:
         """Return the name of the node image. Build the image if it is missing."""
         tag = self.node_name
         if not self.docker.has_image(tag):
-            self._gather(assemble=True)
+            self._fetch_and_compile(assemble=True)
         return tag
 
     def image_store(self) -> store.Store:
@@ -119,14 +133,14 @@ class Builder:
         node_binaries = {name: binaries[name] for name in store.NODE_BINARIES}
         return Bundle(record.kubernetes, node_binaries, local_images, pulled_images)
 
-    def contents(self) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
-        """Return the store's record, the images to assemble locally, and the binaries for nodes."""
-        base, directories = self._gather()
+    def contents(self) -> StoreContents:
+        """Fetch or compile all parts, and return the contents of the image store."""
+        base, directories = self._fetch_and_compile()
         version = versions.kubernetes_version(self.kubernetes)
-        bases = self._base_layers or store.collect_bases(self.docker, base)
+        base_layers = self._base_layers or store.collect_bases(self.docker, base)
         kubernetes_origin = parts.origin(self.parts, parts.KUBERNETES)
         if kubernetes_origin == OFFICIAL:
-            return self._official_contents(version, directories, bases)
+            return self._official_contents(version, directories, base_layers)
 
         etcd = parts.find(self.parts, parts.ETCD)
         assert etcd is not None
@@ -141,30 +155,23 @@ class Builder:
             policies=directories[essentials.POLICIES],
             is_static=kubernetes_origin == etcd.origin == COMPILED,
         )
-        record, images = store.plan(self.store_name, version, programs, bases)
-        return replace(record, parts=self.parts), images, programs.of_nodes()
+        record, images = store.plan(self.store_name, version, programs, base_layers)
+        return StoreContents(replace(record, parts=self.parts), images, programs.of_nodes())
 
     def _official_contents(
-        self, version: str, directories: Mapping[str, Path], bases: Mapping[str, bytes]
-    ) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
+        self, version: str, directories: Mapping[str, Path], base_layers: Mapping[str, bytes]
+    ) -> StoreContents:
         """Return the result of `contents` for a build whose Kubernetes images are pulled."""
         kubernetes_directory = directories[parts.KUBERNETES]
         # The download has saved the output of `kubeadm config images list` in this file.
         kubeadm_images = (kubernetes_directory.parent / "images").read_text().split()
         flannel = store.flannel_image()
-        images: list[oci.Image] = []
-        # kubedrill's own programs, and the add-ons for volumes and network policies, are compiled.
-        # Without Go they are missing.
-        if parts.OWN in directories:
-            images += store.own_images(
-                directories[parts.OWN], kubernetes_directory / "kubectl", bases
-            )
-        if parts.VOLUMES in directories:
-            images.append(essentials.of_volumes(directories[parts.VOLUMES]))
-        if parts.POLICIES in directories:
-            images.append(essentials.of_policies(directories[parts.POLICIES], bases["firewall"]))
+        images = _list_compiled_images(directories, base_layers)
         # kubeadm chooses etcd and CoreDNS, so their versions are the tags of its images.
-        tags = dict(image.rpartition("/")[2].split(":") for image in kubeadm_images)
+        tags = {}
+        for image in kubeadm_images:  # such as registry.k8s.io/etcd:3.6.4-0
+            short_name, tag = image.rpartition("/")[2].split(":")
+            tags[short_name] = tag
         versioned_parts = tuple(
             replace(part, version=part.version or tags.get(part.name, "").lstrip("v"))
             for part in self.parts
@@ -177,12 +184,12 @@ class Builder:
             etcd_tag=None,
             dns_tag=None,
             flannel_image=flannel,
-            sandbox_image=store.sandbox_among(kubeadm_images),
+            sandbox_image=store.find_sandbox_image(kubeadm_images),
             images=(*kubeadm_images, flannel, *self._official_volume_images(), *local_names),
             parts=versioned_parts,
         )
         binaries = {name: kubernetes_directory / name for name in (*store.NODE_BINARIES, _ETCDUTL)}
-        return record, images, binaries
+        return StoreContents(record, images, binaries)
 
     def _fill(self, node_image: str) -> store.Store:
         """Create the store's volume, and fill it with images and binaries."""
@@ -192,7 +199,7 @@ class Builder:
             binaries[store.DELAY] = self._directories[parts.POLICIES] / store.DELAY
         local_names = {image.name for image in images}
         pulled_images = [name for name in record.images if name not in local_names]
-        pull_lines = official_downloads.pull_lines(pulled_images)
+        pull_lines = official_downloads.format_pull_lines(pulled_images)
         # A compiled Kubernetes can list its default RBAC objects, which speeds up `kubeadm init`.
         objects = ""
         if parts.origin(self.parts, parts.KUBERNETES) == COMPILED:
@@ -230,9 +237,9 @@ class Builder:
     def _official_volume_images(self) -> tuple[str, ...]:
         if parts.origin(self.parts, parts.VOLUMES) != OFFICIAL:
             return ()
-        return essentials.volumes_images(self.parts)
+        return essentials.list_volume_image_names(self.parts)
 
-    def _gather(self, *, assemble: bool = False) -> tuple[str, Mapping[str, Path]]:
+    def _fetch_and_compile(self, *, assemble: bool = False) -> tuple[str, Mapping[str, Path]]:
         """Fetch or compile all parts. Return the base image's name, and {part: its directory}.
 
         Compilation runs in this thread and uses all cores, while downloads run in the background.
@@ -255,7 +262,7 @@ class Builder:
             self._compile([part for part in compiled if part.name in _NODE_IMAGE_PARTS])
             if assemble:
                 needed_fetches = [fetches[name] for name in _NODE_IMAGE_PARTS if name in fetches]
-                steps.append(workers.start(self._assemble, base, needed_fetches))
+                steps.append(workers.start(self._assemble_node_image, base, needed_fetches))
             self._compile([part for part in compiled if part.name not in _NODE_IMAGE_PARTS])
         # Raise the error of the failed part that comes first in the list.
         if self.failed:
@@ -267,7 +274,7 @@ class Builder:
     def _ensure_base(self) -> str:
         """Return the name of the base image; '' if it failed."""
         try:
-            return node.ensure_rootfs(self.docker, self.suite, self.say)
+            return node_images.ensure_rootfs(self.docker, self.suite, self.say)
         except FAILURES as error:
             self._mark_failed(parts.BASE, error)
             return ""
@@ -278,16 +285,20 @@ class Builder:
             with contextlib.suppress(*FAILURES):
                 self._base_layers = store.collect_bases(self.docker, base.result())
 
-    def _assemble(self, base: Future[str], fetches: Sequence[Future[None]]) -> None:
+    def _assemble_node_image(self, base: Future[str], fetches: Sequence[Future[None]]) -> None:
         """Build the node image once the base and its downloads are there, unless a part failed."""
         for fetch in fetches:
             fetch.result()
         if base.result() and not self.failed:
             programs = [
-                self._directories[name] for name in node.BINARIES if name in self._directories
+                self._directories[name]
+                for name in node_images.BINARIES
+                if name in self._directories
             ]
             plugins = self._directories[parts.CNI]
-            node.assemble(self.docker, self.node_name, base.result(), programs, plugins, self.say)
+            node_images.assemble(
+                self.docker, self.node_name, base.result(), programs, plugins, self.say
+            )
 
     def _compile(self, compiled: Sequence[NodePart]) -> None:
         for part in compiled:
@@ -296,7 +307,7 @@ class Builder:
             if self.failed:
                 return
             try:
-                component = sources.component(part)
+                component = sources.name_component(part)
                 compiler = self._ensure_compiler()
                 self._directories[part.name] = components.build(component, compiler, self.say)
             except FAILURES as error:
@@ -331,6 +342,26 @@ class Builder:
     # Names of earlier releases.
     cargo = OldName("upgrade_bundle")
     engine = OldName("docker")
+
+
+def _list_compiled_images(
+    directories: Mapping[str, Path], base_layers: Mapping[str, bytes]
+) -> list[oci.Image]:
+    """Return the images that even an official build compiles. Without Go, they are missing.
+
+    These are kubedrill's own programs, and the add-ons for volumes and network policies.
+    """
+    images: list[oci.Image] = []
+    if parts.OWN in directories:
+        kubectl = directories[parts.KUBERNETES] / "kubectl"
+        images += store.define_own_images(directories[parts.OWN], kubectl, base_layers)
+    if parts.VOLUMES in directories:
+        images.append(essentials.define_volumes_image(directories[parts.VOLUMES]))
+    if parts.POLICIES in directories:
+        images.append(
+            essentials.define_policies_image(directories[parts.POLICIES], base_layers["firewall"])
+        )
+    return images
 
 
 def _cache_address(part: NodePart) -> str:

@@ -7,6 +7,7 @@ directories. If an image or a cached file with that address exists, it need not 
 from __future__ import annotations
 
 import hashlib
+import stat
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -28,17 +29,18 @@ def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
     Args:
         without: patterns of file names that do not count.
     """
-    files = (
-        path for path in folder.rglob("*") if path.is_file() and not any(map(path.match, without))
-    )
+    files = []
+    for path in folder.rglob("*"):
+        if path.is_file() and not any(path.match(pattern) for pattern in without):
+            files.append(path)
     return content_address(*_describe_files(sorted(files), folder))
 
 
 def _describe_files(paths: Iterable[Path], directory: Path) -> Iterable[str | bytes]:
     for path in paths:
         yield str(path.relative_to(directory))
-        # 0o100 is the owner's execute permission.
-        yield "x" if path.stat().st_mode & 0o100 else "-"
+        is_executable = path.stat().st_mode & stat.S_IXUSR
+        yield "x" if is_executable else "-"
         yield path.read_bytes()
 
 

@@ -105,7 +105,7 @@ def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     # A checkpoint's labels name what its nodes are made of, even if the nodes are gone.
     texts += [str(volume["Labels"]) for volume in docker.volumes(CHECKPOINT)]
     texts += [file.read_text() for file in vms.glob("*/*.json")]
-    return frozenset().union(*map(addresses, texts))
+    return addresses("\n".join(texts))
 
 
 @old_parameters(engine="docker")
@@ -184,7 +184,7 @@ class Files:
         entries = [
             path
             for path in self.folder.glob(self.pattern)
-            if path.suffix != ".lock" and path.name[0] != "."
+            if path.suffix != ".lock" and not path.name.startswith(".")
         ]
         return [Build(self.kind, path.name, facts.mebibytes(path)) for path in entries]
 

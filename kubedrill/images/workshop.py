@@ -14,6 +14,7 @@ import functools
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import BuildFailed, CommandFailed, DaemonUnavailable, KubedrillError
@@ -120,16 +121,7 @@ def run(
         A tar of the result, or no bytes if `into` is given.
     """
     docker = Docker()
-    settings = base_images.apt_settings()
-    network = isolation.ONLINE
-    # A proxy on this host's loopback address is reachable only from the host's network. A remote
-    # Docker cannot reach it at all, so drop those settings there.
-    if loopback_keys := base_images.on_loopback(settings):
-        if daemon_host.is_remote(docker):
-            settings = {key: value for key, value in settings.items() if key not in loopback_keys}
-        else:
-            network = isolation.OF_HOST
-    apt_conf = "".join(f'{key} "{value}";\n' for key, value in settings.items())
+    apt_conf, network = _configure_apt(docker)
     contents = {"/etc/apt/apt.conf": apt_conf.encode(), **files}
     tar = tar_of({path: (content, 0o644) for path, content in contents.items()})
     result, fetched = docker.run_once(
@@ -144,6 +136,21 @@ def run(
     if result.status != 0:
         raise CommandFailed(shell.pasteable(argv), result.status, result.output, "a container")
     return fetched
+
+
+def _configure_apt(docker: Docker) -> tuple[str, Mapping[str, Any]]:
+    """Return an apt.conf with this host's proxy settings, and Docker's network settings for it."""
+    settings = base_images.apt_settings()
+    network = isolation.ONLINE
+    # A proxy on this host's loopback address is reachable only from the host's network. A remote
+    # Docker cannot reach it at all, so drop those settings there.
+    loopback_keys = base_images.on_loopback(settings)
+    if loopback_keys and daemon_host.is_remote(docker):
+        settings = {key: value for key, value in settings.items() if key not in loopback_keys}
+    elif loopback_keys:
+        network = isolation.OF_HOST
+    apt_conf = "".join(f'{key} "{value}";\n' for key, value in settings.items())
+    return apt_conf, network
 
 
 @functools.cache  # the choice of a base must not change in the middle of a build

@@ -36,17 +36,17 @@ _MODULE_AND_VERSION = (
 def main(*names: str) -> None:
     """Align the named components, or all components, with the newest Kubernetes."""
     directory = versions.components_dir()
-    wanted = built_of(directory / f"kubernetes-{versions.newest_minor()}")
+    wanted = list_module_versions(directory / f"kubernetes-{versions.newest_minor()}")
     for component in sorted(directory.iterdir()):
         is_selected = not names or component.name in names
         if is_selected and not component.name.startswith("kubernetes-"):
             align(component, wanted)
 
 
-def built_of(folder: Path) -> dict[str, str]:
+def list_module_versions(folder: Path) -> dict[str, str]:
     """Return {module: version} of all Go modules that the component in `folder` is built from."""
     packages = _read_settings(folder).get("packages", ["tool"])
-    listing = go(folder, "list", "-deps", "-f", _MODULE_AND_VERSION, *packages)
+    listing = run_go(folder, "list", "-deps", "-f", _MODULE_AND_VERSION, *packages)
     lines = set(listing.splitlines())
     # A module that is replaced by a directory has no version.
     return dict(line.split() for line in lines if len(line.split()) == 2)
@@ -61,7 +61,7 @@ def align(folder: Path, wanted: dict[str, str]) -> None:
     exempt_prefixes = tuple(_read_settings(folder).get("own-versions", []))
     required_before = set[str]()
     while True:
-        current = built_of(folder)
+        current = list_module_versions(folder)
         shared_modules = sorted(current.keys() & wanted.keys())
         differing = [
             module
@@ -78,15 +78,15 @@ def align(folder: Path, wanted: dict[str, str]) -> None:
             if module in required_before:
                 edits.append(f"-exclude={module}@{current[module]}")
         required_before |= set(differing)
-        go(folder, "mod", "edit", *edits)
-        go(folder, "mod", "tidy")
+        run_go(folder, "mod", "edit", *edits)
+        run_go(folder, "mod", "tidy")
 
 
 def _read_settings(folder: Path) -> dict[str, Any]:
     return tomllib.loads((folder / "build.toml").read_text())
 
 
-def go(folder: Path, *arguments: str) -> str:
+def run_go(folder: Path, *arguments: str) -> str:
     """Run Go in a component's directory."""
     argv, env = go_toolchain.go_command()
     settings = {**env, "CGO_ENABLED": "0", "GOFLAGS": "", "GOWORK": "off"}
@@ -95,3 +95,8 @@ def go(folder: Path, *arguments: str) -> str:
 
 if __name__ == "__main__":
     main(*sys.argv[1:])
+
+
+# Names of earlier releases.
+go = run_go
+built_of = list_module_versions

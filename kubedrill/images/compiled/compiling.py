@@ -26,7 +26,7 @@ from kubedrill.terminal.console import Passing
 
 # Template for `go list`. It prints each package that is not compiled yet, and the number of its
 # dependencies.
-FORM = "{{if .Stale}}{{.ImportPath}} {{len .Deps}}{{end}}"
+STALE_PACKAGES_TEMPLATE = "{{if .Stale}}{{.ImportPath}} {{len .Deps}}{{end}}"
 # A package's weight is this constant plus the number of its dependencies, all of which the compiler
 # reads.
 _BASE_WORK = 600
@@ -38,7 +38,7 @@ _SECONDS_BEFORE_ESTIMATE = 60
 _MIB_FOR_OTHER_STEPS = 512
 
 
-def with_changes(
+def patch_dependencies(
     folder: Path,
     changed: Mapping[str, Sequence[str]],
     place: Path,
@@ -79,13 +79,15 @@ def with_changes(
     return component
 
 
-def parts(listed: str) -> dict[str, int]:
-    """Return {package: weight}, given the output of `go list` with the template FORM."""
+def weigh_packages(listed: str) -> dict[str, int]:
+    """Return {package: weight}, given the output of `go list` with STALE_PACKAGES_TEMPLATE."""
     pairs = (line.split() for line in listed.splitlines() if line)
     return {package: _BASE_WORK + int(dependency_count) for package, dependency_count in pairs}
 
 
-def progress(what: str, work: Mapping[str, int], begun: Collection[str], seconds: float) -> str:
+def describe_progress(
+    what: str, work: Mapping[str, int], begun: Collection[str], seconds: float
+) -> str:
     """Return a line that says how far a build is.
 
     Args:
@@ -100,12 +102,13 @@ def progress(what: str, work: Mapping[str, int], begun: Collection[str], seconds
         return f"{line}, linking"
     if seconds < _SECONDS_BEFORE_ESTIMATE or not done:
         return line
-    minutes = seconds * (sum(work.values()) / sum(done) - 1) / 60
+    work_left_per_work_done = sum(work.values()) / sum(done) - 1
+    minutes = seconds * work_left_per_work_done / 60
     return f"{line}, about {max(1, round(minutes))} min left"
 
 
 @contextlib.contextmanager
-def shown(
+def show_progress(
     what: str, work: Mapping[str, int], log: Path, say: Callable[[str], None]
 ) -> Iterator[None]:
     """Print a progress line from a background thread, while the `with` block runs the compiler.
@@ -125,7 +128,7 @@ def shown(
     def read_progress() -> tuple[bool, str]:
         is_last = ended.is_set()
         begun = set(log.read_text(errors="replace").splitlines()) if log.exists() else set[str]()
-        return is_last, progress(what, work, begun, time.monotonic() - started)
+        return is_last, describe_progress(what, work, begun, time.monotonic() - started)
 
     def follow() -> None:
         # Poll twice a second until the build has ended. A `Passing` line is transient: the next
@@ -149,7 +152,7 @@ def shown(
         say(Passing(""))
 
 
-def memory_for_speed() -> dict[str, str]:
+def choose_memory_variables() -> dict[str, str]:
     """Return environment variables that trade free memory for compile speed.
 
     Each compiler process ends soon, so it needs no garbage collection below a memory limit. The
@@ -163,7 +166,7 @@ def memory_for_speed() -> dict[str, str]:
     return {"GOGC": "off", "GOMEMLIMIT": f"{mib_per_core * 3 // 4}MiB"}
 
 
-def one_thread_each() -> dict[str, str]:
+def choose_thread_variables() -> dict[str, str]:
     """Return environment variables that run one single-threaded compiler per core.
 
     With few cores, further threads only compete with each other, which costs an eighth more CPU
@@ -171,3 +174,12 @@ def one_thread_each() -> dict[str, str]:
     """
     cores = facts.cores()
     return {"GOMAXPROCS": "1", "GOFLAGS": f"-p={cores}"} if cores <= _FEW_CORES else {}
+
+
+# Names of earlier releases.
+memory_for_speed = choose_memory_variables
+FORM = STALE_PACKAGES_TEMPLATE
+shown = show_progress
+progress = describe_progress
+parts = weigh_packages
+with_changes = patch_dependencies

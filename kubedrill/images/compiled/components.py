@@ -26,7 +26,7 @@ from kubedrill.terminal.console import Passing
 Say = Callable[[str], None]
 # Name prefixes of the components that use most of a cluster's CPU time, and so are compiled with
 # full optimization. PREFIX is 'kubernetes-'.
-_BUSY_COMPONENTS = (PREFIX, "etcd", "containerd")
+_OPTIMIZED_COMPONENTS = (PREFIX, "etcd", "containerd")
 
 
 @dataclass(frozen=True)
@@ -67,7 +67,15 @@ class GoComponent:
 
     def listing(self, go: list[str]) -> list[str]:
         """Return the `go list` command that names the packages to compile."""
-        return [*go, "list", "-deps", *self._compiler_flags(), "-f", compiling.FORM, *self.packages]
+        return [
+            *go,
+            "list",
+            "-deps",
+            *self._compiler_flags(),
+            "-f",
+            compiling.STALE_PACKAGES_TEMPLATE,
+            *self.packages,
+        ]
 
     def title(self) -> str:
         """Return the component's name for people."""
@@ -77,7 +85,7 @@ class GoComponent:
         tags = ["-tags", ",".join(self.tags)] if self.tags else []
         # Do not create debugging tables: the linker would drop them.
         flags = "-gcflags=all=-dwarf=false"
-        if not self.name.startswith(_BUSY_COMPONENTS):
+        if not self.name.startswith(_OPTIMIZED_COMPONENTS):
             flags += " -l"  # without inlining, Go compiles a quarter faster
         return ["-trimpath", "-buildvcs=false", "-mod=readonly", flags, *tags]
 
@@ -91,7 +99,8 @@ def load(name: str) -> GoComponent:
     """
     directory_name, _, separate_program = name.partition("+")
     directory = versions.components_dir() / directory_name
-    if kubernetes := _kubernetes_version(name):
+    kubernetes = _kubernetes_version(name)
+    if kubernetes:
         directory = kubernetes_modules.folder(kubernetes)
     settings = tomllib.loads((directory / "build.toml").read_text())
     version = ""
@@ -101,12 +110,11 @@ def load(name: str) -> GoComponent:
     major, _, rest = version.removeprefix("v").partition(".")
     minor = rest.partition(".")[0]
     ldflags = settings.get("ldflags", "").format(version=version, major=major, minor=minor)
-    # 'tool' is Go's pattern for all tools that the go.mod lists.
-    packages = (
-        [settings["apart"][separate_program]]
-        if separate_program
-        else settings.get("packages", ["tool"])
-    )
+    if separate_program:
+        packages = [settings["apart"][separate_program]]
+    else:
+        # 'tool' is Go's pattern for all tools that the go.mod lists.
+        packages = settings.get("packages", ["tool"])
     return GoComponent(
         name=name,
         folder=directory,
@@ -164,7 +172,8 @@ def build(name: str, compiler: str, say: Say) -> Path:
         compiler: the result of `go_version`, whose end names the platform that the programs are
             for.
     """
-    if kubernetes := _kubernetes_version(name):
+    kubernetes = _kubernetes_version(name)
+    if kubernetes:
         kubernetes_modules.ensure(kubernetes)
     component = load(name)
     target = cached(name, compiler)
@@ -186,18 +195,16 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
     say(Passing(f"fetching the modules of {component.title()}"))
     try:
         with tempfile.TemporaryDirectory(dir=target.parent) as copies:
-            directory = compiling.with_changes(
+            directory = compiling.patch_dependencies(
                 component.folder, component.changed, Path(copies), argv, environment
             )
             # Ignore a failure of `go list`: the build then fails too, with a better message.
             listing = shell.run(
                 component.listing(argv), cwd=directory, env=environment, check=False
             )
-            # {package: its share of the work}, from which the progress line estimates the time
-            # left.
-            work = compiling.parts(listing.stdout)
-            with compiling.shown(component.title(), work, log, say):
-                with_threads = environment | compiling.one_thread_each()
+            package_weights = compiling.weigh_packages(listing.stdout)
+            with compiling.show_progress(component.title(), package_weights, log, say):
+                with_threads = environment | compiling.choose_thread_variables()
                 shell.run(command, cwd=directory, env=with_threads, log=log)
     except CommandFailed as error:
         raise BuildFailed(
@@ -221,7 +228,7 @@ def _build_variables(component: GoComponent, compiler: str) -> dict[str, str]:
     system, _, architecture = platform.partition("/")
     if architecture:
         variables |= {"GOOS": system, "GOARCH": architecture}
-    return variables | compiling.memory_for_speed()
+    return variables | compiling.choose_memory_variables()
 
 
 # Name of earlier releases.

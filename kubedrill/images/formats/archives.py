@@ -54,7 +54,7 @@ _ZSTD = b"\x28\xb5\x2f\xfd"
 _COMPRESSIONS = {b"\x1f\x8b": "+gzip", _ZSTD: "+zstd"}
 _DIGEST = re.compile(r"sha(256|512):[0-9a-f]{64,128}")
 # Opens a file of an archive by its name. Raises LookupError or OSError if the file is missing.
-_Open = Callable[[str], IO[bytes]]
+_OpenFile = Callable[[str], IO[bytes]]
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,6 @@ class _Image:
 
     Args:
         names: the names as the archive has them; may be empty.
-        kind: the media type of the manifest.
         files: {digest: path in the archive} of the configuration, followed by the layers.
         digests: the digests by which the archive refers to the image: of its index, if it has one,
             and of its manifest.
@@ -71,7 +70,7 @@ class _Image:
 
     names: tuple[str, ...]
     platform: str
-    kind: str
+    media_type: str
     manifest: bytes
     files: Mapping[str, str]
     digests: tuple[str, ...] = ()
@@ -93,13 +92,13 @@ def convert_with_digests(
     Returns:
         The full names, each with the digests by which a pod may name that image.
     """
-    new_name = _full_name(name) if name else ""
+    new_name = _parse_full_name(name) if name else ""
     try:
         with _open_archive(source, target.parent) as open_file:
             images = _read_images(source, open_file, platform, trusted=trusted)
-            named_images = _by_full_name(source, images, new_name)
+            named_images = _index_by_full_name(source, images, new_name)
             descriptors = [
-                (image_name, oci.descriptor(image.kind, image.manifest))
+                (image_name, oci.descriptor(image.media_type, image.manifest))
                 for image_name, image in named_images.items()
             ]
             with tarfile.TarFile(target, "w", copybufsize=1 << 20) as tar:
@@ -120,7 +119,7 @@ def convert_with_digests(
 
 
 @contextlib.contextmanager
-def _open_archive(source: Path, directory: Path) -> Iterator[_Open]:
+def _open_archive(source: Path, directory: Path) -> Iterator[_OpenFile]:
     """Yield a function that opens the files of a tar, or of a directory, by name.
 
     A compressed tar is first decompressed into `directory`, because its files are read out of
@@ -150,7 +149,9 @@ def _open_archive(source: Path, directory: Path) -> Iterator[_Open]:
         yield open_file
 
 
-def _read_images(source: Path, open_file: _Open, platform: str, *, trusted: bool) -> list[_Image]:
+def _read_images(
+    source: Path, open_file: _OpenFile, platform: str, *, trusted: bool
+) -> list[_Image]:
     """Return the images for a platform."""
     docker_manifest = None if source.is_dir() else _read_json(open_file, "manifest.json")
     index = _read_json(open_file, "index.json")
@@ -166,7 +167,7 @@ def _read_images(source: Path, open_file: _Open, platform: str, *, trusted: bool
     if any(image.platform == platform for image in all_images):
         all_images = [_with_digests(image, open_file, index, platform) for image in all_images]
     else:
-        for entry in (index or {}).get("manifests") or ():
+        for entry in _list_index_entries(index):
             all_images += _read_oci_images(open_file, entry, platform)
         _verify_blobs(open_file, [image for image in all_images if image.platform == platform])
     images = [image for image in all_images if image.platform == platform]
@@ -180,19 +181,26 @@ def _read_images(source: Path, open_file: _Open, platform: str, *, trusted: bool
     return images
 
 
-def _with_digests(image: _Image, open_file: _Open, index: Any, platform: str) -> _Image:
+def _list_index_entries(index: Any) -> Sequence[Any]:
+    """Return the entries of a parsed index.json; none if the file is missing or has none."""
+    if not index:
+        return ()
+    return index.get("manifests") or ()
+
+
+def _with_digests(image: _Image, open_file: _OpenFile, index: Any, platform: str) -> _Image:
     """Add to an image of manifest.json the digests that index.json has for the same image."""
     config_digest = next(iter(image.files))
     # The digests are optional, so ignore a broken index.json.
     with contextlib.suppress(*_READ_ERRORS):
-        for entry in (index or {}).get("manifests") or ():
+        for entry in _list_index_entries(index):
             for oci_image in _read_oci_images(open_file, entry, platform):
                 if config_digest in oci_image.files:
                     return replace(image, digests=oci_image.digests)
     return image
 
 
-def _verify_blobs(open_file: _Open, images: Sequence[_Image]) -> None:
+def _verify_blobs(open_file: _OpenFile, images: Sequence[_Image]) -> None:
     """Raise ValueError if a blob does not match its digest.
 
     This is checked here, because nodes may unpack layers without verifying them.
@@ -213,7 +221,7 @@ def _merge_files(images: Sequence[_Image]) -> dict[str, str]:
     return files
 
 
-def _read_docker_image(open_file: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Image:
+def _read_docker_image(open_file: _OpenFile, entry: Mapping[str, Any], *, trusted: bool) -> _Image:
     """Return the image of one entry of manifest.json, with a newly written OCI manifest.
 
     A layer's compression is detected from its content, because its file name does not tell.
@@ -242,7 +250,7 @@ def _read_docker_image(open_file: _Open, entry: Mapping[str, Any], *, trusted: b
     return _Image(
         names=tuple(entry.get("RepoTags") or ()),
         platform=_platform_of(json.loads(config)),
-        kind=oci.MANIFEST,
+        media_type=oci.MANIFEST,
         manifest=json.dumps(manifest).encode(),
         files=files,
     )
@@ -258,7 +266,7 @@ def _detect_compression(layer: IO[bytes]) -> str:
     return ""
 
 
-def _read_oci_images(open_file: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image]:
+def _read_oci_images(open_file: _OpenFile, entry: Mapping[str, Any], platform: str) -> list[_Image]:
     """Return the images behind an entry of an index.
 
     If the entry is an index itself and has images for the platform, only the first is returned.
@@ -282,11 +290,19 @@ def _read_oci_images(open_file: _Open, entry: Mapping[str, Any], platform: str) 
         # A Docker daemon that stores images in containerd saves the index of all platforms, but the
         # blobs of only one. Return a stub, so that an error message can name this platform.
         description = f"{_platform_of(entry.get('platform') or {})} without its files"
-        return [_Image(names=(), platform=description, kind="", manifest=b"", files={})]
+        return [_Image(names=(), platform=description, media_type="", manifest=b"", files={})]
     parts = [manifest["config"], *manifest.get("layers", ())]
     files = {part["digest"]: _checked_blob_path(part["digest"]) for part in parts}
-    kind = entry.get("mediaType") or oci.MANIFEST
-    return [_Image(names, _platform_of(config), kind, blob, files, digests=(oci.digest(blob),))]
+    media_type = entry.get("mediaType") or oci.MANIFEST
+    image = _Image(
+        names=names,
+        platform=_platform_of(config),
+        media_type=media_type,
+        manifest=blob,
+        files=files,
+        digests=(oci.digest(blob),),
+    )
+    return [image]
 
 
 def _read_oci_names(entry: Mapping[str, Any]) -> tuple[str, ...]:
@@ -299,7 +315,7 @@ def _read_oci_names(entry: Mapping[str, Any]) -> tuple[str, ...]:
     return (reference,) if re.search("[:/]", reference) else ()
 
 
-def _by_full_name(source: Path, images: Sequence[_Image], new_name: str) -> dict[str, _Image]:
+def _index_by_full_name(source: Path, images: Sequence[_Image], new_name: str) -> dict[str, _Image]:
     """Return {full name: image}. Raise if an image has no name.
 
     If `new_name` is given, the archive must have exactly one image, which gets that name.
@@ -334,7 +350,7 @@ def _by_full_name(source: Path, images: Sequence[_Image], new_name: str) -> dict
 def full_name(name: str) -> str:
     """Return an image's full name, as pods find it; '' if the text is no name, such as an ID."""
     try:
-        return _full_name(name)
+        return _parse_full_name(name)
     except InvalidSpec:
         return ""
 
@@ -345,7 +361,7 @@ def pinned_name(name: str, digest: str) -> str:
     return f"{reference.host}/{reference.path}@{digest}"
 
 
-def _full_name(name: str) -> str:
+def _parse_full_name(name: str) -> str:
     """Return an image's full name. A digest replaces the tag, as in the container runtime."""
     tagged, is_pinned, digest = name.partition("@")
     if oci.is_sha256(name) or (is_pinned and not oci.is_sha256(digest)):
@@ -354,7 +370,7 @@ def _full_name(name: str) -> str:
     return pinned_name(tagged, digest) if is_pinned else str(Reference.of(name))
 
 
-def _copy_blobs(tar: tarfile.TarFile, open_file: _Open, images: Sequence[_Image]) -> None:
+def _copy_blobs(tar: tarfile.TarFile, open_file: _OpenFile, images: Sequence[_Image]) -> None:
     """Write the blobs of images, each once."""
     for manifest in {image.manifest for image in images}:
         oci.add(tar, oci.blob_path(oci.digest(manifest)), manifest)
@@ -376,7 +392,7 @@ def _platform_of(config: Mapping[str, Any]) -> str:
     return f"{config.get('os') or 'unknown'}/{config.get('architecture') or 'unknown'}"
 
 
-def _read_json(open_file: _Open, name: str) -> Any:
+def _read_json(open_file: _OpenFile, name: str) -> Any:
     """Return the content of a JSON file. None if the file is missing."""
     try:
         file = open_file(name)

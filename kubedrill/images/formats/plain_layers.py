@@ -19,7 +19,7 @@ import zlib
 from collections.abc import Iterable
 from typing import IO, cast
 
-# In a layer, a file .wh.NAME deletes NAME of the layers below.
+# In a layer, a file .wh.NAME is a whiteout: it deletes NAME of the layers below.
 _WHITEOUT = ".wh."
 # This file hides all that the layers below have in its directory.
 _OPAQUE = ".wh..wh..opq"
@@ -90,16 +90,14 @@ def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
                 return False
             continue
         parent, name = posixpath.split(path)
-        if parent and not (parent in seen and seen[parent].isdir()):
+        follows_its_directory = parent in seen and seen[parent].isdir()
+        if parent and not follows_its_directory:
             return False
-        # A whiteout must be a regular file that names an entry of a lower layer.
         if name.startswith(_WHITEOUT):
-            deleted_name = name.removeprefix(_WHITEOUT)
-            is_invalid_name = deleted_name in ("", ".", "..") or deleted_name.startswith(_WHITEOUT)
-            if is_lowest or not entry.isreg() or (is_invalid_name and name != _OPAQUE):
+            if is_lowest or not _is_valid_whiteout(entry, name):
                 return False
             # A layer must not both delete and contain a path, so count the deleted path as seen.
-            path = posixpath.join(parent, deleted_name)
+            path = posixpath.join(parent, name.removeprefix(_WHITEOUT))
         if path in seen:
             return False
         if entry.islnk():
@@ -110,9 +108,19 @@ def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
     return True
 
 
+def _is_valid_whiteout(entry: tarfile.TarInfo, name: str) -> bool:
+    """Return whether a whiteout is a regular file that can name an entry of a lower layer."""
+    if not entry.isreg():
+        return False
+    if name == _OPAQUE:
+        return True
+    deleted_name = name.removeprefix(_WHITEOUT)
+    return deleted_name not in ("", ".", "..") and not deleted_name.startswith(_WHITEOUT)
+
+
 def _normalize(name: str) -> str:
     """Return a tar entry's path without a leading '/' or './'; '' for the root."""
-    return posixpath.normpath(f"/{name.lstrip('/')}")[1:]
+    return posixpath.normpath(f"/{name.lstrip('/')}").removeprefix("/")
 
 
 def _is_usual(entry: tarfile.TarInfo) -> bool:

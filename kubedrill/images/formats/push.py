@@ -111,7 +111,7 @@ def push(
         path: the image's path in the registry, without the tag.
         proxy: URL of the HTTP proxy on the way; '' to use this host's own proxy settings.
     """
-    with _as_crane_reads(archive) as source:
+    with _prepare_for_crane(archive) as source:
         scheme, _, host = url.partition("://")
         insecure = ["--insecure"] if scheme == "http" else []
         destination = f"{host}/{path}:{tag}"
@@ -157,9 +157,8 @@ def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:
 
 def program(name: str, say: Callable[[str], None]) -> Path:
     """Return the path of the program 'registry' or 'crane'. Build the program if it is missing."""
-    # `loaded.program` returns a directory of binaries. With `here`, they are for this host's
-    # platform instead of the nodes'.
-    return loaded.program(COMPONENT, say, here=name == CRANE) / name
+    directory = loaded.ensure_binaries(COMPONENT, say, for_this_host=name == CRANE)
+    return directory / name
 
 
 def _run_crane(
@@ -170,7 +169,7 @@ def _run_crane(
 
 
 @contextlib.contextmanager
-def _as_crane_reads(archive: Path) -> Iterator[Path]:
+def _prepare_for_crane(archive: Path) -> Iterator[Path]:
     """Yield a path that crane can read: an archive of `docker save`, or an unpacked OCI archive."""
     with tarfile.open(archive) as tar:
         if "manifest.json" in {name.removeprefix("./") for name in tar.getnames()}:

@@ -49,7 +49,7 @@ def find(root: Path) -> Kernel:
     versions = [name.removeprefix("vmlinuz-") for name in files if name.startswith("vmlinuz-")]
     if not versions:
         raise BuildFailed("the box has no kernel, so it would not boot", evidence=evidence)
-    kernel = Kernel(max(versions, key=_numbers))
+    kernel = Kernel(max(versions, key=_parse_version))
     if Path(kernel.initramfs).name not in files:
         raise BuildFailed(
             f"the box has no initramfs for Linux {kernel.version}, so it would not boot",
@@ -75,9 +75,9 @@ def require_drivers(
         later: the modules that are needed after boot. They must be built in, or be on the disk.
     """
     directory = root / "lib/modules" / kernel.version
-    built_in = _module_names(_lines(directory / "modules.builtin"))
+    built_in = _extract_module_names(_read_lines(directory / "modules.builtin"))
     initramfs_files = [file.removeprefix("./") for file in list_initramfs(kernel.initramfs)]
-    missing = _missing(early, built_in | _module_names(initramfs_files))
+    missing = _list_missing(early, built_in | _extract_module_names(initramfs_files))
     if "init" not in initramfs_files:
         missing.append("/init")
     if missing:
@@ -85,8 +85,9 @@ def require_drivers(
             f"Linux {kernel.version} could not reach the box's disk, so the box would not boot",
             evidence=[f"neither in the kernel nor in {kernel.initramfs}: {', '.join(missing)}"],
         )
-    installed = [line.partition(":")[0] for line in _lines(directory / "modules.dep")]
-    if missing := _missing(later, built_in | _module_names(installed)):
+    installed = [line.partition(":")[0] for line in _read_lines(directory / "modules.dep")]
+    missing = _list_missing(later, built_in | _extract_module_names(installed))
+    if missing:
         raise BuildFailed(
             f"the box's Linux {kernel.version} lacks modules that a node needs",
             evidence=[f"missing: {', '.join(missing)}"],
@@ -98,15 +99,15 @@ def _has_content(file: Path) -> bool:
     return not file.is_symlink() and file.is_file() and file.stat().st_size > 0
 
 
-def _numbers(version: str) -> list[int]:
+def _parse_version(version: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", version)]
 
 
-def _lines(file: Path) -> list[str]:
+def _read_lines(file: Path) -> list[str]:
     return file.read_text().splitlines() if file.exists() else []
 
 
-def _module_names(files: Iterable[str]) -> set[str]:
+def _extract_module_names(files: Iterable[str]) -> set[str]:
     """Return the names of the kernel modules among these paths, with '_' in place of '-'.
 
     Linux treats the two characters as the same in a module's name.
@@ -115,5 +116,5 @@ def _module_names(files: Iterable[str]) -> set[str]:
     return {match[1].replace("-", "_") for match in matches if match}
 
 
-def _missing(wanted: Iterable[str], present: set[str]) -> list[str]:
+def _list_missing(wanted: Iterable[str], present: set[str]) -> list[str]:
     return [name for name in wanted if name.replace("-", "_") not in present]

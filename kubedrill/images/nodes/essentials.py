@@ -23,7 +23,7 @@ _OFFICIAL_PROVISIONER_IMAGE = f"docker.io/rancher/{VOLUMES}"
 # The image in which upstream's provisioner runs its scripts. The musl variant avoids sharing a
 # layer with the user's usual busybox: an image that shares a layer with a preloaded image cannot
 # run with `hostUsers: false`.
-HELPER = "docker.io/library/busybox:1.37.0-musl"
+HELPER_IMAGE = "docker.io/library/busybox:1.37.0-musl"
 
 
 def volumes_image() -> str:
@@ -31,15 +31,15 @@ def volumes_image() -> str:
     return f"kubedrill.local/{VOLUMES}:{components.load(VOLUMES).version}"
 
 
-def volumes_images(listed: parts.Parts) -> tuple[str, ...]:
-    """Return the image names for volumes: the compiled provisioner, or upstream's and HELPER.
+def list_volume_image_names(node_parts: parts.Parts) -> tuple[str, ...]:
+    """Return the image names for volumes: the compiled provisioner, or upstream's and HELPER_IMAGE.
 
     Args:
-        listed: the software that the nodes are built from, each part with its origin.
+        node_parts: the software that the nodes are built from, each part with its origin.
     """
-    part = parts.find(listed, VOLUMES)
+    part = parts.find(node_parts, VOLUMES)
     if part and part.origin == parts.OFFICIAL:
-        return f"{_OFFICIAL_PROVISIONER_IMAGE}:v{part.version}", HELPER
+        return f"{_OFFICIAL_PROVISIONER_IMAGE}:v{part.version}", HELPER_IMAGE
     return (volumes_image(),)
 
 
@@ -56,16 +56,16 @@ def images(volumes: Path, policies: Path, firewall: bytes) -> list[oci.Image]:
         policies: the directory with the program of network-policies.
         firewall: a tar with iptables.
     """
-    return [of_volumes(volumes), of_policies(policies, firewall)]
+    return [define_volumes_image(volumes), define_policies_image(policies, firewall)]
 
 
-def of_volumes(volumes: Path) -> oci.Image:
+def define_volumes_image(volumes: Path) -> oci.Image:
     """Return the provisioner's image, given the directory with its compiled binaries."""
     files = {f"/{name}": volumes / name for name in (VOLUMES, "volume")}
     return oci.Image(volumes_image(), files, [f"/{VOLUMES}"])
 
 
-def of_policies(policies: Path, firewall: bytes) -> oci.Image:
+def define_policies_image(policies: Path, firewall: bytes) -> oci.Image:
     """Return the image that enforces network policies. The arguments are as for `images`."""
     files = {f"/{POLICIES}": policies / POLICIES}
     return oci.Image(policies_image(), files, [f"/{POLICIES}"], firewall)

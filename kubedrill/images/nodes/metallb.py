@@ -32,13 +32,9 @@ def image_name() -> str:
 
 
 @contextlib.contextmanager
-def built(say: Callable[[str], None]) -> Iterator[Path]:
-    """Build the image, and yield its OCI archive, which is removed when the `with` block ends.
-
-    Returns:
-        The path of the archive.
-    """
-    directory = loaded.program(COMPONENT, say)
+def build_archive(say: Callable[[str], None]) -> Iterator[Path]:
+    """Build the image, and yield its OCI archive, which is removed when the `with` block ends."""
+    directory = loaded.ensure_binaries(COMPONENT, say)
     files = {f"/{name}": directory / name for name in ("controller", "speaker")}
     image = oci.Image(image_name(), files)
     with tempfile.TemporaryDirectory(
@@ -51,7 +47,7 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
 
 def published_manifest() -> str:
     """Return MetalLB's unchanged manifest, from a loaded build or else from its Go module."""
-    if loaded_directory := loaded.programs_of(COMPONENT):
+    if loaded_directory := loaded.find_binaries(COMPONENT):
         return (loaded_directory / MANIFEST).read_text()
     argv, env = go_toolchain.go_command()
     directory = components.load(COMPONENT).folder
@@ -59,3 +55,7 @@ def published_manifest() -> str:
     download = shell.run(command, cwd=directory, env=env)
     module_directory = Path(json.loads(download.stdout)["Dir"])
     return (module_directory / "config/manifests/metallb-native.yaml").read_text()
+
+
+# Name of earlier releases.
+built = build_archive

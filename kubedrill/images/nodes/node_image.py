@@ -11,6 +11,7 @@ a content address: a hash of all its inputs.
 from __future__ import annotations
 
 import io
+import stat
 import tarfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -55,10 +56,12 @@ def name(suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of the node image whose parts are all compiled. `compiler` is not used."""
     from kubedrill.images.selection import sources
 
-    return name_of(suite, sources.usual(sources.MODULES, versions.newest_minor(), suite))
+    return name_for_parts(
+        suite, sources.choose_usual_parts(sources.MODULES, versions.newest_minor(), suite)
+    )
 
 
-def name_of(suite: rootfs.Suite, listed: Sequence[parts.NodePart]) -> str:
+def name_for_parts(suite: rootfs.Suite, listed: Sequence[parts.NodePart]) -> str:
     """Return the name of the node image for a list of parts. Only parts in the image count."""
     image_parts = [part for part in listed if part.name in (*BINARIES, CNI)]
     return name_with(suite, [parts.to_json(image_parts)])
@@ -111,11 +114,14 @@ def _pack_build_context(programs: Sequence[Path], plugins: Path) -> bytes:
 
 def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     """Give a tar entry root as its owner, and the mode 755 or 644."""
-    entry.uid = entry.gid = 0
-    entry.uname = entry.gname = "root"
+    entry.uid = 0
+    entry.gid = 0
+    entry.uname = "root"
+    entry.gname = "root"
     # Directories in the node get these modes, which must not depend on the umask of the checkout.
     if not entry.issym():
-        entry.mode = 0o755 if entry.isdir() or entry.mode & 0o100 else 0o644
+        is_executable = entry.mode & stat.S_IXUSR
+        entry.mode = 0o755 if entry.isdir() or is_executable else 0o644
     return entry
 
 

@@ -39,7 +39,7 @@ _COMPONENTS = {"main", "universe"}
 # Hook for mmdebstrap that removes manuals and locales, and makes dpkg skip them in later packages.
 # With --dpkgopt=path-exclude=... the result is the same, but slower, because mmdebstrap then runs a
 # Python program for each essential package.
-NO_MANUALS = """\
+REMOVE_MANUALS_HOOK = """\
 set -e
 for one in doc man locale; do
     rm -rf "$1/usr/share/$one"/*
@@ -47,7 +47,7 @@ for one in doc man locale; do
 done"""
 # {codename: extra arguments for mmdebstrap}. Without this hook, Debian 12 installs all of Perl to
 # merge /bin with /usr/bin.
-MERGED = {"bookworm": ["--hook-dir=/usr/share/mmdebstrap/hooks/maybe-merged-usr"]}
+MERGED_USR_ARGUMENTS = {"bookworm": ["--hook-dir=/usr/share/mmdebstrap/hooks/maybe-merged-usr"]}
 
 
 class BaseFailed(BuildFailed):
@@ -101,33 +101,39 @@ def choose(
     Args:
         extra: returns the additional packages of a VM. If it is given, the choice is mmdebstrap.
     """
-    if extra is not _no_extra:
-        return of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers, extra=extra)
-    if built_suites := built(etc):
+    is_for_vms = extra is not _no_extra
+    if is_for_vms:
+        return choose_for_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers, extra=extra)
+    if built_suites := list_built(etc):
         return built_suites[0]
 
     bases = base_images.BASES
     default_base = bases[0]
     base = base_images.usable()
-    # If the base names its archive, `usable` has checked it. Otherwise check it from inside the
-    # image, but only if mmdebstrap is an alternative.
-    if base and (
-        base.archive or not workshop.has_mmdebstrap() or workshop.reaches_archive(base.image)
-    ):
+    if base and _is_archive_usable(base):
         why = "the default" if base == default_base else _why_unusable(default_base)
-        return of_image(base, why)
+        return suite_from_image(base, why)
     if workshop.has_mmdebstrap():
-        suite = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
+        suite = choose_for_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
         return replace(suite, why=f"no base image is usable; {suite.why}")
     # Nothing seems to work, but try an image anyway: Docker may have a login or a proxy that these
     # checks lack. If not, the build reports what is missing.
     base = next((base for base in bases if base_images.is_available(base.image)), bases[-1])
-    return of_image(base, f"{_why_unusable(default_base)}, and mmdebstrap is missing")
+    return suite_from_image(base, f"{_why_unusable(default_base)}, and mmdebstrap is missing")
 
 
-def built(etc: Path = Path("/etc")) -> list[Suite]:
+def _is_archive_usable(base: base_images.Base) -> bool:
+    """Return whether to rely on the apt repository of an image that `base_images.usable` chose."""
+    if base.archive:  # the URL is known, so `usable` has checked it
+        return True
+    if not workshop.has_mmdebstrap():  # there is no alternative, so a check would be pointless
+        return True
+    return workshop.reaches_archive(base.image)
+
+
+def list_built(etc: Path = Path("/etc")) -> list[Suite]:
     """Return each rootfs that is built already, the best first."""
-    suites = [of_image(base, "built already") for base in base_images.BASES]
+    suites = [suite_from_image(base, "built already") for base in base_images.BASES]
     releases = (_host_release(etc), ("ubuntu", UBUNTU_SUITE), ("debian", DEBIAN_SUITE))
     for distribution, codename in releases:
         suite = Suite(distribution, codename, sources="", why="built already")
@@ -136,9 +142,9 @@ def built(etc: Path = Path("/etc")) -> list[Suite]:
     return [suite for suite in suites if _is_built(suite)]
 
 
-def of_image(base: base_images.Base, why: str) -> Suite:
+def suite_from_image(base: base_images.Base, why: str) -> Suite:
     """Return the rootfs that is made from a distribution's image."""
-    return Suite(base.distribution, base.codename, "", why, base.image)
+    return Suite(base.distribution, base.codename, sources="", why=why, image=base.image)
 
 
 def _why_unusable(base: base_images.Base) -> str:
@@ -160,7 +166,7 @@ def _host_release(etc: Path) -> tuple[str, str]:
     return release.get("ID", ""), release.get("VERSION_CODENAME", "")
 
 
-def of_mmdebstrap(
+def choose_for_mmdebstrap(
     *,
     etc: Path = Path("/etc"),
     ubuntu_answers: Callable[[], bool] | None = None,
@@ -175,7 +181,7 @@ def of_mmdebstrap(
     host_distribution, host_codename = _host_release(etc)
     # Use this host's apt sources only if the nodes have its CPU architecture.
     if host_distribution == "ubuntu" and host_codename and processor.is_the_same():
-        sources = own_sources(etc, host_codename)
+        sources = read_host_apt_sources(etc, host_codename)
         return Suite("ubuntu", host_codename, sources, "this machine's own apt sources")
 
     def is_built(distribution: str, codename: str) -> bool:
@@ -185,7 +191,7 @@ def of_mmdebstrap(
         return _is_built(suite, extra(suite))
 
     keyring = next((path for path in UBUNTU_KEYRINGS if Path(path).exists()), None)
-    does_ubuntu_respond = ubuntu_answers or _ubuntu_answers
+    does_ubuntu_respond = ubuntu_answers or _does_ubuntu_archive_respond
     # Prefer a rootfs that is built already to one that needs a download.
     if keyring and is_built("ubuntu", UBUNTU_SUITE):
         return _from_ubuntu_archive(keyring)
@@ -197,9 +203,9 @@ def of_mmdebstrap(
             why = "Ubuntu's archive does not respond"
         else:
             why = "there is no keyring to verify Ubuntu's archive"
-        sources = own_sources(etc, host_codename)
+        sources = read_host_apt_sources(etc, host_codename)
         return Suite("debian", host_codename, sources, f"this machine's own apt sources; {why}")
-    return Suite("debian", DEBIAN_SUITE, "", "Debian's archive")
+    return Suite("debian", DEBIAN_SUITE, sources="", why="Debian's archive")
 
 
 def _from_ubuntu_archive(keyring: str) -> Suite:
@@ -217,7 +223,7 @@ def _cache_file(suite: Suite, extra: Sequence[str] = ()) -> Path:
     return paths.cache() / "rootfs" / name
 
 
-def own_sources(etc: Path, codename: str) -> str:
+def read_host_apt_sources(etc: Path, codename: str) -> str:
     """Return this host's apt sources for its distribution, either in deb822 or in one-line form.
 
     Raises:
@@ -392,7 +398,7 @@ def bootstrap(
 ) -> None:
     """Run mmdebstrap to write a tar with a minimal system and the packages in `wanted`."""
     if suite.image:
-        suite = of_mmdebstrap()
+        suite = choose_for_mmdebstrap()
     if not workshop.has_mmdebstrap():
         raise BaseFailed(
             "this rootfs needs mmdebstrap, on Linux with the processor of the nodes",
@@ -407,8 +413,8 @@ def bootstrap(
         f"--include={','.join(wanted)}",
         *hooks,
         "--aptopt=Acquire::Languages none",
-        f"--extract-hook={NO_MANUALS}",
-        *MERGED.get(suite.codename, []),
+        f"--extract-hook={REMOVE_MANUALS_HOOK}",
+        *MERGED_USR_ARGUMENTS.get(suite.codename, []),
         suite.codename,
         str(target),
     ]
@@ -437,9 +443,15 @@ def _ubuntu_host() -> str:
     return UBUNTU_ARCHIVE if processor.of_nodes() == "amd64" else _UBUNTU_PORTS
 
 
-def _ubuntu_answers() -> bool:
+def _does_ubuntu_archive_respond() -> bool:
     try:
         with socket.create_connection((_ubuntu_host(), 80), timeout=3):
             return True
     except OSError:
         return False
+
+
+# Names of earlier releases.
+MERGED = MERGED_USR_ARGUMENTS
+NO_MANUALS = REMOVE_MANUALS_HOOK
+own_sources = read_host_apt_sources

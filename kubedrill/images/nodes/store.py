@@ -44,6 +44,7 @@ from kubedrill.providers.docker import daemon_host, isolation
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths
+from kubedrill.system.shell import Result
 
 # Docker label of a store's volume. Its value is a random ID of the build that filled the volume.
 LABEL = "kubedrill.store"
@@ -145,10 +146,10 @@ class Programs:
 
 def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of the volume whose parts are all compiled. `compiler` is not used."""
-    return name_of(kubernetes, sources.usual(sources.MODULES, kubernetes, suite))
+    return name_volume(kubernetes, sources.choose_usual_parts(sources.MODULES, kubernetes, suite))
 
 
-def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
+def name_volume(kubernetes: str, listed: Sequence[NodePart]) -> str:
     """Return the name of the volume for a list of parts.
 
     The name ends with their content address.
@@ -282,20 +283,7 @@ def fill(
             "bootstrap-objects": objects,
         }
         _pack_inputs(inputs, images, binaries, texts, directory)
-        online = isolation.ONLINE if pull else {}
-        host_config = {
-            **daemon_host.node_privileges(docker, missing),
-            **online,
-            "binds": [f"{store.volume}:/store"],
-        }
-        with inputs.open("rb") as inputs_file:
-            result, _ = docker.run_once(
-                node_image,
-                ["/pull.sh" if pull else "/store.sh"],
-                host=host_config,
-                labels={"kubedrill.builder": "store"},
-                archives=[("/", inputs_file)],
-            )
+        result = _run_unpacking(docker, store, node_image, missing, inputs, must_pull=bool(pull))
     if result.status != 0:
         docker.remove_volume(store.volume)
         raise BuildFailed(
@@ -309,6 +297,33 @@ def fill(
     _write_record(docker, store, build_id, node_image)
     say(f"filled the image store in {time.monotonic() - started:.0f} s")
     return store
+
+
+def _run_unpacking(
+    docker: Docker,
+    store: Store,
+    node_image: str,
+    missing: frozenset[str],
+    inputs: Path,
+    *,
+    must_pull: bool,
+) -> Result:
+    """Run the script that fills a store's volume, in a container with the tar `inputs` at /."""
+    network_config = isolation.ONLINE if must_pull else {}
+    host_config = {
+        **daemon_host.node_privileges(docker, missing),
+        **network_config,
+        "binds": [f"{store.volume}:/store"],
+    }
+    with inputs.open("rb") as inputs_file:
+        result, _ = docker.run_once(
+            node_image,
+            ["/pull.sh" if must_pull else "/store.sh"],
+            host=host_config,
+            labels={"kubedrill.builder": "store"},
+            archives=[("/", inputs_file)],
+        )
+    return result
 
 
 def _write_record(docker: Docker, store: Store, build_id: str, node_image: str) -> None:
@@ -362,20 +377,20 @@ def addon_manager(program: Path, kubectl: Path, base: bytes | None = None) -> oc
     return oci.Image(ADDON_MANAGER, files, ["addon-manager"], base)
 
 
-def own_images(
-    own: Path, kubectl: Path, bases: Mapping[str, bytes], library: bytes | None = None
+def define_own_images(
+    own: Path, kubectl: Path, bases: Mapping[str, bytes], c_library: bytes | None = None
 ) -> list[oci.Image]:
     """Return the images of the sample application `hello`, and of the add-on manager.
 
     Args:
         own: the directory with kubedrill's own binaries.
-        library: a tar with the C library, if kubectl needs one.
+        c_library: a tar with the C library, if kubectl needs one.
     """
     hello = {f"/usr/local/bin/{name}": own / name for name in ("hello", "probe")}
     hello |= dict.fromkeys(_MOUNT_POINTS, Path("/dev/null"))
     return [
         oci.Image(HELLO, hello, ["hello"], bases["diagnosis"]),
-        addon_manager(own / "addon-manager", kubectl, library),
+        addon_manager(own / "addon-manager", kubectl, c_library),
     ]
 
 
@@ -388,7 +403,7 @@ def _record_file(volume: str) -> Path:
     return paths.cache() / "stores" / f"{volume}.json"
 
 
-def sandbox_among(images: Sequence[str]) -> str:
+def find_sandbox_image(images: Sequence[str]) -> str:
     """Return the sandbox image among those that kubeadm lists."""
     for image in images:
         if "/pause:" in image:
@@ -412,31 +427,40 @@ def plan(
     kubeadm_images = workshop.output(
         kubeadm, "config", "images", "list", "--kubernetes-version", version
     )
-    sandbox = sandbox_among(kubeadm_images.split())
+    sandbox = find_sandbox_image(kubeadm_images.split())
     dns_tag = components.load("coredns").version
     flannel = flannel_image()
     # Binaries that are not static need a C library, which the firewall layer happens to have.
-    library = None if programs.is_static else firewall
+    c_library = None if programs.is_static else firewall
 
     images = []
     for component in CONTROL_PLANE:
         image_name = f"{registry}/{component}:{version}"
-        images.append(_image_of_binaries(image_name, programs.kubernetes, [component], library))
+        images.append(_image_of_binaries(image_name, programs.kubernetes, [component], c_library))
     proxy_name = f"{registry}/kube-proxy:{version}"
     etcd_name = f"{registry}/etcd:{programs.etcd_tag}"
     dns_name = f"{registry}/coredns/coredns:{dns_tag}"
     flanneld = "/opt/bin/flanneld"
     images += [
         _image_of_binaries(proxy_name, programs.kubernetes, ["kube-proxy"], firewall),
-        _image_of_binaries(etcd_name, programs.etcd, ["etcd", "etcdctl", "etcdutl"], library),
+        _image_of_binaries(etcd_name, programs.etcd, ["etcd", "etcdctl", "etcdutl"], c_library),
         oci.Image(dns_name, {"/coredns": programs.coredns / "coredns"}, ["/coredns"]),
         oci.Image(flannel, {flanneld: programs.flannel / "flanneld"}, [flanneld], firewall),
         oci.Image(sandbox, {"/pause": programs.own / "pause"}, ["/pause"]),
-        *own_images(programs.own, programs.kubernetes / "kubectl", bases, library),
+        *define_own_images(programs.own, programs.kubernetes / "kubectl", bases, c_library),
         *essentials.images(programs.volumes, programs.policies, firewall),
     ]
     names = tuple(image.name for image in images)
-    return Store(volume, version, programs.etcd_tag, dns_tag, flannel, sandbox, names), images
+    store = Store(
+        volume=volume,
+        kubernetes=version,
+        etcd_tag=programs.etcd_tag,
+        dns_tag=dns_tag,
+        flannel_image=flannel,
+        sandbox_image=sandbox,
+        images=names,
+    )
+    return store, images
 
 
 def _image_of_binaries(

@@ -60,13 +60,7 @@ def ensure(
     with FileLock(paths.cache() / f"{target.name}.lock"):
         if target.exists():
             return target
-        if not facts.is_root():
-            command = paths.as_root(f"invoke build --box --kubernetes {store.kubernetes}")
-            raise MissingPrerequisite(
-                "only root can create the image store's disk",
-                evidence=["it is copied out of Docker's volume"],
-                todo=[f"run: {command}"],
-            )
+        _require_root(store)
         source = volume(store.volume)
         if not source.is_dir():
             raise KubedrillError(
@@ -84,24 +78,34 @@ def ensure(
     return target
 
 
+def _require_root(store: Store) -> None:
+    if not facts.is_root():
+        command = paths.as_root(f"invoke build --box --kubernetes {store.kubernetes}")
+        raise MissingPrerequisite(
+            "only root can create the image store's disk",
+            evidence=["it is copied out of Docker's volume"],
+            todo=[f"run: {command}"],
+        )
+
+
 def _write_disk(source: Path, target: Path, label: str) -> None:
     """Write an ext4 disk with a directory's files. The label tells a VM where to mount it."""
     size_mib = round(facts.mebibytes(source) * _SIZE_FACTOR) + _EXTRA_MIB
-    unfinished = target.with_suffix(".new")
+    temporary_disk = target.with_suffix(".new")
     target.parent.mkdir(parents=True, exist_ok=True)
-    unfinished.unlink(missing_ok=True)
+    temporary_disk.unlink(missing_ok=True)
     command = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", label]
     # The disk needs no journal, because nobody writes to it.
     command += ["-O", "^has_journal", "-m", "0"]
-    command += ["-d", str(source), str(unfinished), f"{size_mib}M"]
+    command += ["-d", str(source), str(temporary_disk), f"{size_mib}M"]
     shell.run(command, env=prerequisites.with_system_path())
     # The disk must be writable by its owner: vagrant-libvirt attaches it without <readonly/>, so
     # QEMU, which may run as a separate user, opens it for writing. VMs mount it read-only.
-    unfinished.chmod(0o644)
-    unfinished.rename(target)
+    temporary_disk.chmod(0o644)
+    temporary_disk.rename(target)
 
 
-def for_virtualbox(disk: Path) -> None:
+def convert_for_virtualbox(disk: Path) -> None:
     """Write a copy of the disk in VirtualBox's format beside it, if missing.
 
     This project's CI never runs this.
@@ -109,7 +113,13 @@ def for_virtualbox(disk: Path) -> None:
     target = disk.with_suffix(".vdi")
     if not target.exists():
         dry_run.stop_before_change(f"create the disk {target}")
-        unfinished = disk.with_suffix(".new.vdi")
-        unfinished.unlink(missing_ok=True)
-        shell.run(["VBoxManage", "convertfromraw", str(disk), str(unfinished), "--format", "VDI"])
-        unfinished.rename(target)
+        temporary_disk = disk.with_suffix(".new.vdi")
+        temporary_disk.unlink(missing_ok=True)
+        shell.run(
+            ["VBoxManage", "convertfromraw", str(disk), str(temporary_disk), "--format", "VDI"]
+        )
+        temporary_disk.rename(target)
+
+
+# Name of earlier releases.
+for_virtualbox = convert_for_virtualbox

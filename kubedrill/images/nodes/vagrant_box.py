@@ -3,7 +3,7 @@
 No VM is booted for this. `ensure` goes through four steps:
 
 1. mmdebstrap builds the rootfs, a tar of a small Debian or Ubuntu with a kernel. A `Suite` names
-the distribution.
+   the distribution.
 2. containerd, the CNI plugins and kubedrill's scripts are copied into the unpacked rootfs.
 3. mke2fs writes these files to a disk image, and GRUB is put in front of them.
 4. The disk is converted for libvirt or VirtualBox (the box's `kind`), and packed as a box.
@@ -109,16 +109,16 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
     return (KERNELS[suite.distribution].format(architecture=architecture), *listed)
 
 
-def _for_vms(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
+def _choose_vm_suite(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
     """Return a Suite that mmdebstrap builds, because a box needs mmdebstrap's hooks."""
     if not suite.image:
         return suite
-    return rootfs.of_mmdebstrap(extra=lambda base: packages(base, machine))
+    return rootfs.choose_for_mmdebstrap(extra=lambda base: packages(base, machine))
 
 
 def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt") -> str:
     """Return the content address of the box for these inputs."""
-    suite = _for_vms(suite, machine)
+    suite = _choose_vm_suite(suite, machine)
     images = paths.repository() / "images"
     programs = [
         components.key(components.load(part), compiler)
@@ -144,7 +144,7 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
     machine = platform.machine()
     if machine not in _ARCHITECTURES:
         return []
-    suite = _for_vms(suite, machine)
+    suite = _choose_vm_suite(suite, machine)
     boxes = [key(suite, compiler, machine, kind) for kind in get_args(Kind)]
     return [*boxes, rootfs.key(suite, packages(suite, machine))]
 
@@ -162,7 +162,7 @@ def find(
 def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt") -> Box:
     """Return the box. Build the box if it is missing."""
     machine = platform.machine()
-    suite = _for_vms(suite, machine)
+    suite = _choose_vm_suite(suite, machine)
     name = f"kubedrill-{key(suite, compiler, machine, kind)}"
     directory = paths.cache() / "boxes"
     directory.mkdir(parents=True, exist_ok=True)
@@ -182,7 +182,7 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
                     f"{kernel.version}"
                 )
                 began = time.monotonic()
-                _build(workplace, kernel, programs, plugins, kind)
+                _assemble_box(workplace, kernel, programs, plugins, kind)
             except CommandFailed as error:
                 raise BuildFailed(
                     "the box could not be built",
@@ -191,7 +191,7 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
                 ) from error
             (workplace / "key").rename(directory / f"{name}.key")
             (workplace / "box").rename(directory / f"{name}.box")
-        size_mib = (directory / f"{name}.box").stat().st_size >> 20
+        size_mib = (directory / f"{name}.box").stat().st_size // 2**20
         say(f"built the box ({size_mib} MiB) in {time.monotonic() - began:.0f} s")
     return Box(name, directory / f"{name}.box", directory / f"{name}.key")
 
@@ -210,7 +210,8 @@ def boot_sectors(boot: bytes, core: bytes) -> bytes:
             "the boot loader does not fit before the first partition",
             evidence=[f"{len(core)} bytes"],
         )
-    return boot[:_BOOT_CODE_SIZE] + bytes(_SECTOR_BYTES - _BOOT_CODE_SIZE) + core
+    empty_partition_table = bytes(_SECTOR_BYTES - _BOOT_CODE_SIZE)
+    return boot[:_BOOT_CODE_SIZE] + empty_partition_table + core
 
 
 def grub_script(kernel: str = "/vmlinuz", initramfs: str = "/initrd.img") -> str:
@@ -319,7 +320,7 @@ def _run_in(root: Path, argv: list[str], stdin: str | None = None) -> str:
     return shell.run(["chroot", str(root), *argv], stdin=stdin, env=env).stdout
 
 
-def _build(
+def _assemble_box(
     workplace: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins: Path, kind: Kind
 ) -> None:
     """Install kubedrill's files in the unpacked rootfs, and turn it into the file `box`."""
@@ -375,11 +376,11 @@ def _export_for_virtualbox(workplace: Path, disk: Path) -> list[str]:
     """Export a VM with the disk from VirtualBox. This project's CI never runs this."""
     name = f"kubedrill-box-{uuid.uuid4().hex[:8]}"
 
-    def manage(*words: str) -> None:
+    def vboxmanage(*words: str) -> None:
         shell.run(["VBoxManage", *words])
 
-    manage("convertfromraw", str(disk), str(workplace / "box.vdi"), "--format", "VDI")
-    manage(
+    vboxmanage("convertfromraw", str(disk), str(workplace / "box.vdi"), "--format", "VDI")
+    vboxmanage(
         "createvm",
         "--name",
         name,
@@ -390,14 +391,16 @@ def _export_for_virtualbox(workplace: Path, disk: Path) -> list[str]:
         str(workplace),
     )
     try:
-        manage("modifyvm", name, "--memory", "1024", "--rtcuseutc", "on", "--nic1", "nat")
-        manage("storagectl", name, "--name", "SATA Controller", "--add", "sata", "--portcount", "4")
+        vboxmanage("modifyvm", name, "--memory", "1024", "--rtcuseutc", "on", "--nic1", "nat")
+        vboxmanage(
+            "storagectl", name, "--name", "SATA Controller", "--add", "sata", "--portcount", "4"
+        )
         attach = ["storageattach", name, "--storagectl", "SATA Controller"]
         attach += ["--port", "0", "--device", "0"]
-        manage(*attach, "--type", "hdd", "--medium", str(workplace / "box.vdi"))
-        manage("export", name, "--output", str(workplace / "box.ovf"))
+        vboxmanage(*attach, "--type", "hdd", "--medium", str(workplace / "box.vdi"))
+        vboxmanage("export", name, "--output", str(workplace / "box.ovf"))
     finally:
-        manage("unregistervm", name, "--delete")
+        vboxmanage("unregistervm", name, "--delete")
     return ["box.ovf", *(file.name for file in workplace.glob("box-disk*.vmdk"))]
 
 
@@ -407,13 +410,13 @@ def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
     mke2fs copies the files into the file system, so nothing must be mounted.
     """
     with disk.open("wb") as opened:
-        opened.truncate(DISK_GIB << 30)
+        opened.truncate(DISK_GIB * 2**30)
     env = prerequisites.with_system_path()
     table = f"label: dos\nstart={_FIRST_SECTOR}, type=83, bootable\n"
     shell.run(["sfdisk", "--quiet", str(disk)], stdin=table, env=env)
 
     offset = _FIRST_SECTOR * _SECTOR_BYTES
-    size_kib = (DISK_GIB << 20) - offset // 1024
+    size_kib = DISK_GIB * 2**20 - offset // 1024
     command = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", LABEL]
     # One inode per 64 KiB, 1% of the blocks reserved for root, and the files of `root`.
     command += ["-i", "65536", "-m", "1", "-d", str(root)]

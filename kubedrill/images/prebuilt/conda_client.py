@@ -52,7 +52,9 @@ async def fetch(folder: str, *wanted: str) -> str:
         wanted: alternately a package and its SHA-256. A package is a URL, or CHANNEL/PLATFORM/FILE.
     """
     client = Client.default_client()
-    for name, sha256 in zip(wanted[::2], wanted[1::2], strict=True):
+    names = wanted[::2]
+    checksums = wanted[1::2]
+    for name, sha256 in zip(names, checksums, strict=True):
         channel, _, path = name.partition("/")
         url = name if "://" in name else f"{Channel(channel).base_url}{path}"
         package = Path(folder, url.rpartition("/")[2])

@@ -92,10 +92,13 @@ def pinned_releases() -> list[str]:
     ]
 
 
-def pin(part: str, version: str) -> pinned.Pin:
+def find_pin(part: str, version: str) -> pinned.Pin:
     """Return the entry of a part in images/pinned.toml, or a Pin without files if it has none."""
     pins = pinned.read_pins(CHANNEL)
-    return pins.get(f"{part}-{version}") or pins.get(part) or pinned.Pin(version, {})
+    for name in (f"{part}-{version}", part):
+        if name in pins:
+            return pins[name]
+    return pinned.Pin(version, files={})
 
 
 def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
@@ -134,7 +137,7 @@ def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
 
 def _find_packages(part: str, version: str) -> Release:
     """Return a part's pinned packages, or else the newest build of that version in the index."""
-    if files := pin(part, version).files:
+    if files := find_pin(part, version).files:
         return tuple((f"{CHANNEL}/{path}", sha256) for path, sha256 in files.items())
     if part == parts.KUBERNETES:
         return known().get(version) or releases().get(version, ())
@@ -155,7 +158,7 @@ def _find_packages(part: str, version: str) -> Release:
 
 def key(version: str, part: str = parts.KUBERNETES) -> str:
     """Return a hash that identifies the binaries of a part in the cache."""
-    pin_digest = pin(part, version).digest()
+    pin_digest = find_pin(part, version).digest()
     return digest.content_address(CHANNEL, part, version, pin_digest, *processor.mark())
 
 

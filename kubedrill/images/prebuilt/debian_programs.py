@@ -34,6 +34,10 @@ PROGRAMS = {
     ),
     "etcd": ("usr/bin/etcd", "usr/bin/etcdctl", "usr/bin/etcdutl"),
 }
+# Captures the URL of an apt source, from 'URIs: URL' or from 'deb [OPTIONS] URL ...'.
+_ARCHIVE_URL = re.compile(r"^(?:URIs:|deb(?: +\[.*?\])?) +(\S+)", flags=re.MULTILINE)
+# Separates apt sources: an empty line ends a deb822 stanza, and 'deb ' begins a one-line source.
+_SOURCE_SEPARATOR = re.compile(r"\n\s*\n|\n(?=deb )")
 
 
 def sources(etc: Path = Path("/etc")) -> str:
@@ -46,8 +50,8 @@ def sources(etc: Path = Path("/etc")) -> str:
         return ""
     # Sources are deb822 stanzas or single lines. Take the first source that names the plain
     # codename, and not CODENAME-security, whose packages are on another server.
-    host_sources = rootfs.own_sources(etc, system.codename)
-    for source in re.split(r"\n\s*\n|\n(?=deb )", host_sources):
+    host_sources = rootfs.read_host_apt_sources(etc, system.codename)
+    for source in _SOURCE_SEPARATOR.split(host_sources):
         if re.search(rf"(^Suites:.*| ){system.codename}( |$)", source, flags=re.MULTILINE):
             return _point_to_release(source.strip(), system.codename) + "\n"
     return ""
@@ -62,7 +66,7 @@ def _point_to_release(source: str, codename: str) -> str:
 def key(part: str = "") -> str:
     """Return a hash that identifies the binaries of a part in the cache; with '', of all parts."""
     pins = pinned.read_pins(parts.DEBIAN)
-    names = [name for name in PROGRAMS if part in ("", name)]
+    names = [name for name in PROGRAMS if not part or name == part]
     inputs = [f"{pins[name].digest()} {PROGRAMS[name]}" for name in names]
     return digest.content_address(*inputs)
 
@@ -101,7 +105,7 @@ def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None])
     packages: list[str] = []
     for path, sha256 in pin.files.items():
         packages += [path, sha256]
-    archive_url = re.search(r"^(?:URIs:|deb(?: +\[.*?\])?) +(\S+)", sources(), flags=re.MULTILINE)
+    archive_url = _ARCHIVE_URL.search(sources())
     if archive_url and workshop.has("apt-get", "dpkg-deb"):
         shell.run(["sh", str(script), str(files), archive_url[1], *packages])
     else:

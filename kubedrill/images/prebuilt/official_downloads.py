@@ -109,7 +109,7 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
     return cache.ensure(target, fetch, report) / "bin"
 
 
-def pinned_text(name: str) -> str:
+def download_pinned_text(name: str) -> str:
     """Return the text of a file that images/pinned.toml pins at an official site."""
     # The entry must pin exactly one file.
     ((path, sha256),) = pinned.read_pins(parts.OFFICIAL)[name].files.items()
@@ -128,7 +128,7 @@ def pinned_text(name: str) -> str:
     return response.content.decode()
 
 
-def pull_lines(images: Sequence[str]) -> list[str]:
+def format_pull_lines(images: Sequence[str]) -> list[str]:
     """Return a line for each image, for images/pull.sh, which pulls the images for nodes.
 
     With a mirror, each image is followed by the URL of its registry's API on that mirror.

@@ -32,10 +32,13 @@ class Pin:
 
         Return '' if the pin has no packages.
         """
-        sums = sorted(self.files.values())
-        if len(sums) > 1:
-            sums = [hashlib.sha256(" ".join(sums).encode()).hexdigest()]
-        return f"sha256:{sums[0]}" if sums else ""
+        checksums = sorted(self.files.values())
+        if not checksums:
+            return ""
+        if len(checksums) == 1:
+            return f"sha256:{checksums[0]}"
+        combined_checksum = hashlib.sha256(" ".join(checksums).encode()).hexdigest()
+        return f"sha256:{combined_checksum}"
 
 
 # Parsing is cached, because choosing what to build reads the pins many times.

@@ -5,9 +5,9 @@ pieces. Docker holds the node image, and the image store (a volume with the imag
 version). A directory in the cache holds the build's description, and the binaries of optional
 components such as MetalLB. That directory is written last, so an interrupted load is never found.
 
-A component is a Go program in images/components. `program` returns its binaries from a loaded build
-if possible, and compiles them otherwise. The parameter `wanted` is a Kubernetes version as the user
-asks for it, such as '1.34' or 'default'.
+A component is a Go program in images/components. `ensure_binaries` returns its binaries from a
+loaded build if possible, and compiles them otherwise. The parameter `wanted` is a Kubernetes
+version as the user asks for it, such as '1.34' or 'default'.
 """
 
 from __future__ import annotations
@@ -43,30 +43,35 @@ class Loaded:
 
     def built(self) -> Built:
         """Return the node image and the store."""
-        return built_of(self.description)
+        return parse_build(self.description)
 
 
-def built_of(description: Description) -> Built:
+def parse_build(description: Description) -> Built:
     """Return the build in a description."""
     return TypeAdapter(Built).validate_python(description.built)
 
 
-def builds() -> list[Loaded]:
+def list_builds() -> list[Loaded]:
     """Return the loaded builds that fit this version of kubedrill and Docker's architecture.
 
     The newest Kubernetes version comes first. Of each version, only the last loaded build counts.
     """
-    latest = {build.description.kubernetes: build for build in _recorded() if _is_current(build)}
+    latest = {}
+    for build in _read_all_builds():
+        if _is_current(build):
+            latest[build.description.kubernetes] = build
     return [latest[version] for version in sorted(latest, key=versions.number, reverse=True)]
 
 
 def is_outdated(wanted: str) -> bool:
     """Return whether a Kubernetes version was loaded, but only for other versions of kubedrill."""
-    candidates = [build for build in _recorded() if is_wanted(wanted, build.description.kubernetes)]
+    candidates = [
+        build for build in _read_all_builds() if is_wanted(wanted, build.description.kubernetes)
+    ]
     return bool(candidates) and not any(map(_is_current, candidates))
 
 
-def _recorded() -> list[Loaded]:
+def _read_all_builds() -> list[Loaded]:
     """Return the loaded builds for Docker's architecture, in the order of their loading."""
     timed_builds: list[tuple[float, Loaded]] = []
     for file in (paths.cache() / DIRECTORY).glob(f"v*/{saved_build.DESCRIPTION}"):
@@ -84,7 +89,10 @@ def _recorded() -> list[Loaded]:
 def _is_current(build: Loaded) -> bool:
     """Return whether a build was saved in this file format, and from the same images/ directory."""
     description = build.description
-    return description.format == saved_build.FORMAT and description.recipes == saved_build.recipes()
+    return (
+        description.format == saved_build.FORMAT
+        and description.recipes == saved_build.hash_recipes()
+    )
 
 
 def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
@@ -92,7 +100,7 @@ def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
 
     Unless `source` is 'auto', the build must have been made from that source, such as 'packages'.
     """
-    for build in builds():
+    for build in list_builds():
         description = build.description
         if source in ("auto", description.source) and is_wanted(wanted, description.kubernetes):
             built = build.built()
@@ -106,46 +114,48 @@ def is_wanted(wanted: str, version: str) -> bool:
     return versions.fits(wanted, version.removeprefix("v"))
 
 
-def programs_of(component: str) -> Path | None:
+def find_binaries(component: str) -> Path | None:
     """Return the directory with a component's programs for nodes.
 
     None if no loaded build brought them.
     """
-    for build in builds():
+    for build in list_builds():
         if component in build.description.programs:
             return build.directory / component
     return None
 
 
-def program(component: str, say: Callable[[str], None], *, here: bool = False) -> Path:
+def ensure_binaries(
+    component: str, say: Callable[[str], None], *, for_this_host: bool = False
+) -> Path:
     """Return the directory with a component's binaries, from a loaded build or compiled.
 
     Args:
-        here: the binaries are to run on this machine, not in nodes. A loaded build's binaries are
-            then usable only if this machine has the nodes' platform.
+        for_this_host: the binaries are to run on this machine, not in nodes. A loaded build's
+            binaries are then usable only if this machine has the nodes' platform.
     """
-    loaded_directory = programs_of(component)
-    if loaded_directory and (not here or processor.is_the_same()):
+    loaded_directory = find_binaries(component)
+    if loaded_directory and (not for_this_host or processor.is_the_same()):
         return loaded_directory
-    if dry_run.is_on() and not is_available(component, here=here):
+    if dry_run.is_on() and not is_available(component, for_this_host=for_this_host):
         dry_run.stop_before_change(f"compile {component}")
-    compiler = components.go_version_here() if here else components.go_version()
+    compiler = components.go_version_here() if for_this_host else components.go_version()
     return components.build(component, compiler, say)
 
 
-def is_available(component: str, *, here: bool = False) -> bool:
-    """Return whether `program` would need no build and no download."""
-    if programs_of(component) and (not here or processor.is_the_same()):
+def is_available(component: str, *, for_this_host: bool = False) -> bool:
+    """Return whether `ensure_binaries` would need no build and no download."""
+    if find_binaries(component) and (not for_this_host or processor.is_the_same()):
         return True
     # Return early, because asking Go for its version may download a toolchain if Go has never
     # compiled anything here.
     if not components.was_ever_built(component) or not go_toolchain.is_at_hand():
         return False
-    compiler = components.go_version_here() if here else components.go_version()
+    compiler = components.go_version_here() if for_this_host else components.go_version()
     return components.cached(component, compiler).exists()
 
 
-def needed_by(in_use: Collection[str]) -> list[str]:
+def list_directories_in_use(in_use: Collection[str]) -> list[str]:
     """Return the directory names of the loaded builds whose image store is in use.
 
     Args:
@@ -153,7 +163,7 @@ def needed_by(in_use: Collection[str]) -> list[str]:
     """
     return [
         build.directory.name
-        for build in builds()
+        for build in list_builds()
         if build.built().store.volume.rpartition("-")[2] in in_use
     ]
 
@@ -161,7 +171,7 @@ def needed_by(in_use: Collection[str]) -> list[str]:
 def names() -> list[str]:
     """Return the names of the loaded builds' directories, images and volumes."""
     all_names = []
-    for build in builds():
+    for build in list_builds():
         built = build.built()
         all_names += [build.directory.name, built.node_image, built.store.volume]
     return all_names

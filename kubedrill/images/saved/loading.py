@@ -70,36 +70,54 @@ def load(
             file = origin
         else:
             file = BuildFile(_pull(docker, origin, directory / "pulled.tar", say))
-        description, sums = _check_and_unpack(file, directory, str(origin))
+        description, checksums = _check_and_unpack(file, directory, str(origin))
         if wanted != versions.DEFAULT and not loaded.is_wanted(wanted, description.kubernetes):
             raise InvalidSpec(
                 f"{origin} holds Kubernetes {description.kubernetes}, not {wanted}; "
                 "nothing was changed",
                 todo=["to load it anyway, leave out --kubernetes"],
             )
-        built = _with_local_names(description, sums, str(origin))
+        built = _with_local_names(description, checksums, str(origin))
         built_fields = TypeAdapter(Built).dump_python(built, mode="json")
         description = description.model_copy(update={"built": built_fields})
         change = f"load Kubernetes {description.kubernetes} from {origin} into Docker"
         dry_run.stop_before_change(change)
-        with FileLock(paths.cache() / f"{built.store.volume}.lock"):
-            if not docker.has_image(built.node_image):
-                say("importing the node image")
-                docker.load_image(_node_archive(description, built.node_image, directory / NODE))
-            if not store.is_finished(docker, built.store.volume, built.node_image):
-                say(f"unpacking the image store of Kubernetes {description.kubernetes}")
-                _unpack_store(docker, built, directory / STORE)
-        name = f"{description.kubernetes}-{digest.content_address(*sums.values())}"
-        build_directory = cache.ensure(
-            paths.cache() / loaded.DIRECTORY / name,
-            functools.partial(_fill_build_directory, docker, description, directory),
-        )
-        # Update the timestamp: among several builds of one version, the last loaded is used.
-        (build_directory / saved_build.DESCRIPTION).touch()
+        _import_into_docker(docker, built, description, directory, say)
+        _install_in_cache(docker, description, checksums, directory)
     return description
 
 
-def configuration() -> dict[str, Any]:
+def _import_into_docker(
+    docker: Docker,
+    built: Built,
+    description: Description,
+    directory: Path,
+    say: Callable[[str], None],
+) -> None:
+    """Import the node image and the image store from `directory`, unless Docker has them."""
+    with FileLock(paths.cache() / f"{built.store.volume}.lock"):
+        if not docker.has_image(built.node_image):
+            say("importing the node image")
+            docker.load_image(_node_archive(description, built.node_image, directory / NODE))
+        if not store.is_finished(docker, built.store.volume, built.node_image):
+            say(f"unpacking the image store of Kubernetes {description.kubernetes}")
+            _unpack_store(docker, built, directory / STORE)
+
+
+def _install_in_cache(
+    docker: Docker, description: Description, checksums: Mapping[str, str], directory: Path
+) -> None:
+    """Create the build's directory in the cache, by which later commands find the build."""
+    name = f"{description.kubernetes}-{digest.content_address(*checksums.values())}"
+    build_directory = cache.ensure(
+        paths.cache() / loaded.DIRECTORY / name,
+        functools.partial(_fill_build_directory, docker, description, directory),
+    )
+    # Update the timestamp: among several builds of one version, the last loaded is used.
+    (build_directory / saved_build.DESCRIPTION).touch()
+
+
+def read_image_config() -> dict[str, Any]:
     """Return the node image's environment, stop signal and entrypoint, from images/Dockerfile.
 
     They are needed because a saved build holds only the image's files.
@@ -130,7 +148,7 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
         # A fixed date gives each import the same ID. Otherwise a repeated import leaves the first
         # image nameless.
         "created": "1970-01-01T00:00:00Z",
-        "config": configuration(),
+        "config": read_image_config(),
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{description.node_layer}"]},
         "history": [{"created_by": "invoke build --load"}],
     }
@@ -182,16 +200,16 @@ def _check_and_unpack(
         return saved_build.read(opened, directory, name)
 
 
-def _with_local_names(description: Description, sums: Mapping[str, str], name: str) -> Built:
+def _with_local_names(description: Description, checksums: Mapping[str, str], name: str) -> Built:
     """Return the build of a description, with the names that its image and its volume get here."""
     try:
-        built = loaded.built_of(description)
+        built = loaded.parse_build(description)
     except ValueError as error:
         raise saved_build.not_a_build_error(name) from error
     if (built.store.kubernetes, built.source) != (description.kubernetes, description.source):
         raise saved_build.not_a_build_error(name)
-    store_address = digest.content_address(STORE, sums[STORE])
-    image_address = digest.content_address(description.node_layer, json.dumps(configuration()))
+    store_address = digest.content_address(STORE, checksums[STORE])
+    image_address = digest.content_address(description.node_layer, json.dumps(read_image_config()))
     volume = f"kubedrill-store-{description.kubernetes}-{store_address}"
     image = f"kubedrill/node:{image_address}"
     return replace(built, node_image=image, store=replace(built.store, volume=volume))
@@ -200,18 +218,7 @@ def _with_local_names(description: Description, sums: Mapping[str, str], name: s
 def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
     volume = built.store.volume
     build_id = uuid.uuid4().hex
-    is_foreign_volume = any(
-        item["Name"] == volume and store.LABEL not in (item["Labels"] or {})
-        for item in docker.volumes()
-    )
-    if is_foreign_volume:
-        raise KubedrillError(
-            f"Docker has a volume {volume} that is not an image store",
-            todo=[
-                f"see it: docker volume inspect {volume}",
-                "remove it if you do not need it, and load again",
-            ],
-        )
+    _require_no_foreign_volume(docker, volume)
     # Remove the containers and the volume of an interrupted load. Docker refuses to remove a volume
     # that a node uses.
     docker.remove_builders(volume)
@@ -234,6 +241,22 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
         )
 
 
+def _require_no_foreign_volume(docker: Docker, volume: str) -> None:
+    """Raise if Docker has a volume of this name that kubedrill did not create."""
+    is_foreign_volume = any(
+        item["Name"] == volume and store.LABEL not in (item["Labels"] or {})
+        for item in docker.volumes()
+    )
+    if is_foreign_volume:
+        raise KubedrillError(
+            f"Docker has a volume {volume} that is not an image store",
+            todo=[
+                f"see it: docker volume inspect {volume}",
+                "remove it if you do not need it, and load again",
+            ],
+        )
+
+
 def _fill_build_directory(
     docker: Docker, description: Description, directory: Path, target: Path
 ) -> None:
@@ -241,7 +264,7 @@ def _fill_build_directory(
     target.mkdir()
     with tarfile.open(directory / PROGRAMS, "r:gz") as tar:
         files.extract(tar, target)
-    built = loaded.built_of(description)
+    built = loaded.parse_build(description)
     # The container does nothing. It only serves to copy kubectl out of the volume.
     docker.run_once(
         built.node_image,

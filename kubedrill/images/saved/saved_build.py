@@ -4,8 +4,6 @@ A saved build carries the software of nodes to another machine. The file is a pl
 directory, DIRECTORY. In a registry, the same tar is the only layer of an image. The image store (a
 volume with the unpacked images of one Kubernetes version) stays a packed archive inside, because an
 image's layer cannot hold its whiteouts and extended attributes.
-
-The parameter `name` is the build's location, for error messages.
 """
 
 from __future__ import annotations
@@ -63,7 +61,7 @@ class Description(BaseModel, frozen=True):
     programs: tuple[str, ...] = ()
 
 
-def recipes() -> str:
+def hash_recipes() -> str:
     """Return a hash of the directory images/, which has the scripts and pins that define nodes."""
     # Ignore the files that Finder and editors create when a user merely looks around.
     return digest.of_tree(paths.repository() / "images", without=(".DS_Store", "*~", ".*.swp"))
@@ -77,7 +75,7 @@ def sha256(opened: Any) -> str:
 def write(description: Description, directory: Path, sink: IO[bytes]) -> None:
     """Write a saved build from a directory that holds NODE, STORE and PROGRAMS."""
     (directory / DESCRIPTION).write_text(description.model_dump_json(indent=1) + "\n")
-    sum_lines = [f"{_sum_of(directory / name)}  {name}\n" for name in _CONTENTS]
+    sum_lines = [f"{_hash_file(directory / name)}  {name}\n" for name in _CONTENTS]
     (directory / SUMS).write_text("".join(sum_lines))
     with tarfile.open(fileobj=sink, mode="w") as tar:
         entry = tarfile.TarInfo(DIRECTORY)
@@ -91,8 +89,13 @@ def write(description: Description, directory: Path, sink: IO[bytes]) -> None:
                 tar.addfile(entry, opened)
 
 
-def read(source: IO[bytes], directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
+def read(
+    source: IO[bytes], directory: Path, location: str
+) -> tuple[Description, Mapping[str, str]]:
     """Check a saved build, and copy its files into a directory.
+
+    Args:
+        location: the file name or registry address, for error messages.
 
     Returns:
         The description, and the SHA-256 of each file.
@@ -105,19 +108,19 @@ def read(source: IO[bytes], directory: Path, name: str) -> tuple[Description, Ma
         with tarfile.open(fileobj=source, mode="r:") as tar:
             first_entry = tar.next()
             if first_entry is None or first_entry.name.partition("/")[0] != DIRECTORY:
-                raise not_a_build_error(name)
+                raise not_a_build_error(location)
             try:
-                return _check_and_copy(tar, directory, name)
+                return _check_and_copy(tar, directory, location)
             except (tarfile.TarError, KeyError) as error:
-                raise _damaged_error(name, f"it is cut off or incomplete: {error}") from error
+                raise _damaged_error(location, f"it is cut off or incomplete: {error}") from error
     except tarfile.TarError as error:
-        raise not_a_build_error(name) from error
+        raise not_a_build_error(location) from error
 
 
-def not_a_build_error(name: str) -> KubedrillError:
+def not_a_build_error(location: str) -> KubedrillError:
     """Return the error for a file or an image that is no saved build."""
     return KubedrillError(
-        f"{name} is not a saved build; nothing was changed",
+        f"{location} is not a saved build; nothing was changed",
         todo=[
             "create one with: invoke build --save FILE.tar",
             "to load an image into a cluster instead: invoke load IMAGE",
@@ -126,25 +129,25 @@ def not_a_build_error(name: str) -> KubedrillError:
 
 
 def _check_and_copy(
-    tar: tarfile.TarFile, directory: Path, name: str
+    tar: tarfile.TarFile, directory: Path, location: str
 ) -> tuple[Description, Mapping[str, str]]:
     sums_text = _open_member(tar, SUMS).read(_MAX_TEXT_BYTES).decode(errors="replace")
     pairs = re.findall(r"^([0-9a-f]{64})  (\S+)$", sums_text, flags=re.MULTILINE)
-    sums = {file: checksum for checksum, file in pairs}
+    checksums = {file: checksum for checksum, file in pairs}
 
     def copy(file: str) -> Path:
         with (directory / file).open("wb") as sink:
             shutil.copyfileobj(_open_member(tar, file), sink, 2**20)
-        if _sum_of(directory / file) != sums.get(file):
-            raise _damaged_error(name, f"{file} does not match its checksum")
+        if _hash_file(directory / file) != checksums.get(file):
+            raise _damaged_error(location, f"{file} does not match its checksum")
         return directory / file
 
     # Check the small description first, before the large archives are copied.
-    description = _read_description(copy(DESCRIPTION), name)
-    _require_fit(description, name)
+    description = _read_description(copy(DESCRIPTION), location)
+    _require_compatible(description, location)
     for file in (NODE, STORE, PROGRAMS):
         copy(file)
-    return description, {file: sums[file] for file in _CONTENTS}
+    return description, {file: checksums[file] for file in _CONTENTS}
 
 
 def _open_member(tar: tarfile.TarFile, file: str) -> IO[bytes]:
@@ -156,38 +159,38 @@ def _open_member(tar: tarfile.TarFile, file: str) -> IO[bytes]:
     return opened
 
 
-def _read_description(file: Path, name: str) -> Description:
+def _read_description(file: Path, location: str) -> Description:
     try:
         with file.open("rb") as opened:
             fields = json.loads(opened.read(_MAX_TEXT_BYTES))
         saved_format = int(fields["format"])
         if saved_format != FORMAT:
             why = f"it has format {saved_format}, and this kubedrill reads format {FORMAT}"
-            raise _other_version_error(name, why)
+            raise _other_version_error(location, why)
         return Description.model_validate(fields)
     except (ValueError, ValidationError, KeyError, TypeError) as error:
-        raise _damaged_error(name, f"{DESCRIPTION} is invalid") from error
+        raise _damaged_error(location, f"{DESCRIPTION} is invalid") from error
 
 
-def _require_fit(description: Description, name: str) -> None:
+def _require_compatible(description: Description, location: str) -> None:
     """Raise if a build is for another CPU architecture, or from another version of kubedrill."""
     if description.architecture != processor.of_nodes():
         raise KubedrillError(
-            f"{name} is for {description.architecture}, but Docker runs on {processor.of_nodes()}; "
-            "nothing was changed",
+            f"{location} is for {description.architecture}, but Docker runs on "
+            f"{processor.of_nodes()}; nothing was changed",
             todo=[
                 f"load a build that was saved on {processor.of_nodes()}",
                 "or build here: invoke build",
             ],
         )
-    if description.recipes != recipes():
-        why = f"its images/ had the digest {description.recipes}; yours has {recipes()}"
-        raise _other_version_error(name, why)
+    if description.recipes != hash_recipes():
+        why = f"its images/ had the digest {description.recipes}; yours has {hash_recipes()}"
+        raise _other_version_error(location, why)
 
 
-def _other_version_error(name: str, why: str) -> KubedrillError:
+def _other_version_error(location: str, why: str) -> KubedrillError:
     return KubedrillError(
-        f"{name} was saved by another version of kubedrill; nothing was changed",
+        f"{location} was saved by another version of kubedrill; nothing was changed",
         evidence=[why],
         todo=[
             (
@@ -199,14 +202,14 @@ def _other_version_error(name: str, why: str) -> KubedrillError:
     )
 
 
-def _damaged_error(name: str, why: str) -> KubedrillError:
+def _damaged_error(location: str, why: str) -> KubedrillError:
     return KubedrillError(
-        f"{name} is damaged; nothing was changed",
+        f"{location} is damaged; nothing was changed",
         evidence=[why],
         todo=["download or copy it again"],
     )
 
 
-def _sum_of(file: Path) -> str:
+def _hash_file(file: Path) -> str:
     with file.open("rb") as opened:
         return sha256(opened)

@@ -73,30 +73,32 @@ def parse_origin(text: str, kubernetes: str) -> BuildFile | InRegistry:
     """Return where `--load` reads from. For a missing file, raise with a guess at the mistake."""
     location = _parse(text, kubernetes)
     if isinstance(location, BuildFile) and not location.path.is_file():
-        name, _, digits = text.rpartition("@")
-        if name and re.fullmatch(_SHA256_DIGITS, digits):
-            raise InvalidSpec(
-                "the digest lacks its 'sha256:'", todo=[f"write: {name}@sha256:{digits}"]
-            )
-        if text and location.path.is_dir():
-            raise InvalidSpec(
-                f"'{text}' is a directory", todo=["name the file that `invoke build --save` wrote"]
-            )
-        raise InvalidSpec(
-            f"there is no file '{location if text else ''}'",
-            todo=["check the name", _REGISTRY_HINT],
-        )
+        raise _missing_file_error(text, location)
     return location
 
 
-def usual_tag(kubernetes: str) -> str:
+def _missing_file_error(text: str, location: BuildFile) -> InvalidSpec:
+    name, _, digits = text.rpartition("@")
+    if name and re.fullmatch(_SHA256_DIGITS, digits):
+        return InvalidSpec(
+            "the digest lacks its 'sha256:'", todo=[f"write: {name}@sha256:{digits}"]
+        )
+    if text and location.path.is_dir():
+        return InvalidSpec(
+            f"'{text}' is a directory", todo=["name the file that `invoke build --save` wrote"]
+        )
+    shown_name = location if text else ""  # an empty path would be shown as '.'
+    return InvalidSpec(f"there is no file '{shown_name}'", todo=["check the name", _REGISTRY_HINT])
+
+
+def default_tag(kubernetes: str) -> str:
     """Return the default tag of a saved build in a registry: [VERSION-]HASH-ARCHITECTURE.
 
     HASH covers kubedrill's directory images/. So under one address, each version of kubedrill and
     each CPU architecture finds the build that fits it.
     """
     version = [] if kubernetes == versions.DEFAULT else [kubernetes.removeprefix(versions.ABOUT)]
-    return "-".join([*version, saved_build.recipes(), processor.of_nodes()])
+    return "-".join([*version, saved_build.hash_recipes(), processor.of_nodes()])
 
 
 def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
@@ -139,4 +141,4 @@ def _parse_registry_address(name: str, digest: str, kubernetes: str) -> InRegist
         raise InvalidSpec(
             f"'{name}' is not the address of an image in a registry", todo=[_REGISTRY_HINT]
         )
-    return InRegistry(f"{reference.host}/{reference.path}", tag or usual_tag(kubernetes), digest)
+    return InRegistry(f"{reference.host}/{reference.path}", tag or default_tag(kubernetes), digest)

@@ -30,7 +30,7 @@ from kubedrill.system import paths
 
 # Optional Go programs that kubedrill compiles at first use. A saved build includes those that have
 # been compiled already.
-AT_FIRST_USE = ("kwok", "metallb", "metrics-server", "porcupine", "registry")
+OPTIONAL_COMPONENTS = ("kwok", "metallb", "metrics-server", "porcupine", "registry")
 # Label of the temporary image that Docker pushes. It identifies the leftover of a killed push.
 LABEL = "kubedrill.saved-build"
 # Docker settings for a container that packs or unpacks the store. overlayfs marks replaced
@@ -71,7 +71,7 @@ mkdir /packed
 """
 
 
-def require_free(docker: Docker, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
+def require_free_target(docker: Docker, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
     """Raise if `save` would refuse a target. Call this before the build, since it is quick."""
     if isinstance(target, BuildFile):
         new_file.require_free(target.path, overwrite=overwrite)
@@ -106,21 +106,25 @@ def save(
     with cache.workplace(paths.cache()) as directory:
         description = _pack(docker, built, directory)
         if isinstance(target, BuildFile):
-            with (
-                new_file.writing(target.path, overwrite=overwrite) as file,
-                file.open("w+b") as sink,
-            ):
-                saved_build.write(description, directory, sink)
-                sink.seek(0)
-                digest = saved_build.sha256(sink)
+            digest = _write_file(description, directory, target.path, overwrite=overwrite)
             return f"{target}@sha256:{digest}", description
         layer = directory / "layer.tar"
         with layer.open("wb") as sink:
             saved_build.write(description, directory, sink)
-        require_free(docker, target, overwrite=overwrite)
+        require_free_target(docker, target, overwrite=overwrite)
         say(f"pushing {target.image()}")
         digest = _push(docker, layer, target.image())
         return str(InRegistry(target.repository, target.tag, digest)), description
+
+
+def _write_file(
+    description: saved_build.Description, directory: Path, path: Path, *, overwrite: bool
+) -> str:
+    """Write the archives in `directory` to a file as a saved build. Return the file's SHA-256."""
+    with new_file.writing(path, overwrite=overwrite) as file, file.open("w+b") as sink:
+        saved_build.write(description, directory, sink)
+        sink.seek(0)
+        return saved_build.sha256(sink)
 
 
 def _push(docker: Docker, layer: Path, image: str) -> str:
@@ -152,7 +156,7 @@ def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.De
             architecture=processor.of_nodes(),
             kubernetes=built.store.kubernetes,
             source=built.source,
-            recipes=saved_build.recipes(),
+            recipes=saved_build.hash_recipes(),
             node_layer=saved_build.sha256(layer),
             built=fields,
             programs=tuple(programs),
@@ -183,11 +187,11 @@ def _pack_in_container(
 
 
 def _find_compiled_components() -> dict[str, Path]:
-    """Return the directories of those components in AT_FIRST_USE that are loaded or compiled."""
+    """Return the directories of the OPTIONAL_COMPONENTS that are loaded or compiled."""
     compiler = build.compiler_or_none()
     directories = {}
-    for name in AT_FIRST_USE:
-        if loaded_directory := loaded.programs_of(name):
+    for name in OPTIONAL_COMPONENTS:
+        if loaded_directory := loaded.find_binaries(name):
             directories[name] = loaded_directory
         elif compiler:
             cached_directory = components.cached(name, compiler)

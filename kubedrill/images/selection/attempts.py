@@ -47,28 +47,30 @@ class Attempts:
     """The attempts of one build, and what has failed in them.
 
     Args:
-        found: the sources that this host has built or can reach.
+        available: the sources that this host has built or can reach.
         goal: what the attempts are for, as a phrase for the plan of a dry run.
     """
 
-    def __init__(self, found: AvailableSources, goal: str = "build nodes") -> None:
+    def __init__(self, available: AvailableSources, goal: str = "build nodes") -> None:
         self._goal = goal
-        self._sources = found
-        self._say = found.say
+        self._sources = available
+        self._say = available.say
         # Parts that could not be fetched or compiled. No list with such a part is tried again.
         self._failed_parts: set[parts.NodePart] = set()
         # Lists of parts that failed without a single part to blame.
         self._failed_lists: set[parts.Parts] = set()
         self._last_failure: tuple[Builder, Exception] | None = None
 
-    def make(self, wanted: str, source: str, prefer: str, make: Callable[[str, Builder], _T]) -> _T:
-        """Call `make` with one builder after another, and return the first successful result.
+    def try_builders(
+        self, wanted: str, source: str, prefer: str, build: Callable[[str, Builder], _T]
+    ) -> _T:
+        """Call `build` with one builder after another, and return the first successful result.
 
         Args:
             wanted: the Kubernetes version, such as '1.34' or 'default'.
             source: the name of a source, or 'auto' for all sources.
             prefer: the source that 'auto' tries first; '' for none.
-            make: does the build, given the name of the source and a builder.
+            build: does the build, given the name of the source and a builder.
 
         Raises:
             InvalidSpec: no source has the version.
@@ -76,13 +78,13 @@ class Attempts:
         """
         require_known_source(source)
         for choice in self._sources.choices(wanted, source, prefer):
-            for builder in self._builders(choice):
+            for builder in self._list_builders(choice):
                 self._announce(choice, builder)
                 if dry_run.is_on() and not builder.ready():
                     software = f"Kubernetes {choice.version()} from {choice.name}"
                     dry_run.stop_before_change(f"{self._goal} of {software}")
                 try:
-                    return make(choice.name, builder)
+                    return build(choice.name, builder)
                 except failures.FAILURES as error:
                     if failures.is_caused_by_host(error):
                         raise
@@ -97,22 +99,22 @@ class Attempts:
             todo=["see what is available: invoke build --list"],
         )
 
-    def _builders(self, choice: SourceChoice) -> Iterator[Builder]:
+    def _list_builders(self, choice: SourceChoice) -> Iterator[Builder]:
         """Yield the builders that may still succeed: first a finished build, then base by base."""
-        finished = self._sources.finished(choice)
+        finished = self._sources.find_finished_builder(choice)
         if finished and self._may_succeed(finished):
             yield finished
-        for suite in self._bases():
+        for suite in self._list_bases():
             builders = self._sources.builders(choice, suite)
             yield from filter(self._may_succeed, builders)
             # If each list has a failed part other than the base, another base would not help.
             if all(map(self._lacks_binaries, builders)):
                 return
 
-    def _bases(self) -> Iterator[rootfs.Suite]:
+    def _list_bases(self) -> Iterator[rootfs.Suite]:
         """Yield the bases, the best first, but last those on which a first cluster failed."""
         postponed = []
-        for suite in bases.in_order():
+        for suite in bases.list_best_first():
             if rootfs.key(suite) in self._sources.suspects.bases:
                 postponed.append(suite)
             else:
@@ -136,18 +138,18 @@ class Attempts:
 
     def _announce(self, choice: SourceChoice, builder: Builder) -> None:
         """Say what nodes are made from and why, and how they differ from the usual ones."""
-        usual_parts = sources.usual(choice.name, choice.kubernetes, builder.suite)
+        usual_parts = sources.choose_usual_parts(choice.name, choice.kubernetes, builder.suite)
         origin = _describe_source(choice, builder, usual_parts)
         if self._last_failure:
             failed_builder, error = self._last_failure
             if rootfs.key(failed_builder.suite) != rootfs.key(builder.suite):
-                origin += f" on {bases.title(builder.suite)}"
+                origin += f" on {bases.describe(builder.suite)}"
             reason = failures.log_failure(error)
             self._say(f"the nodes' software comes from {origin} instead: {reason}")
         else:
             self._say(f"the nodes' software comes from {origin}: {self._explain_choice(choice)}")
         # Warn about features that are missing because of these parts.
-        for line in sources.losses(builder.parts):
+        for line in sources.describe_missing_features(builder.parts):
             self._say(line)
         if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual_parts:
             minutes = compiling_minutes()
@@ -163,8 +165,10 @@ class Attempts:
         """
         if choice.why in (BUILT, "as requested") or self._sources.is_suspect(choice):
             return choice.why
-        for name in sources.NAMES[: sources.NAMES.index(choice.name)]:
-            if any(suspect == name for suspect, _ in self._sources.suspects.sources):
+        suspect_sources = {name for name, _version in self._sources.suspects.sources}
+        better_sources = sources.NAMES[: sources.NAMES.index(choice.name)]
+        for name in better_sources:
+            if name in suspect_sources:
                 return (
                     f"the first cluster from {name} did not come up; "
                     f"to try it again, add --source {name}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
 from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
@@ -18,19 +19,27 @@ from kubedrill.images.prebuilt import official_packages
 from kubedrill.images.selection import releases
 from kubedrill.providers.docker.docker_client import Docker
 
-# (minor version, source, exact versions, how long a build takes)
-Row = tuple[str, str, str, str]
+
+class Row(NamedTuple):
+    """One row of the table.
+
+    Args:
+        exact_versions: the patch releases of the minor version, separated by commas.
+        duration: a phrase that says how long a build takes.
+    """
+
+    minor: str
+    source: str
+    exact_versions: str
+    duration: str
 
 
 @old_parameters(engine="docker")
 def rows(docker: Docker) -> list[Row]:
-    """Return the rows of a table, the newest minor version first.
-
-    The columns are: minor version, source, exact versions, and how long a build takes.
-    """
+    """Return the rows of a table, the newest minor version first."""
     versions_by_source = {
         build.PACKAGES: list(_list_official_versions()),
-        build.CONDA_FORGE: releases.ready_made(),
+        build.CONDA_FORGE: releases.list_conda_forge_versions(),
         build.MODULES: _list_compilable_versions(),
     }
     # {(minor version, source): its exact versions}
@@ -48,7 +57,7 @@ def rows(docker: Docker) -> list[Row]:
     for minor, source in sorted(groups, key=rank, reverse=True):
         exact_versions = groups[minor, source]
         duration = _describe_duration(docker, source, exact_versions)
-        table.append((minor, source, _join_versions(exact_versions), duration))
+        table.append(Row(minor, source, _join_versions(exact_versions), duration))
     return table
 
 

@@ -20,7 +20,7 @@ from kubedrill.images.nodes.rootfs import Suite
 _WHY_NEXT = "the next base"
 
 
-def in_order() -> Iterator[Suite]:
+def list_best_first() -> Iterator[Suite]:
     """Yield each usable base once, the best first.
 
     The bases are found lazily, so a registry is contacted only if the earlier bases have failed.
@@ -30,10 +30,10 @@ def in_order() -> Iterator[Suite]:
 
 def list_usual_and_built() -> list[Suite]:
     """Return the bases that a finished build may have: the usual one, and all that are built."""
-    return list(_without_duplicates([rootfs.choose(), *rootfs.built()]))
+    return list(_without_duplicates([rootfs.choose(), *rootfs.list_built()]))
 
 
-def title(suite: Suite) -> str:
+def describe(suite: Suite) -> str:
     """Return the name of a base for people."""
     return suite.image or f"{suite.distribution} {suite.codename} by mmdebstrap"
 
@@ -50,14 +50,14 @@ def _without_duplicates(suites: Iterable[Suite]) -> Iterator[Suite]:
 def _candidates() -> Iterator[Suite]:
     """Yield the preferred base, the built bases, other images, and finally mmdebstrap's bases."""
     yield rootfs.choose()
-    yield from rootfs.built()
+    yield from rootfs.list_built()
     for base in base_images.BASES:
         if base_images.is_available(base.image) and _reaches_archive(base):
-            yield rootfs.of_image(base, _WHY_NEXT)
+            yield rootfs.suite_from_image(base, _WHY_NEXT)
     if not workshop.has_mmdebstrap():
         return
     with contextlib.suppress(MissingPrerequisite):  # this machine has no apt sources
-        yield replace(rootfs.of_mmdebstrap(), why=_WHY_NEXT)
+        yield replace(rootfs.choose_for_mmdebstrap(), why=_WHY_NEXT)
     # The last resort is the base on which this project's tests run.
     yield Suite("debian", rootfs.DEBIAN_SUITE, "", _WHY_NEXT)
 

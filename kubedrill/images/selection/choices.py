@@ -112,7 +112,7 @@ class AvailableSources:
             prefer: the source of an existing cluster, which AUTO tries first.
         """
         postponed = []
-        for choice in self._choices(wanted, source, prefer):
+        for choice in self._list_unsorted_choices(wanted, source, prefer):
             if choice.why != BUILT and self.is_suspect(choice):
                 postponed.append(choice)
             else:
@@ -138,9 +138,12 @@ class AvailableSources:
         # does not change what these words mean. Otherwise the newest version wins.
         if wanted not in (DEFAULT, PREVIOUS):
             candidates.sort(key=lambda choice: versions.number(choice.version()), reverse=True)
-        return next(filter(self.finished, candidates), None)
+        for choice in candidates:
+            if self.find_finished_builder(choice):
+                return choice
+        return None
 
-    def finished(self, choice: SourceChoice) -> Builder | None:
+    def find_finished_builder(self, choice: SourceChoice) -> Builder | None:
         """Return the builder of a finished build of this choice on any base system, or None."""
         volumes = {volume["Name"] for volume in self.docker.volumes(store.LABEL)}
         usable_stores = volumes - self.suspects.stores
@@ -148,7 +151,7 @@ class AvailableSources:
             return None
         for suite in bases.list_usual_and_built():
             for builder in self.builders(choice, suite):
-                if builder.store_name in usable_stores and _is_ready(builder):
+                if builder.store_name in usable_stores and _is_usable(builder):
                     return builder
         return None
 
@@ -160,7 +163,7 @@ class AvailableSources:
         version = choice.kubernetes
         return [
             Builder(self.docker, version, suite, listed, self.missing, self.say)
-            for listed in sources.lists(choice.name, version, suite)
+            for listed in sources.list_combinations(choice.name, version, suite)
         ]
 
     def list_stored_versions(self) -> list[str]:
@@ -171,7 +174,9 @@ class AvailableSources:
                 stored_versions.add(match[1])
         return sorted(stored_versions, key=versions.number, reverse=True)
 
-    def _choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
+    def _list_unsorted_choices(
+        self, wanted: str, source: str, prefer: str = ""
+    ) -> Iterator[SourceChoice]:
         if wanted.startswith(versions.ABOUT):
             yield from self._approximate_choices(wanted, source)
             return
@@ -186,7 +191,7 @@ class AvailableSources:
             yield from _with_versions(choice, [releases.of_packages(wanted)])
         if source in (AUTO, CONDA_FORGE):
             choice = choose(source, reachable=False, built=(), ready_made=True)
-            yield from _with_versions(choice, releases.all_of_conda_forge(wanted))
+            yield from _with_versions(choice, releases.list_conda_forge_candidates(wanted))
         if source in (AUTO, MODULES):
             # If kubedrill does not pin this version, only Go can list its patch releases. This call
             # fetches Go if it is missing.
@@ -198,21 +203,21 @@ class AvailableSources:
     def _approximate_choices(self, wanted: str, source: str) -> Iterator[SourceChoice]:
         """Yield the exact version, then another patch version, then the newest tested version."""
         exact = wanted.removeprefix(versions.ABOUT)
-        yield from self._choices(exact, source)
+        yield from self._list_unsorted_choices(exact, source)
         self.say(f"{exact} is not available here: another patch version replaces it")
         minor = versions.minor_of(wanted)
-        yield from self._choices(minor, source)
+        yield from self._list_unsorted_choices(minor, source)
         if versions.is_untested(wanted):
             nearest = versions.newest_minor()
             self.say(f"{minor} is not available here: {nearest} replaces it")
-            yield from self._choices(nearest, source)
+            yield from self._list_unsorted_choices(nearest, source)
 
     def _choices_of_cluster(self, wanted: str, source: str) -> Iterator[SourceChoice]:
         """Yield the choices from the source that an existing cluster was built from."""
         if built_choice := self.built(wanted, source):
             yield built_choice
         elif source != PACKAGES or self.reachable():
-            for choice in self._choices(wanted, source):
+            for choice in self._list_unsorted_choices(wanted, source):
                 yield replace(choice, why="as the cluster's nodes")
 
     def _is_outdated(self, wanted: str, built_choice: SourceChoice) -> bool:
@@ -236,7 +241,7 @@ def _with_versions(
             yield replace(choice, kubernetes=versions.parse(version))
 
 
-def _is_ready(builder: Builder) -> bool:
+def _is_usable(builder: Builder) -> bool:
     """Return whether a builder's node image and image store exist, and are good enough.
 
     A build that lacks the compiled programs counts only as long as Go is missing. Once Go is

@@ -28,7 +28,7 @@ _SUFFIX = ".first-cluster"
 
 
 class _Outcome(BaseModel):
-    """What became of the clusters of one build.
+    """The stored record of whether the clusters of one build came up.
 
     Args:
         base: the hash that identifies the build's operating system.
@@ -58,69 +58,69 @@ class Suspects:
     bases: set[str] = field(default_factory=set)
 
 
-def suspects(settings: str = PLAIN) -> Suspects:
+def find_suspects(settings: str = PLAIN) -> Suspects:
     """Return the builds, sources and bases that a new cluster should avoid if it can.
 
     Args:
         settings: the settings of the new cluster. A failure with other non-default settings does
             not count, because those settings may have caused it.
     """
-    result = Suspects()
+    found_suspects = Suspects()
     good_bases = set()
     for file in (paths.cache() / "stores").glob(f"*{_SUFFIX}"):
-        outcome = _read(file)
+        outcome = _read_outcome(file)
         if outcome is None:
             continue
         if outcome.came_up:
             good_bases.add(outcome.base)
         elif PLAIN in outcome.failed or settings in outcome.failed:
-            result.stores.add(file.name.removesuffix(_SUFFIX))
-            result.sources.add((outcome.source, outcome.kubernetes))
-            result.bases.add(outcome.base)
+            found_suspects.stores.add(file.name.removesuffix(_SUFFIX))
+            found_suspects.sources.add((outcome.source, outcome.kubernetes))
+            found_suspects.bases.add(outcome.base)
     # A base that has worked in any build is not to blame.
-    result.bases.difference_update(good_bases)
-    return result
+    found_suspects.bases.difference_update(good_bases)
+    return found_suspects
 
 
 def note_success(built: Built) -> None:
     """Record that a cluster of this build has come up."""
-    outcome = _load_outcome(built)
+    outcome = _read_or_create_outcome(built)
     if not outcome.came_up:
         outcome.came_up = True
-        _write(built, outcome)
+        _write_outcome(built, outcome)
 
 
 def note_failure(built: Built, settings: str) -> bool:
     """Record that a cluster did not come up. Return False if an earlier one of this build did."""
-    outcome = _load_outcome(built)
+    outcome = _read_or_create_outcome(built)
     if outcome.came_up:
         return False
     if settings not in outcome.failed:
         outcome.failed.append(settings)
-    _write(built, outcome)
+    _write_outcome(built, outcome)
     return True
 
 
-def _file(built: Built) -> Path:
+def _outcome_file(built: Built) -> Path:
     return paths.cache() / "stores" / f"{built.store.volume}{_SUFFIX}"
 
 
-def _load_outcome(built: Built) -> _Outcome:
-    if recorded := _read(_file(built)):
+def _read_or_create_outcome(built: Built) -> _Outcome:
+    if recorded := _read_outcome(_outcome_file(built)):
         return recorded
     base = parts.find(built.store.parts, parts.BASE)
     address = base.digest if base else ""
     return _Outcome(source=built.source, kubernetes=built.store.kubernetes, base=address)
 
 
-def _read(file: Path) -> _Outcome | None:
+def _read_outcome(file: Path) -> _Outcome | None:
     try:
         return _Outcome.model_validate_json(file.read_text())
     except (OSError, ValueError):
         return None
 
 
-def _write(built: Built, outcome: _Outcome) -> None:
+def _write_outcome(built: Built, outcome: _Outcome) -> None:
     # Ignore a read-only cache: it must not keep a finished build from starting a cluster.
     with contextlib.suppress(OSError):
-        paths.write_whole(_file(built), outcome.model_dump_json())
+        paths.write_whole(_outcome_file(built), outcome.model_dump_json())

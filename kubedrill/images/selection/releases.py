@@ -69,11 +69,13 @@ def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
     """
     if wanted == DEFAULT:
         return _highest(
-            version for version in ready_made(ask=ask) if versions.fits(DEFAULT, version)
+            version
+            for version in list_conda_forge_versions(ask=ask)
+            if versions.fits(DEFAULT, version)
         )
     if wanted == PREVIOUS:
         # Consider only versions from which conda-forge also offers an upgrade.
-        offered = ready_made(ask=ask)
+        offered = list_conda_forge_versions(ask=ask)
         minors_with_successor = set(map(versions.minor_before, offered))
         upgradable = [
             version for version in offered if versions.minor_of(version) in minors_with_successor
@@ -81,10 +83,10 @@ def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
         return _highest(version for version in upgradable if versions.fits(PREVIOUS, version))
     if wanted in conda_forge.pinned_releases():
         return wanted
-    return newest(wanted, ready_made(ask=ask))
+    return newest(wanted, list_conda_forge_versions(ask=ask))
 
 
-def all_of_conda_forge(wanted: str) -> list[str]:
+def list_conda_forge_candidates(wanted: str) -> list[str]:
     """Return the versions to try from conda-forge: the best, then the fallback of FIXED, if any."""
     candidates = [of_conda_forge(wanted)]
     if versions.FIXED.get(wanted) in conda_forge.pinned_releases():
@@ -92,14 +94,16 @@ def all_of_conda_forge(wanted: str) -> list[str]:
     return [version for version in dict.fromkeys(candidates) if version]
 
 
-def ready_made(*, ask: bool = True) -> list[str]:
+def list_conda_forge_versions(*, ask: bool = True) -> list[str]:
     """Return the exact versions that conda-forge has, oldest first.
 
     Args:
         ask: whether to download the channel's index. If not, or if the download fails, the last
             saved index is used.
     """
-    listed = (conda_forge.releases() if ask else {}) or conda_forge.known()
+    listed = conda_forge.releases() if ask else {}
+    if not listed:
+        listed = conda_forge.known()
     return sorted({*listed, *conda_forge.pinned_releases()}, key=number)
 
 
@@ -112,8 +116,10 @@ def of_modules(wanted: str) -> str | None:
         return versions.newest_minor()
     if wanted == PREVIOUS:
         return versions.previous_minors()[-1]
-    if in_components := versions.in_components(wanted):
-        return in_components if number(in_components) >= number(kubernetes_modules.OLDEST) else None
+    pinned_version = versions.in_components(wanted)
+    if pinned_version:
+        is_new_enough = number(pinned_version) >= number(kubernetes_modules.OLDEST)
+        return pinned_version if is_new_enough else None
     release = newest(wanted, kubernetes_modules.releases())
     return None if release is None else versions.parse(release)
 
@@ -125,14 +131,14 @@ def can_compile(wanted: str) -> bool:
     return number(versions.minor_of(wanted)) >= number(kubernetes_modules.OLDEST)
 
 
-def has_next(kubernetes: str) -> bool:
+def is_next_minor_available(kubernetes: str) -> bool:
     """Return whether any source is known to have the minor version after `kubernetes`.
 
     No network request is sent.
     """
     # Appending '.0' lets `minor_of` handle a minor version as well as an exact one.
     following = versions.next_minor(versions.minor_of(f"{kubernetes}.0"))
-    exact = (versions.FIXED[DEFAULT], *ready_made(ask=False))
+    exact = (versions.FIXED[DEFAULT], *list_conda_forge_versions(ask=False))
     return following in (*versions.kubernetes_minors(), *map(versions.minor_of, exact))
 
 
@@ -144,3 +150,8 @@ def newest(wanted: str, releases: Collection[str]) -> str | None:
 
 def _highest(releases: Iterable[str]) -> str | None:
     return max(releases, key=number, default=None)
+
+
+# Names of earlier releases.
+has_next = is_next_minor_available
+ready_made = list_conda_forge_versions

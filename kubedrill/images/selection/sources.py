@@ -19,6 +19,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from typing import NamedTuple
 
 from kubedrill.config import parts, versions
 from kubedrill.config.parts import COMPILED, DEBIAN, DISTRIBUTION, OFFICIAL, NodePart, Parts
@@ -35,27 +36,54 @@ _CONDA = parts.CONDA_FORGE
 # A special origin: etcd 3.5, compiled from the directory of this name in images/components. Like
 # Debian's etcd, it works with every kubeadm before 1.36.
 _OLD_ETCD = "etcd-3.5"
-# The order in which `auto` tries the sources, and that of the columns below.
+# The sources, in the order in which `auto` tries them.
 NAMES = (PACKAGES, CONDA_FORGE, MODULES)
-# {part: (its origins in 'packages', in 'conda-forge', in 'modules')}. If a part is not available
-# from its first origin, the next origin replaces it. Parts are compiled in this order.
-# OWN is kubedrill's own programs, such as its sample application. PROXY is the HTTP proxy through
-# which a remote Docker's nodes are reached.
-_ORIGINS: Mapping[str, tuple[tuple[str, ...], ...]] = {
-    parts.BASE: ((DISTRIBUTION,), (DISTRIBUTION,), (DISTRIBUTION,)),
-    parts.KUBERNETES: ((OFFICIAL,), (_CONDA,), (COMPILED,)),
-    parts.ETCD: ((OFFICIAL,), (DEBIAN, _OLD_ETCD, COMPILED), (COMPILED,)),
-    parts.COREDNS: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
-    parts.FLANNEL: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
-    parts.VOLUMES: ((OFFICIAL, COMPILED), (COMPILED,), (COMPILED,)),
-    parts.POLICIES: ((COMPILED,), (COMPILED,), (COMPILED,)),
-    parts.OWN: ((COMPILED,), (COMPILED,), (COMPILED,)),
-    parts.CONTAINERD: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
+
+
+class _Origins(NamedTuple):
+    """The origins of one part in each source. If an origin lacks the part, the next is tried."""
+
+    packages: tuple[str, ...]
+    conda_forge: tuple[str, ...]
+    modules: tuple[str, ...]
+
+    def in_source(self, source: str) -> tuple[str, ...]:
+        """Return the origins in the named source."""
+        return self[NAMES.index(source)]  # the fields have the order of NAMES
+
+
+_ALWAYS_COMPILED = _Origins(packages=(COMPILED,), conda_forge=(COMPILED,), modules=(COMPILED,))
+_OFFICIAL_OR_COMPILED = _Origins(packages=(OFFICIAL,), conda_forge=(COMPILED,), modules=(COMPILED,))
+# {part: its origins}. Parts are compiled in this order.
+_ORIGINS: Mapping[str, _Origins] = {
+    parts.BASE: _Origins(
+        packages=(DISTRIBUTION,), conda_forge=(DISTRIBUTION,), modules=(DISTRIBUTION,)
+    ),
+    parts.KUBERNETES: _Origins(packages=(OFFICIAL,), conda_forge=(_CONDA,), modules=(COMPILED,)),
+    parts.ETCD: _Origins(
+        packages=(OFFICIAL,), conda_forge=(DEBIAN, _OLD_ETCD, COMPILED), modules=(COMPILED,)
+    ),
+    parts.COREDNS: _OFFICIAL_OR_COMPILED,
+    parts.FLANNEL: _OFFICIAL_OR_COMPILED,
+    parts.VOLUMES: _Origins(
+        packages=(OFFICIAL, COMPILED), conda_forge=(COMPILED,), modules=(COMPILED,)
+    ),
+    parts.POLICIES: _ALWAYS_COMPILED,
+    # kubedrill's own programs, such as its sample application.
+    parts.OWN: _ALWAYS_COMPILED,
+    parts.CONTAINERD: _Origins(
+        packages=(OFFICIAL,), conda_forge=(DEBIAN, COMPILED), modules=(COMPILED,)
+    ),
     # Compiling runc needs a C compiler and libseccomp's headers for the nodes' architecture.
-    parts.RUNC: ((OFFICIAL,), (_CONDA, DISTRIBUTION), (COMPILED, _CONDA, DISTRIBUTION)),
-    parts.CRI_TOOLS: ((OFFICIAL,), (COMPILED,), (COMPILED,)),
-    parts.CNI: ((OFFICIAL,), (DEBIAN, COMPILED), (COMPILED,)),
-    parts.PROXY: ((COMPILED,), (COMPILED,), (COMPILED,)),
+    parts.RUNC: _Origins(
+        packages=(OFFICIAL,),
+        conda_forge=(_CONDA, DISTRIBUTION),
+        modules=(COMPILED, _CONDA, DISTRIBUTION),
+    ),
+    parts.CRI_TOOLS: _OFFICIAL_OR_COMPILED,
+    parts.CNI: _Origins(packages=(OFFICIAL,), conda_forge=(DEBIAN, COMPILED), modules=(COMPILED,)),
+    # The HTTP proxy through which the nodes of a remote Docker are reached.
+    parts.PROXY: _ALWAYS_COMPILED,
 }
 # What users lose if a part is missing, or is that of the distribution.
 _LOSSES = {
@@ -67,18 +95,17 @@ _LOSSES = {
 }
 
 
-def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
+def list_combinations(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
     """Yield every list of parts that a source allows, the best first.
 
     This needs neither Go nor the network. The last lists of 'packages' leave out all compiled
     parts, so that the official sites alone still give a working cluster on a host without Go.
     """
     version = versions.kubernetes_version(kubernetes).removeprefix("v")
-    column = NAMES.index(source)
     alternatives_per_part = []
-    for name, origins_per_source in _ORIGINS.items():
+    for name, origins in _ORIGINS.items():
         alternatives_per_part.append(
-            [_create_part(name, origin, version, suite) for origin in origins_per_source[column]]
+            [_create_part(name, origin, version, suite) for origin in origins.in_source(source)]
         )
     for combination in itertools.product(*alternatives_per_part):
         etcd = parts.find(combination, parts.ETCD)
@@ -91,9 +118,9 @@ def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
             yield tuple(part for part in combination if part.origin != COMPILED)
 
 
-def usual(source: str, kubernetes: str, suite: rootfs.Suite) -> Parts:
+def choose_usual_parts(source: str, kubernetes: str, suite: rootfs.Suite) -> Parts:
     """Return the list that a source gives if all its origins respond."""
-    return next(lists(source, kubernetes, suite))
+    return next(list_combinations(source, kubernetes, suite))
 
 
 def is_complete(listed: Parts) -> bool:
@@ -101,7 +128,7 @@ def is_complete(listed: Parts) -> bool:
     return len(listed) == len(_ORIGINS)
 
 
-def losses(listed: Parts) -> list[str]:
+def describe_missing_features(listed: Parts) -> list[str]:
     """Return a line for each thing that a cluster of these parts cannot do."""
     lines = []
     for name, loss in _LOSSES.items():
@@ -113,7 +140,7 @@ def losses(listed: Parts) -> list[str]:
     return lines
 
 
-def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
+def adapt_to_vms(listed: Parts, suite: rootfs.Suite) -> Parts:
     """Return the parts of nodes that are VMs, given the parts of nodes that are containers.
 
     A VM gets its operating system and container runtime from the Vagrant box, and needs no proxy.
@@ -134,7 +161,7 @@ def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
     return tuple(vm_parts)
 
 
-def component(part: NodePart) -> str:
+def name_component(part: NodePart) -> str:
     """Return the name of the directory in images/components from which a part is compiled."""
     if part.name == parts.ETCD and part.version.startswith("3.5."):
         return _OLD_ETCD
@@ -155,7 +182,7 @@ def _create_part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -
     if origin == OFFICIAL:
         return _official_part(name, kubernetes)
     if name == parts.KUBERNETES:
-        return NodePart(name, kubernetes, origin, conda_forge.pin(name, kubernetes).digest())
+        return NodePart(name, kubernetes, origin, conda_forge.find_pin(name, kubernetes).digest())
     pin = pinned.read_pins(origin)[name]
     return NodePart(name, pin.version, origin, pin.digest())
 
@@ -186,5 +213,5 @@ def _official_part(name: str, kubernetes: str) -> NodePart:
     if name != parts.KUBERNETES:
         version = components.load(name).version.removeprefix("v")
     # The official volume provisioner also needs a helper image, which is part of its inputs.
-    inputs = f"{version} {essentials.HELPER}" if name == parts.VOLUMES else version
+    inputs = f"{version} {essentials.HELPER_IMAGE}" if name == parts.VOLUMES else version
     return NodePart(name, version, OFFICIAL, official_downloads.key(name, inputs))
