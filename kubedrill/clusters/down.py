@@ -96,7 +96,7 @@ def list_all_clusters(provider: Provider) -> list[str]:
     Raises:
         KubedrillError: the user's kubeconfig cannot be read, and no other cluster was found.
     """
-    names = [*provider.clusters(), *sorted(fault_journals.clusters())]
+    names = [*provider.clusters(), *sorted(fault_journals.list_clusters())]
     try:
         names += sorted(publishing.list_published())
     except KubedrillError:

@@ -140,7 +140,7 @@ def blame_after(error: Hopeless | None, seconds: float) -> Callable[[], Hopeless
     return lambda: error if time.monotonic() >= deadline else None
 
 
-def clusters() -> list[str]:
+def list_clusters() -> list[str]:
     """Return the names of this user's clusters that have a fault journal, even removed ones."""
     return sorted(
         directory.name
@@ -173,5 +173,6 @@ def forget(cluster: str) -> bool:
     return True
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+clusters = list_clusters
 of = journal_folder

@@ -246,7 +246,9 @@ def start_and_wait(
         resumed=_names_in_state(old_states, "paused"),
         within=within,
         once_responding=register_deleted_nodes,
-        suspect=fault_journals.blame_after(leftover_error, cluster.limit(outage.STARTING)),
+        suspect=fault_journals.blame_after(
+            leftover_error, cluster.limit(outage.KUBELET_START_SECONDS)
+        ),
     )
     return has_changed
 
@@ -333,27 +335,9 @@ def wait_until_whole(
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
     node_names = names(of_role(cluster.nodes, *KUBERNETES))
     has_flannel = cluster.spec.has_flannel
-    is_starting = any(outage.is_starting(node, cluster.slowdown) for node in control_planes)
-    # Finds out why system pods are missing, for the error message.
-    missing_pods = MissingPods(
-        api,
-        cluster.spec.name,
-        node_names,
-        _SYSTEM_NAMESPACES,
-        starting=cluster.limit(outage.STARTING) if is_starting else 0,
-    )
+    missing_pods = _prepare_pod_diagnosis(cluster, api, node_names)
     began_at = time.monotonic()
-    with console.step(f"the API of {cluster.spec.name} responds"):
-        until(
-            api.readyz,
-            lambda response: (response == "ok", response),
-            within=within,
-            every=0.1,
-            what="the API",
-            seen=live_line.now,
-            transient=(client.ApiUnavailable,),
-            because=lambda: suspect() or outage.find_cause(cluster),
-        )
+    _await_api(cluster, api, console, within, suspect)
     once_responding(api)
     with console.step(checks.goal(flannel=has_flannel)):
         until(
@@ -367,6 +351,37 @@ def wait_until_whole(
             seen=live_line.now,
             transient=(client.ApiUnavailable,),
             because=lambda: suspect() or missing_pods.why(),
+        )
+
+
+def _prepare_pod_diagnosis(cluster: Cluster, api: Kube, node_names: Sequence[str]) -> MissingPods:
+    """Return an object whose `why` returns an error if system pods cannot start."""
+    control_planes = of_role(cluster.nodes, "control-plane")
+    is_starting = any(outage.is_starting(node, cluster.slowdown) for node in control_planes)
+    grace_seconds = cluster.limit(outage.KUBELET_START_SECONDS) if is_starting else 0
+    return MissingPods(
+        api, cluster.spec.name, node_names, _SYSTEM_NAMESPACES, starting=grace_seconds
+    )
+
+
+def _await_api(
+    cluster: Cluster,
+    api: Kube,
+    console: Steps,
+    within: float,
+    find_known_fault: Callable[[], Hopeless | None],
+) -> None:
+    """Wait until the API is ready. Give up early if the cause of its outage is known."""
+    with console.step(f"the API of {cluster.spec.name} responds"):
+        until(
+            api.readyz,
+            lambda response: (response == "ok", response),
+            within=within,
+            every=0.1,
+            what="the API",
+            seen=live_line.now,
+            transient=(client.ApiUnavailable,),
+            because=lambda: find_known_fault() or outage.find_cause(cluster),
         )
 
 

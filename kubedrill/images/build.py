@@ -188,7 +188,7 @@ def next_source(built: Built, wanted: str) -> str | None:
     Only sources that are known to have the Kubernetes version `wanted` count. No request is sent.
     """
     later_sources = sources.NAMES[sources.NAMES.index(built.source) + 1 :]
-    if CONDA_FORGE in later_sources and releases.of_conda_forge(wanted, ask=False):
+    if CONDA_FORGE in later_sources and releases.find_conda_forge_version(wanted, ask=False):
         return CONDA_FORGE
     if MODULES in later_sources and releases.can_compile(wanted):
         return MODULES

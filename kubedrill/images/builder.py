@@ -156,7 +156,9 @@ class Builder:
             is_static=kubernetes_origin == etcd.origin == COMPILED,
         )
         record, images = store.plan(self.store_name, version, programs, base_layers)
-        return StoreContents(replace(record, parts=self.parts), images, programs.of_nodes())
+        return StoreContents(
+            replace(record, parts=self.parts), images, programs.list_node_binaries()
+        )
 
     def _official_contents(
         self, version: str, directories: Mapping[str, Path], base_layers: Mapping[str, bytes]

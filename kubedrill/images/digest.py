@@ -23,7 +23,7 @@ def content_address(*parts: str | bytes) -> str:
     return digest.hexdigest()[:16]
 
 
-def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
+def hash_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
     """Return the content address of a directory: its files' names, executable bits and contents.
 
     Args:
@@ -44,5 +44,6 @@ def _describe_files(paths: Iterable[Path], directory: Path) -> Iterable[str | by
         yield path.read_bytes()
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+of_tree = hash_tree
 of = content_address

@@ -32,19 +32,19 @@ IMAGE = "kubedrill/workshop"
 BASE = base_images.DEBIAN.image
 # Shell script that tests the archive by downloading one index file with a short timeout. A full
 # `apt-get update` would take minutes behind a firewall that drops packets.
-_ASK_ARCHIVE = """set -e
+_CHECK_ARCHIVE = """set -e
 url=$(apt-get update --print-uris | head -n 1 | cut -d "'" -f 2)
 timeout 10 /usr/lib/apt/apt-helper download-file "$url" /tmp/release"""
 
 
-def has(*programs: str) -> bool:
+def has_tools(*programs: str) -> bool:
     """Return whether this host has these tools, and the same architecture as the nodes."""
     return processor.is_the_same() and all(map(shutil.which, programs))
 
 
 def has_mmdebstrap() -> bool:
     """Return whether this user can run mmdebstrap on this host."""
-    return has("mmdebstrap") and (facts.is_root() or has("newuidmap"))
+    return has_tools("mmdebstrap") and (facts.is_root() or has_tools("newuidmap"))
 
 
 def name() -> str:
@@ -53,7 +53,7 @@ def name() -> str:
 
 
 @old_parameters(engine="docker")
-def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:
+def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:
     """Return the name under which Docker has a distribution's image for the nodes' architecture.
 
     Pull the image if it is missing. It is pulled by digest, so that a local image of the user with
@@ -91,7 +91,7 @@ def _missing_image_error(wanted: str, evidence: Sequence[str]) -> BuildFailed:
     todo = [
         f"pull it, or load it from a file: docker pull --platform linux/{architecture} {wanted}"
     ]
-    if has("apt-get") and not has_mmdebstrap():
+    if has_tools("apt-get") and not has_mmdebstrap():
         todo.append("or install mmdebstrap and uidmap, which need no image")
     return BuildFailed(
         f"the image {wanted} is not available for {architecture}", evidence=evidence, todo=todo
@@ -115,7 +115,7 @@ def run(
         files: {path in the container: content} of the command's inputs.
         fetch: the path in the container of the command's result.
         into: a file on this host that receives the file at `fetch`.
-        base: the image to run, as `image` returns it. Default: Debian's image.
+        base: the image to run, as `ensure_image` returns it. Default: Debian's image.
 
     Returns:
         A tar of the result, or no bytes if `into` is given.
@@ -125,7 +125,7 @@ def run(
     contents = {"/etc/apt/apt.conf": apt_conf.encode(), **files}
     tar = tar_of({path: (content, 0o644) for path, content in contents.items()})
     result, fetched = docker.run_once(
-        base or image(docker, say),
+        base or ensure_image(docker, say),
         argv,
         host=network,
         labels={BUILDER: "workshop"},
@@ -160,14 +160,14 @@ def reaches_archive(wanted: str) -> bool:
     Pull the image if it is missing.
     """
     try:
-        base = image(Docker(), lambda _: None, wanted)
-        run(["sh", "-c", _ASK_ARCHIVE], {}, print, fetch="/tmp/release", base=base)
+        base = ensure_image(Docker(), lambda _: None, wanted)
+        run(["sh", "-c", _CHECK_ARCHIVE], {}, print, fetch="/tmp/release", base=base)
     except (BuildFailed, CommandFailed):
         return False
     return True
 
 
-def output(program: Path, *arguments: str) -> str:
+def run_binary(program: Path, *arguments: str) -> str:
     """Run a binary that is built for nodes, and return its output.
 
     If this host has another platform than the nodes, the binary runs in a container.
@@ -176,7 +176,7 @@ def output(program: Path, *arguments: str) -> str:
         return shell.run([str(program), *arguments]).stdout
     docker = Docker()
     result, _ = docker.run_once(
-        _find_rootfs_image(docker) or image(docker, lambda _: None),
+        _find_rootfs_image(docker) or ensure_image(docker, lambda _: None),
         [f"/{program.name}", *arguments],
         host={},
         labels={BUILDER: "workshop"},
@@ -195,3 +195,9 @@ def _find_rootfs_image(docker: Docker) -> str:
             if tag.startswith("kubedrill/rootfs:"):
                 return str(tag)
     return ""
+
+
+# Names of earlier releases.
+output = run_binary
+image = ensure_image
+has = has_tools

@@ -52,6 +52,11 @@ ESSENTIALS_DIRECTORY = "/var/lib/kubedrill/applications"
 METALLB_DIRECTORY = "/var/lib/kubedrill/load-balancer"
 # Marker file on a control plane: the pods of volumes and network policies have been ready once.
 _PODS_WERE_READY_MARKER = "/var/lib/kubedrill/applications-have-run"
+# {add-on: (namespace, label selector) of its pods}.
+_POD_SELECTORS = {
+    parts.VOLUMES: (storage.NAMESPACE, f"app={parts.VOLUMES}"),
+    parts.POLICIES: ("kube-system", f"k8s-app={parts.POLICIES}"),
+}
 
 
 @old_parameters(engine="docker")
@@ -212,18 +217,17 @@ def await_running(cluster: Cluster, console: Reporter) -> None:
 def _await_pods(cluster: Cluster, console: Reporter) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     node_names = names(of_role(cluster.nodes, *KUBERNETES))
-    # For each add-on: its namespace, and the key of the pod label whose value is the add-on's name.
-    labels = {parts.VOLUMES: (storage.NAMESPACE, "app"), parts.POLICIES: ("kube-system", "k8s-app")}
 
-    def is_ready(name: str, namespace: str, label: str) -> bool:
-        return any(pod.ready for pod in api.pods(namespace, f"{label}={name}"))
+    def has_ready_pod(add_on: str) -> bool:
+        namespace, selector = _POD_SELECTORS[add_on]
+        return any(pod.ready for pod in api.pods(namespace, selector))
 
     def list_missing() -> list[str]:
         """Return the add-ons that the cluster should have, but that have no ready pod."""
         return [
             name
-            for name in labels
-            if parts.find(cluster.parts, name) and not is_ready(name, *labels[name])
+            for name in _POD_SELECTORS
+            if parts.find(cluster.parts, name) and not has_ready_pod(name)
         ]
 
     # Finds out why pods do not start, for the error message.

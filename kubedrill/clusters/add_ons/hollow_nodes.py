@@ -61,7 +61,7 @@ def add(
     missing_numbers = [
         number
         for number in range(1, spec.hollow + 1)
-        if hollow_parts.name(number) not in existing_names
+        if hollow_parts.node_name(number) not in existing_names
     ]
     if missing_numbers:
         with console.step(f"{len(missing_numbers)} hollow nodes created"):

@@ -10,7 +10,7 @@ pure.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from kubedrill.kube.access import rbac
 from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
@@ -42,7 +42,7 @@ _OPTIONS = {
 }
 
 
-def name(number: int) -> str:
+def node_name(number: int) -> str:
     """Return the name of the n-th hollow node, counted from 1."""
     return f"hollow-{number}"
 
@@ -61,11 +61,11 @@ def render_nodes(numbers: Iterable[int]) -> str:
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {
-                "name": name(number),
+                "name": node_name(number),
                 "labels": {
                     HOLLOW_LABEL: "true",
                     SIMULATED_LABEL: "runs",
-                    "kubernetes.io/hostname": name(number),
+                    "kubernetes.io/hostname": node_name(number),
                 },
             },
             "spec": {"taints": [TAINT]},
@@ -88,40 +88,33 @@ def render_kwok_config(version: str) -> str:
     Args:
         version: the kubelet version that the nodes report.
     """
+    configuration = {
+        "apiVersion": "config.kwok.x-k8s.io/v1alpha1",
+        "kind": "KwokConfiguration",
+        "options": _OPTIONS,
+    }
+    return to_yaml([configuration, *_list_stages(version)])
+
+
+def _list_stages(kubelet_version: str) -> list[dict[str, object]]:
+    # Each of these selectors has a jq expression as its key.
     ready_status = '.status.conditions.[] | select( .type == "Ready" ) | .status'
     not_ready = {"key": ready_status, "operator": "NotIn", "values": ["True"]}
     deleted = {"key": ".metadata.deletionTimestamp", "operator": "Exists"}
     not_deleted = {**deleted, "operator": "DoesNotExist"}
     has_address = {"key": ".status.podIP", "operator": "Exists"}
     no_address = {**has_address, "operator": "DoesNotExist"}
-    return to_yaml(
-        [
-            {
-                "apiVersion": "config.kwok.x-k8s.io/v1alpha1",
-                "kind": "KwokConfiguration",
-                "options": _OPTIONS,
-            },
-            _stage(
-                "node-ready",
-                "Node",
-                [not_ready],
-                {"statusTemplate": _NODE_STATUS.replace("VERSION", version)},
-            ),
-            _stage(
-                "pod-runs",
-                "Pod",
-                [not_deleted, no_address],
-                {"statusTemplate": _POD_RUNNING_STATUS},
-            ),
-            _stage(
-                "pod-is-ready-again",
-                "Pod",
-                [not_deleted, has_address, not_ready],
-                {"statusTemplate": _POD_READY_STATUS},
-            ),
-            _stage("pod-ends", "Pod", [deleted], {"finalizers": {"empty": True}, "delete": True}),
-        ]
-    )
+
+    make_node_ready = {"statusTemplate": _NODE_STATUS.replace("VERSION", kubelet_version)}
+    make_pod_running = {"statusTemplate": _POD_RUNNING_STATUS}
+    make_pod_ready = {"statusTemplate": _POD_READY_STATUS}
+    delete_pod = {"finalizers": {"empty": True}, "delete": True}
+    return [
+        _stage("node-ready", "Node", [not_ready], make_node_ready),
+        _stage("pod-runs", "Pod", [not_deleted, no_address], make_pod_running),
+        _stage("pod-is-ready-again", "Pod", [not_deleted, has_address, not_ready], make_pod_ready),
+        _stage("pod-ends", "Pod", [deleted], delete_pod),
+    ]
 
 
 def render_rbac() -> str:
@@ -168,7 +161,7 @@ WantedBy=multi-user.target
 
 
 def _stage(
-    name: str, kind: str, expressions: list[object], next_state: dict[str, object]
+    name: str, kind: str, expressions: list[object], next_state: Mapping[str, object]
 ) -> dict[str, object]:
     """Return a kwok Stage, which applies `next_state` to objects that match all `expressions`."""
     return {
@@ -235,6 +228,7 @@ startTime: {{ $now | Quote }}
 
 
 # Names of earlier releases.
+name = node_name
 nodes = render_nodes
 unit = render_unit
 stages = render_kwok_config

@@ -285,10 +285,7 @@ def read_images(archive: Path, unpacked: Collection[str] = ()) -> list[LayeredIm
                 is_lowest=layer == image.layers[0],
             )
 
-        names_by_digest: dict[str, list[str]] = {}
-        for descriptor in json.load(open_member("index.json"))["manifests"]:
-            name = descriptor["annotations"][oci.NAME]
-            names_by_digest.setdefault(descriptor["digest"], []).append(name)
+        names_by_digest = _list_names_by_digest(json.load(open_member("index.json")))
         images = []
         examined = set(unpacked)
         for digest, names in names_by_digest.items():
@@ -301,6 +298,15 @@ def read_images(archive: Path, unpacked: Collection[str] = ()) -> list[LayeredIm
                 examined.add(layer.chain)
             images.append(image)
     return images
+
+
+def _list_names_by_digest(index: dict[str, Any]) -> dict[str, list[str]]:
+    """Return {digest of a manifest: the names of its image}, given a parsed index.json."""
+    names_by_digest: dict[str, list[str]] = {}
+    for descriptor in index["manifests"]:
+        name = descriptor["annotations"][oci.NAME]
+        names_by_digest.setdefault(descriptor["digest"], []).append(name)
+    return names_by_digest
 
 
 def _list_unpacked(node: Node) -> set[str]:

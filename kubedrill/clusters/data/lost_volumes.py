@@ -137,10 +137,8 @@ def _find_loss(
         node = printable(marked_node)
         return build_lost_claim(node, f"the volume {volume.name} was on the former disk of {node}")
     if has_no_usable_node:
-        # The node was removed. Only the volume's node affinity still has its name.
-        match = re.search(rf"'({cluster_name}-(worker|control-plane)-\d+)'", str(volume.terms))
-        if match:
-            node = match[1]
+        node = _find_removed_node(cluster_name, volume)
+        if node:
             reason = f"the volume {volume.name} was on {node}, which is no longer in the cluster"
             return build_lost_claim(node, reason)
     if not usable_nodes:
@@ -160,6 +158,12 @@ def _find_loss(
     return LostClaim(
         volume.claim, volume.name, first_node, f"the node {first_node} is missing", (advice,)
     )
+
+
+def _find_removed_node(cluster_name: str, volume: Volume) -> str:
+    """Return the name of a cluster's node that occurs in a volume's node affinity; '' for none."""
+    match = re.search(rf"'({cluster_name}-(worker|control-plane)-\d+)'", str(volume.terms))
+    return match[1] if match else ""
 
 
 def _list_recovery_steps(

@@ -31,7 +31,7 @@ _API_MANIFESTS = (
 # Seconds for one response of the API.
 _RESPONSE_SECONDS = 5
 # Seconds after a kubelet's start during which its static pods may still be missing.
-STARTING = 60
+KUBELET_START_SECONDS = 60
 # Prints two numbers: how often systemd has restarted the kubelet, and for how many seconds the
 # kubelet has been running (0 if it has not started yet).
 _READ_KUBELET_AGE = [
@@ -149,7 +149,11 @@ def is_starting(node: Node, slow: float) -> bool:
         return False
     restarts, seconds = words[:2]
     # A kubelet that systemd had to restart is crashing, not starting.
-    return restarts == "0" and seconds.isdigit() and int(seconds) < speed.limit(STARTING, slow)
+    return (
+        restarts == "0"
+        and seconds.isdigit()
+        and int(seconds) < speed.limit(KUBELET_START_SECONDS, slow)
+    )
 
 
 def _describe_member(node: Node, slowdown: float) -> str:
@@ -190,6 +194,7 @@ def suggest_etcd_log(cluster: str, node: str) -> str:
 
 
 # Names of earlier releases.
+STARTING = KUBELET_START_SECONDS
 expired = find_expired_certificates
 without_majority = find_lost_quorum
 answers = is_api_ready

@@ -262,18 +262,10 @@ def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiRepor
     if does_api_respond and not report.plugin and isinstance(spec.network, NetworkPlugin):
         is_plugin_ready = False
         plugin_state = "the network plugin is missing"
-    are_nodes_ready = all(
-        report.nodes[node.name].ready for node in nodes if node.name in report.nodes
-    )
     is_healthy = (
         does_api_respond
         and not cluster.unfinished
-        and len(nodes) == spec.count_nodes()
-        and all(node.state == "running" for node in nodes)
-        # NotReady nodes are expected as long as the user has yet to install a network plugin.
-        and (are_nodes_ready or bool(plugin_advice))
-        and len(report.nodes) == len(spec.node_keys())
-        and report.hollow_ready >= spec.hollow
+        and _are_nodes_healthy(spec, nodes, report, may_be_not_ready=bool(plugin_advice))
         and is_plugin_ready
     )
     return ClusterStatus(
@@ -289,6 +281,24 @@ def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiRepor
         lost_claims=report.lost_claims,
         plugin=str(report.plugin or ""),
         plugin_problem="" if is_plugin_ready else plugin_state,
+    )
+
+
+def _are_nodes_healthy(
+    spec: ClusterSpec, nodes: Collection[NodeStatus], report: _ApiReport, *, may_be_not_ready: bool
+) -> bool:
+    """Return whether all nodes of a spec exist, are running, have joined, and are Ready.
+
+    Args:
+        may_be_not_ready: the user has yet to install a network plugin, so NotReady is expected.
+    """
+    are_ready = all(report.nodes[node.name].ready for node in nodes if node.name in report.nodes)
+    return (
+        len(nodes) == spec.count_nodes()
+        and all(node.state == "running" for node in nodes)
+        and (are_ready or may_be_not_ready)
+        and len(report.nodes) == len(spec.node_keys())
+        and report.hollow_ready >= spec.hollow
     )
 
 

@@ -59,11 +59,8 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     )
     record.save(provider, old_record, new_record)
 
-    existing_balancers = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
     future_cluster = Cluster(new_spec, cluster.nodes, port, host, proxy=cluster.proxy)
-    images = up.ensure_node_images(platform, new_spec, console)
-    bring_up = up.bring_up(platform, future_cluster, images, console, existing_balancers)
-    balancer = bring_up.start_balancer()
+    balancer = _start_balancer_node(platform, future_cluster, console)
     # Configure only the first control plane as a backend: the second does not exist yet.
     first_name = kubeadm_config.node_name(new_spec, "control-plane-1")
     _reload(balancer, {first_name: addresses.node("control-plane-1")})
@@ -81,6 +78,14 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
         console.say(f"if your network plugin names the API's address, it still uses {old_address}")
     new_api = replace(new_record.api, port=port, host=host)
     record.save(provider, new_record, replace(new_record, api=new_api))
+
+
+def _start_balancer_node(platform: Platform, cluster: Cluster, console: Reporter) -> Node:
+    """Create the load balancer's node, unless an interrupted run has done so, and return it."""
+    existing_balancers = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
+    images = up.ensure_node_images(platform, cluster.spec, console)
+    bring_up = up.bring_up(platform, cluster, images, console, existing_balancers)
+    return bring_up.start_balancer()
 
 
 def _choose_api_address(

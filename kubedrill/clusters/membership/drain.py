@@ -4,12 +4,8 @@
 PodDisruptionBudget. A budget is called hopeless if it can never allow an eviction, as with
 `maxUnavailable: 0`. Such a budget is reported before the drain begins.
 
-Unless a docstring says otherwise, the parameters mean:
-
-- `leader`: the control plane on which kubectl runs. It need not be an elected leader.
-- `name`: the name of the drained node.
-- `flags`: further flags of `kubectl drain`, which choose the pods to evict.
-- `retry_command`: the command that an error tells the user to run after the fix.
+In all functions, kubectl runs on `control_plane`, and `flags` are further flags of `kubectl drain`,
+which choose the pods to evict. Errors tell the user to run `retry_command` after the fix.
 """
 
 from __future__ import annotations
@@ -54,21 +50,21 @@ class DrainFailed(KubedrillError):
         self.is_hopeless = is_hopeless
 
 
-@old_parameters(first="leader")
-def list_budgets(leader: Node) -> list[Budget]:
+@old_parameters(first="control_plane")
+def list_budgets(control_plane: Node) -> list[Budget]:
     """Return all disruption budgets of a cluster."""
-    return [Budget(item) for item in _get_items(leader, "poddisruptionbudgets", "--all-namespaces")]
+    return [
+        Budget(item)
+        for item in _get_items(control_plane, "poddisruptionbudgets", "--all-namespaces")
+    ]
 
 
-@old_parameters(first="leader", again="retry_command")
-def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
+@old_parameters(first="control_plane", again="retry_command")
+def require_new_pods(control_plane: Node, api: Kube, retry_command: str) -> None:
     """Raise if the API server refuses new pods in kube-system, and waiting would not help.
 
     A drain would then evict pods that cannot be replaced. The check is a server-side dry run, so
     nothing is changed.
-
-    Args:
-        retry_command: the command that the error tells the user to run after the fix.
     """
     image = "registry.k8s.io/pause"  # the name alone matters: no pod is created
     command = [
@@ -79,12 +75,13 @@ def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
         "--namespace=kube-system",
         "--dry-run=server",
     ]
-    result = leader.run(command, check=False, show=False, timeout=60)
+    result = control_plane.run(command, check=False, show=False, timeout=60)
     # The pod was accepted, or an admission webhook cannot tell because it refuses dry runs.
-    if not result.status or "does not support dry run" in result.output:
+    if result.status == 0 or "does not support dry run" in result.output:
         return
     # There is advice only for known refusals that do not end by themselves. Ignore all others.
-    if todo := refusals.todo(api, result.output, "kube-system"):
+    todo = refusals.todo(api, result.output, "kube-system")
+    if todo:
         last_line = result.output.strip().splitlines()[-1]
         reason = re.sub(r"^Error from server( \(\w+\))?: ", "", last_line)
         raise KubedrillError(
@@ -92,27 +89,27 @@ def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
         )
 
 
-@old_parameters(first="leader", again="retry_command")
-def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_command: str) -> None:
+@old_parameters(first="control_plane", name="node_name", again="retry_command")
+def require_drainable(
+    control_plane: Node, node_name: str, flags: Sequence[str], retry_command: str
+) -> None:
     """Raise if a hopeless budget, or kubectl's own checks, would block the drain of a node.
 
     Nothing is changed.
-
-    Args:
-        flags: further flags of `kubectl drain`, which choose the pods to evict.
-        retry_command: the command that the error tells the user to run after the fix.
     """
     try:
-        blocked_pods = _find_blocked_pods(leader, name, flags, hopeless=True)
+        blocked_pods = _find_blocked_pods(control_plane, node_name, flags, hopeless=True)
     except CommandFailed as error:
-        raise _build_kubectl_error(leader, name, error, retry_command) from error
+        raise _build_kubectl_error(control_plane, node_name, error, retry_command) from error
     if blocked_pods:
-        raise _build_budget_error(leader, name, blocked_pods, retry_command, is_hopeless=True)
+        raise _build_budget_error(
+            control_plane, node_name, blocked_pods, retry_command, is_hopeless=True
+        )
 
 
-@old_parameters(first="leader", again="retry_command")
+@old_parameters(first="control_plane", name="node_name", again="retry_command")
 def drain(
-    leader: Node, name: str, flags: Sequence[str], *, within: int, retry_command: str
+    control_plane: Node, node_name: str, flags: Sequence[str], *, within: int, retry_command: str
 ) -> None:
     """Cordon a node and evict its pods.
 
@@ -124,47 +121,53 @@ def drain(
         KubedrillError: a disruption budget keeps pods on the node, or the API refuses to evict
             them.
     """
-    require_drainable(leader, name, flags, retry_command)
+    require_drainable(control_plane, node_name, flags, retry_command)
     dry_run.stop_before_change()
-    within = max(within, _estimate_seconds(leader, name, flags))
+    within = max(within, _estimate_seconds(control_plane, node_name, flags))
     try:
-        leader.run(["kubectl", "drain", name, *flags, f"--timeout={within}s"], timeout=within + 30)
+        control_plane.run(
+            ["kubectl", "drain", node_name, *flags, f"--timeout={within}s"], timeout=within + 30
+        )
     except CommandFailed as error:
-        blocked_pods = _find_blocked_pods(leader, name, flags, hopeless=False)
+        blocked_pods = _find_blocked_pods(control_plane, node_name, flags, hopeless=False)
         if not blocked_pods:
-            raise _build_kubectl_error(leader, name, error, retry_command) from error
-        failure = _build_budget_error(leader, name, blocked_pods, retry_command, is_hopeless=False)
+            raise _build_kubectl_error(control_plane, node_name, error, retry_command) from error
+        failure = _build_budget_error(
+            control_plane, node_name, blocked_pods, retry_command, is_hopeless=False
+        )
         raise failure from error
 
 
-@old_parameters(first="leader")
-def protect_dns(leader: Node, name: str) -> None:
-    """Keep one pod of CoreDNS running while nodes are drained, with a budget called `name`.
+@old_parameters(first="control_plane", name="budget_name")
+def protect_dns(control_plane: Node, budget_name: str) -> None:
+    """Keep one pod of CoreDNS running while nodes are drained, with a PodDisruptionBudget.
 
     Without a budget, both pods are evicted together if they share a node. If the user has a budget
     for CoreDNS already, none is added, because a pod with two budgets cannot be evicted.
     """
-    pods = _get_items(leader, "pods", "--namespace=kube-system", f"--selector={_DNS_LABEL}")
+    pods = _get_items(control_plane, "pods", "--namespace=kube-system", f"--selector={_DNS_LABEL}")
     users_budgets = [
-        budget for budget in list_budgets(leader) if str(budget) != f"kube-system/{name}"
+        budget
+        for budget in list_budgets(control_plane)
+        if str(budget) != f"kube-system/{budget_name}"
     ]
     if any(budget.selects(pod) for budget in users_budgets for pod in pods):
-        unprotect_dns(leader, name)
+        unprotect_dns(control_plane, budget_name)
         return
     # Use --max-unavailable: with --min-available, a single replica could never be evicted.
     create = (
-        f"kubectl --namespace kube-system create poddisruptionbudget {name} "
+        f"kubectl --namespace kube-system create poddisruptionbudget {budget_name} "
         f"--selector {_DNS_LABEL} --max-unavailable 1 --dry-run=client -o yaml | "
         "kubectl apply -f -"
     )
-    leader.run(["sh", "-c", create], timeout=60)
+    control_plane.run(["sh", "-c", create], timeout=60)
 
 
-@old_parameters(first="leader")
-def unprotect_dns(leader: Node, name: str) -> None:
-    """Remove the disruption budget called `name` that `protect_dns` created, if there is one."""
+@old_parameters(first="control_plane", name="budget_name")
+def unprotect_dns(control_plane: Node, budget_name: str) -> None:
+    """Remove the budget that `protect_dns` created, if there is one."""
     delete = ["kubectl", "--namespace", "kube-system", "delete", "poddisruptionbudget"]
-    leader.run([*delete, name, "--ignore-not-found"], timeout=60)
+    control_plane.run([*delete, budget_name, "--ignore-not-found"], timeout=60)
 
 
 @old_parameters(known="all_budgets")
@@ -188,21 +191,24 @@ def select_blocked_pods(
     return blocked_pods
 
 
-def list_evicted_pod_names(leader: Node, name: str, flags: Sequence[str]) -> set[str]:
+def list_evicted_pod_names(control_plane: Node, node_name: str, flags: Sequence[str]) -> set[str]:
     """Return NAMESPACE/NAME of each pod that `kubectl drain` would evict, or wait for."""
-    output = leader.run(["kubectl", "drain", name, *flags, "--dry-run=client"], timeout=60).stdout
+    command = ["kubectl", "drain", node_name, *flags, "--dry-run=client"]
+    output = control_plane.run(command, timeout=60).stdout
     return set(re.findall(r"^evicting pod (\S+)", output, re.MULTILINE))
 
 
-def read_pods(leader: Node, name: str, pod_names: Collection[str]) -> list[Object]:
+def read_pods(control_plane: Node, node_name: str, pod_names: Collection[str]) -> list[Object]:
     """Return the pods of a node that have one of these names."""
-    pods = _get_items(leader, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={name}")
+    pods = _get_items(
+        control_plane, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={node_name}"
+    )
     return [pod for pod in pods if named(pod) in pod_names]
 
 
 def describe_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> str:
     """Return a sentence that names the budgets in a result of `select_blocked_pods`."""
-    names = _name_budgets(blocked_pods)
+    names = _list_budget_names(blocked_pods)
     if len(names) == 1:
         return f"PodDisruptionBudget {names[0]} allows no eviction"
     return f"PodDisruptionBudgets {', '.join(names)} allow no eviction"
@@ -213,33 +219,33 @@ def explain_blocks(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
     return [_explain_block(pod, pod_budgets) for pod, pod_budgets in blocked_pods.items()]
 
 
-def _estimate_seconds(leader: Node, name: str, flags: Sequence[str]) -> int:
-    evicted_names = list_evicted_pod_names(leader, name, flags)
+def _estimate_seconds(control_plane: Node, node_name: str, flags: Sequence[str]) -> int:
+    evicted_names = list_evicted_pod_names(control_plane, node_name, flags)
     if not evicted_names:
         return 0
-    pods = read_pods(leader, name, evicted_names)
-    return round(drain_time.estimate_seconds(pods, list_budgets(leader)))
+    pods = read_pods(control_plane, node_name, evicted_names)
+    return round(drain_time.estimate_seconds(pods, list_budgets(control_plane)))
 
 
-def _name_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
+def _list_budget_names(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
     return sorted({str(budget) for pod_budgets in blocked_pods.values() for budget in pod_budgets})
 
 
 def _find_blocked_pods(
-    leader: Node, name: str, flags: Sequence[str], *, hopeless: bool
+    control_plane: Node, node_name: str, flags: Sequence[str], *, hopeless: bool
 ) -> dict[str, list[Budget]]:
     """Return the pods that disruption budgets keep on a drained node, each with its budgets."""
-    evicted_names = list_evicted_pod_names(leader, name, flags)
-    all_budgets = list_budgets(leader) if evicted_names else []
+    evicted_names = list_evicted_pod_names(control_plane, node_name, flags)
+    all_budgets = list_budgets(control_plane) if evicted_names else []
     if not all_budgets:
         return {}
-    evicted_pods = read_pods(leader, name, evicted_names)
+    evicted_pods = read_pods(control_plane, node_name, evicted_names)
     return select_blocked_pods(evicted_pods, all_budgets, hopeless=hopeless)
 
 
 def _build_budget_error(
-    leader: Node,
-    name: str,
+    control_plane: Node,
+    node_name: str,
     blocked_pods: Mapping[str, Sequence[Budget]],
     retry_command: str,
     *,
@@ -249,13 +255,15 @@ def _build_budget_error(
 
     The error names all blocking budgets, and shows the command that deletes the first.
     """
-    namespace, _, budget = _name_budgets(blocked_pods)[0].partition("/")
+    namespace, _, budget = _list_budget_names(blocked_pods)[0].partition("/")
     todo = (
         "let it allow an eviction: add ready replicas, or remove the PodDisruptionBudget: "
         f"kubectl --namespace {namespace} delete poddisruptionbudget {budget}"
     )
     reason = describe_budgets(blocked_pods)
-    error = _build_error(leader, name, reason, explain_blocks(blocked_pods), [todo], retry_command)
+    error = _build_error(
+        control_plane, node_name, reason, explain_blocks(blocked_pods), [todo], retry_command
+    )
     return DrainFailed(
         error.what,
         evidence=error.evidence,
@@ -265,7 +273,7 @@ def _build_budget_error(
 
 
 def _build_kubectl_error(
-    leader: Node, name: str, error: CommandFailed, retry_command: str
+    control_plane: Node, node_name: str, error: CommandFailed, retry_command: str
 ) -> KubedrillError:
     """Return the error for a failed drain, with kubectl's or the API server's reason first."""
     if match := _REASONS.search(error.output):
@@ -274,12 +282,12 @@ def _build_kubectl_error(
         reasons = [error.what, *error.evidence]
     main_reason = reasons[0]
     todo = refusals.todo(None, main_reason, "")  # advice for a known refusal of the API server
-    return _build_error(leader, name, main_reason, reasons[1:], todo, retry_command)
+    return _build_error(control_plane, node_name, main_reason, reasons[1:], todo, retry_command)
 
 
 def _build_error(
-    leader: Node,
-    name: str,
+    control_plane: Node,
+    node_name: str,
     reason: str,
     evidence: Sequence[str],
     todo: Sequence[str],
@@ -289,15 +297,16 @@ def _build_error(
 
     It says whether the node stays cordoned.
     """
-    get_unschedulable = ["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]
+    get_node = ["kubectl", "get", "node", node_name]
+    get_unschedulable = [*get_node, "-o", "jsonpath={.spec.unschedulable}"]
     advice = [*todo, f"then continue: {retry_command}"]
-    if leader.run(get_unschedulable).stdout == "true":
-        state = f"{name} stays cordoned"
-        advice.append(f"or let {name} take pods again: kubectl uncordon {name}")
+    if control_plane.run(get_unschedulable).stdout == "true":
+        state = f"{node_name} stays cordoned"
+        advice.append(f"or let {node_name} take pods again: kubectl uncordon {node_name}")
     else:
-        state = f"{name} was not cordoned"
+        state = f"{node_name} was not cordoned"
     return KubedrillError(
-        f"{name} cannot be drained: {reason}", evidence=[*evidence, state], todo=advice
+        f"{node_name} cannot be drained: {reason}", evidence=[*evidence, state], todo=advice
     )
 
 
@@ -314,9 +323,9 @@ def _explain_block(pod: str, pod_budgets: Sequence[Budget]) -> str:
     )
 
 
-def _get_items(leader: Node, kind: str, *flags: str) -> list[dict[str, Any]]:
+def _get_items(control_plane: Node, kind: str, *flags: str) -> list[dict[str, Any]]:
     command = ["kubectl", "get", kind, *flags, "-o", "json"]
-    output = leader.run(command, timeout=60, show=False).stdout
+    output = control_plane.run(command, timeout=60, show=False).stdout
     items: list[dict[str, Any]] = json.loads(output)["items"]
     return items
 

@@ -7,8 +7,6 @@ administrators' kubeconfigs, kube-proxy, the ConfigMap cluster-info and flannel.
 
 Some flags of the control plane's components depend on whether there is one control plane or
 several. They change together with the endpoint (see bootstrap/control_plane_flags.py).
-
-`leader` is the first control plane, on which kubectl and kubeadm run.
 """
 
 from __future__ import annotations
@@ -62,24 +60,26 @@ def move(
         flannel: False if the user installs the network plugin, which is left alone.
         proxy: whether the cluster has kube-proxy.
     """
-    leader = control_planes[0]
+    first_control_plane = control_planes[0]
     # How many times slower than real hardware the node is. Flags and time limits depend on it.
-    slowness = control_plane_flags.slowness_of(leader)
+    slowness = control_plane_flags.slowness_of(first_control_plane)
     is_moving_to_balancer = new_address not in [node.address for node in control_planes]
     with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):
-        configuration = with_endpoint(leader.run(READ_CLUSTER_CONFIG).stdout, new_address)
+        configuration = with_endpoint(
+            first_control_plane.run(READ_CLUSTER_CONFIG).stdout, new_address
+        )
         if is_moving_to_balancer:
             configuration = control_plane_flags.replace_flags(
                 configuration, slowness, is_single=False
             )
         for node in control_planes:
             _renew_api_certificate(node, configuration)
-        leader.run(_UPLOAD_CONFIG, timeout=60)
+        first_control_plane.run(_UPLOAD_CONFIG, timeout=60)
     if is_moving_to_balancer:
-        with console.step(f"{leader.name}: flags for several control planes"):
-            control_plane_flags.apply(leader, configuration, slowness)
+        with console.step(f"{first_control_plane.name}: flags for several control planes"):
+            control_plane_flags.apply(first_control_plane, configuration, slowness)
     with console.step(f"API responding at {new_address}"):
-        _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slowness))
+        _await_api_at(first_control_plane, new_address, speed.limit(_SERVE_SECONDS, slowness))
 
     daemons = _list_daemons(flannel=flannel, proxy=proxy)
     # These names are only for the progress line.
@@ -89,7 +89,7 @@ def move(
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
             set_variable = ["set", "env", "daemonset", _FLANNEL_DAEMONSET, variable]
-            leader.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, *set_variable])
+            first_control_plane.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, *set_variable])
 
 
 def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:
@@ -113,13 +113,13 @@ def _renew_api_certificate(node: Node, configuration: str) -> None:
     )
 
 
-def _await_api_at(leader: Node, address: str, within: float) -> None:
+def _await_api_at(first_control_plane: Node, address: str, within: float) -> None:
     """Wait until the API is ready at an address, with a certificate that names this address."""
     curl = ["curl", "--silent", "--show-error", "--max-time", "5"]
     url = f"https://{address}:{API_PORT}/readyz"
     request = [*curl, "--cacert", "/etc/kubernetes/pki/ca.crt", url]
     until(
-        lambda: leader.run(request, check=False, show=False),
+        lambda: first_control_plane.run(request, check=False, show=False),
         lambda result: (result.stdout == "ok", result.output.strip()),
         within=within,
         every=0.5,
@@ -159,9 +159,9 @@ def _replace_address_in_clients(
         control_planes[0].run(["kubectl", "--namespace", "kube-system", *restart])
 
 
-@old_parameters(first="leader")
+@old_parameters(first="first_control_plane")
 def finish_move_back(
-    leader: Node, console: Steps, *, flannel: bool = True, proxy: bool = True
+    first_control_plane: Node, console: Steps, *, flannel: bool = True, proxy: bool = True
 ) -> None:
     """Finish the move back to a single control plane, after the second control plane is gone.
 
@@ -178,19 +178,21 @@ def finish_move_back(
         with console.step(f"restarting {' and '.join(daemons)} on all nodes"):
             for namespace, name in daemons.values():
                 status = ["rollout", "status", "daemonset", name, f"--timeout={_ROLLOUT_SECONDS}s"]
-                leader.run(
+                first_control_plane.run(
                     ["kubectl", "--namespace", namespace, *status], timeout=_ROLLOUT_SECONDS + 30
                 )
-    with console.step(f"{leader.name}: flags for a single control plane"):
-        slowness = control_plane_flags.slowness_of(leader)
-        old_configuration = leader.run(READ_CLUSTER_CONFIG).stdout
+    with console.step(f"{first_control_plane.name}: flags for a single control plane"):
+        slowness = control_plane_flags.slowness_of(first_control_plane)
+        old_configuration = first_control_plane.run(READ_CLUSTER_CONFIG).stdout
         configuration = control_plane_flags.replace_flags(
             old_configuration, slowness, is_single=True
         )
-        config_file = phase_config(configuration, leader.name, leader.address)
-        leader.write([File(CONFIG_PATH, config_file, 0o600)])
-        leader.run(_UPLOAD_CONFIG, timeout=60)
-        control_plane_flags.apply(leader, configuration, slowness)
+        config_file = phase_config(
+            configuration, first_control_plane.name, first_control_plane.address
+        )
+        first_control_plane.write([File(CONFIG_PATH, config_file, 0o600)])
+        first_control_plane.run(_UPLOAD_CONFIG, timeout=60)
+        control_plane_flags.apply(first_control_plane, configuration, slowness)
 
 
 def with_endpoint(configuration: str, address: str) -> str:

@@ -7,8 +7,7 @@ step can be repeated after a failure.
 
 A node's key is its name without the cluster's name, such as 'worker-2'. A cluster's record is the
 metadata that kubedrill stores with the cluster: its spec, its API address, and any interrupted
-commands. `leader` is the first control plane, on which kubectl runs. `cluster.limit(seconds)`
-lengthens a time limit for slow nodes, such as emulated VMs.
+commands. `cluster.limit(seconds)` lengthens a time limit for slow nodes, such as emulated VMs.
 """
 
 from __future__ import annotations
@@ -93,25 +92,25 @@ class NodeRemoval:
         """
         leaving_data = LeavingData(self._cluster, self._name, self._console, delete_data)
         self._require_preconditions(delete_data)
-        leader = self._cluster.node("control-plane-1")
+        first_control_plane = self._cluster.node("control-plane-1")  # stays, and runs kubectl
         lifecycle.require_running(self._cluster, self._other_nodes)
         running_node = self._node if self._node and self._node.state() == "running" else None
 
         # With one of two etcd members dead, there is no quorum. Restore it before using the API.
         if self._has_etcd_member and self._direct_api and not running_node:
             leaving_data.check_if_api_is_down()
-            self._regain_quorum(leader)
-        self._await_api(leader)
+            self._regain_quorum(first_control_plane)
+        self._await_api(first_control_plane)
         # This raises if the node holds data that the user has not agreed to delete.
         volumes = leaving_data.find(self._provider)
-        if running_node and drained and _has_node_object(leader, self._name):
-            self._drain(leader, leaving_data.retry_command)
+        if running_node and drained and _has_node_object(first_control_plane, self._name):
+            self._drain(first_control_plane, leaving_data.retry_command)
         # A dry run ends here, unless it has ended before the drain.
         dry_run.stop_before_change(f"remove {self._name} with its disk, without a drain")
         if self._is_control_plane:
-            self._leave_control_plane(leader, running_node)
-        has_lost_volumes = self._delete_node(leader, volumes)
-        self._remove_unused_balancer(leader, before_balancer_removal)
+            self._leave_control_plane(first_control_plane, running_node)
+        has_lost_volumes = self._delete_node(first_control_plane, volumes)
+        self._remove_unused_balancer(first_control_plane, before_balancer_removal)
         self._save_record()  # last, because a repeated removal needs the old record
 
         smaller_cluster = clusters.attach(self._provider, self._new_spec.name)
@@ -140,7 +139,7 @@ class NodeRemoval:
         if self._has_etcd_member:
             _require_other_control_planes(self._cluster, self._new_spec)
 
-    def _regain_quorum(self, leader: Node) -> None:
+    def _regain_quorum(self, first_control_plane: Node) -> None:
         """Make etcd and the API serve again when the second of two control planes is dead.
 
         One of two members is no quorum: etcd allows no read and no write, and no member can be
@@ -148,17 +147,16 @@ class NodeRemoval:
         the dead member, etcd still serves, and nothing is done.
         """
         try:
-            etcd.wait_until_serving(leader, self._cluster.limit(_ELECTION_SECONDS))
+            etcd.wait_until_serving(first_control_plane, self._cluster.limit(_ELECTION_SECONDS))
         except TimedOut:
             dry_run.stop_before_change(details=["first etcd would form a new cluster without it"])
-            with self._console.step(
-                f"{leader.name}: etcd forms a new cluster without {self._name}, with all its data"
-            ):
-                etcd.form_new_cluster(leader, self._cluster.slowdown)
-            with self._console.step(f"the API of {leader.name} responds"):
-                until_api_serves(leader, self._cluster.limit(_API_SECONDS))
+            change = f"etcd forms a new cluster without {self._name}, with all its data"
+            with self._console.step(f"{first_control_plane.name}: {change}"):
+                etcd.form_new_cluster(first_control_plane, self._cluster.slowdown)
+            with self._console.step(f"the API of {first_control_plane.name} responds"):
+                until_api_serves(first_control_plane, self._cluster.limit(_API_SECONDS))
 
-    def _await_api(self, leader: Node) -> None:
+    def _await_api(self, first_control_plane: Node) -> None:
         """Raise if the API does not respond.
 
         After an interrupted removal, give it time to start.
@@ -167,16 +165,20 @@ class NodeRemoval:
             outage.require_api(self._cluster)
             return
         # The interrupted run may have left etcd with a single member, whose node has just started.
-        with self._console.step(f"the API of {leader.name} responds"):
-            until_api_serves(leader, self._cluster.limit(_API_SECONDS))
+        with self._console.step(f"the API of {first_control_plane.name} responds"):
+            until_api_serves(first_control_plane, self._cluster.limit(_API_SECONDS))
 
-    def _drain(self, leader: Node, retry_command: str) -> None:
+    def _drain(self, first_control_plane: Node, retry_command: str) -> None:
         with self._console.step(f"{self._name}: drained"):
             drain.drain(
-                leader, self._name, _DRAIN_FLAGS, within=_DRAIN_SECONDS, retry_command=retry_command
+                first_control_plane,
+                self._name,
+                _DRAIN_FLAGS,
+                within=_DRAIN_SECONDS,
+                retry_command=retry_command,
             )
 
-    def _leave_control_plane(self, leader: Node, running_node: Node | None) -> None:
+    def _leave_control_plane(self, first_control_plane: Node, running_node: Node | None) -> None:
         """Take the node out of the load balancer and out of etcd, and stop its API server."""
         provider = self._provider
         console = self._console
@@ -191,35 +193,39 @@ class NodeRemoval:
         if self._balancer:
             balancer.configure(self._cluster, self._new_spec, provider)
         if running_node:
-            _stop_api_server(leader, running_node, console)
+            _stop_api_server(first_control_plane, running_node, console)
         if self._has_etcd_member:
             with console.step(f"{self._name}: removed from etcd"):
                 addresses = clusters.addresses(provider, self._new_spec.name)
-                etcd.forget_member(leader, addresses.node(self._key))
+                etcd.forget_member(first_control_plane, addresses.node(self._key))
 
-    def _delete_node(self, leader: Node, volumes: Sequence[Data]) -> bool:
+    def _delete_node(self, first_control_plane: Node, volumes: Sequence[Data]) -> bool:
         """Delete the Node object, its container or VM, and its pods.
 
         Return whether any of the node's `volumes` has lost its data.
         """
         name = self._name
         with self._console.step(f"{name}: removed"):
-            leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60)
+            first_control_plane.run(
+                ["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60
+            )
             if self._node:
                 self._node.remove()
             has_lost_volumes = lost_volumes.annotate_volumes(
-                leader, self._cluster.spec, name, volumes, self._console
+                first_control_plane, self._cluster.spec, name, volumes, self._console
             )
-            _delete_pods(leader, name)
+            _delete_pods(first_control_plane, name)
         return has_lost_volumes
 
-    def _remove_unused_balancer(self, leader: Node, before_removal: Callable[[], None]) -> None:
+    def _remove_unused_balancer(
+        self, first_control_plane: Node, before_removal: Callable[[], None]
+    ) -> None:
         """If one control plane is left, remove the load balancer, and update the kubeconfig."""
         direct_api = self._direct_api
         if not direct_api:
             return
         endpoint.finish_move_back(
-            leader,
+            first_control_plane,
             self._console,
             flannel=self._new_spec.has_flannel,
             proxy=self._new_spec.has_kube_proxy,
@@ -229,7 +235,10 @@ class NodeRemoval:
             registry.forget(self._other_nodes, self._balancer.address)
             self._balancer.remove()
         direct_cluster = replace(
-            self._cluster, nodes=(leader,), api_port=direct_api.port, api_host=direct_api.host
+            self._cluster,
+            nodes=(first_control_plane,),
+            api_port=direct_api.port,
+            api_host=direct_api.host,
         )
         # Write the API's new address to the user's kubeconfig.
         publishing.republish(direct_cluster)
@@ -263,16 +272,18 @@ def _require_other_control_planes(cluster: Cluster, new_spec: ClusterSpec) -> No
         )
 
 
-def _has_node_object(leader: Node, name: str) -> bool:
+def _has_node_object(first_control_plane: Node, name: str) -> bool:
     """Return whether the API knows a node.
 
     A node whose join was interrupted has nothing to drain.
     """
-    result = leader.run(["kubectl", "get", "node", name, "--ignore-not-found", "-o", "name"])
+    result = first_control_plane.run(
+        ["kubectl", "get", "node", name, "--ignore-not-found", "-o", "name"]
+    )
     return bool(result.stdout.strip())
 
 
-def _stop_api_server(leader: Node, node: Node, console: Reporter) -> None:
+def _stop_api_server(first_control_plane: Node, node: Node, console: Reporter) -> None:
     """Shut down a control plane's API server, and wait until pods no longer use it.
 
     An API server that shuts down first removes itself from the addresses of the Service
@@ -284,7 +295,7 @@ def _stop_api_server(leader: Node, node: Node, console: Reporter) -> None:
     with console.step(f"{node.name}: API server stopped"):
         node.run(["rm", "-f", "/etc/kubernetes/manifests/kube-apiserver.yaml"])
         until(
-            lambda: leader.run(get_addresses).stdout.split(),
+            lambda: first_control_plane.run(get_addresses).stdout.split(),
             lambda addresses: (node.address not in addresses, " ".join(addresses)),
             within=_SHUTDOWN_SECONDS,
             every=0.5,
@@ -293,10 +304,12 @@ def _stop_api_server(leader: Node, node: Node, console: Reporter) -> None:
         )
 
 
-def _delete_pods(leader: Node, name: str) -> None:
+def _delete_pods(first_control_plane: Node, name: str) -> None:
     """Delete the pods of a removed node.
 
     Its kubelet cannot report their end, and the cluster would wait a minute.
     """
     on_node = ["--all-namespaces", f"--field-selector=spec.nodeName={name}"]
-    leader.run(["kubectl", "delete", "pods", *on_node, "--force", "--grace-period=0"], timeout=60)
+    first_control_plane.run(
+        ["kubectl", "delete", "pods", *on_node, "--force", "--grace-period=0"], timeout=60
+    )

@@ -98,15 +98,17 @@ class Setting:
         return f"{where}, for {self.program}"
 
 
-@old_parameters(engine="docker")
-def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: str) -> ClusterSpec:
+@old_parameters(engine="docker", again="retry_command")
+def require_known_gates(
+    docker: Docker, built: Built, cluster: Cluster, retry_command: str
+) -> ClusterSpec:
     """Raise if another Kubernetes version would refuse live feature gates of a cluster.
 
     Nothing is changed.
 
     Args:
         built: the node image and the image store of the other version.
-        again: the command that the error tells the user to run after the fix.
+        retry_command: the command that the error tells the user to run after the fix.
 
     Returns:
         The cluster's spec without refused gates. The spec may still have a gate that the user has
@@ -127,19 +129,18 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
             f"Kubernetes {built.store.kubernetes} refuses feature gates that {name} sets: {gates}; "
             "nothing was changed",
             evidence=[f"{setting}: {refusals[setting.question]}" for setting in refused_settings],
-            todo=[*suggest_removal(refused_settings, name), f"then: {again}"],
+            todo=[*suggest_removal(refused_settings, name), f"then: {retry_command}"],
         )
     return drop_refused_gates(cluster.spec, refusals)
 
 
-def read_live_gates(first: Node, nodes: Iterable[Node]) -> list[Setting]:
-    """Return the feature gates in a cluster's ConfigMaps and in the kubelet files of its nodes.
-
-    Args:
-        first: the control plane on which kubectl runs.
-    """
+@old_parameters(first="control_plane")
+def read_live_gates(control_plane: Node, nodes: Iterable[Node]) -> list[Setting]:
+    """Return the feature gates in a cluster's ConfigMaps and in the kubelet files of its nodes."""
     get = ["kubectl", "--namespace", "kube-system", "get", "configmap", *CONFIG_MAPS]
-    output = first.run([*get, "--ignore-not-found", "-o", "json"], timeout=60, show=False).stdout
+    output = control_plane.run(
+        [*get, "--ignore-not-found", "-o", "json"], timeout=60, show=False
+    ).stdout
     config_maps = json.loads(output)["items"] if output.strip() else []
     settings = []
     for config_map in config_maps:
@@ -214,19 +215,22 @@ def find_refusals(docker: Docker, built: Built, settings: Iterable[Setting]) -> 
     return {question: messages[question] for question in questions if messages[question]}
 
 
-def suggest_removal(bad: Sequence[Setting], cluster: str) -> list[str]:
-    """Return advice with commands that remove the refused settings `bad` from the named cluster."""
-    gates = "|".join(sorted({setting.gate for setting in bad}))
+@old_parameters(bad="settings")
+def suggest_removal(settings: Sequence[Setting], cluster: str) -> list[str]:
+    """Return advice with commands that remove refused settings from the named cluster."""
+    gates = "|".join(sorted({setting.gate for setting in settings}))
     # One expression for both YAML (GATE: true) and flags (GATE=true,).
     remove_gates = f"sed -E 's/\\b(kube:)?({gates})(=|: )(true|false),?//g'"
     todo = []
-    config_maps = [name for name in CONFIG_MAPS if any(setting.place == name for setting in bad)]
+    config_maps = [
+        name for name in CONFIG_MAPS if any(setting.place == name for setting in settings)
+    ]
     if config_maps:
         get = f"kubectl -n kube-system get configmap {' '.join(config_maps)} -o yaml"
         script = f"{get} | {remove_gates} | kubectl replace -f -"
         command = f'invoke exec control-plane-1 "{script}" --name {cluster}'
         todo.append(f"remove them from the cluster's configuration: {command}")
-    node_files = {(setting.node.name, setting.place) for setting in bad if setting.node}
+    node_files = {(setting.node.name, setting.place) for setting in settings if setting.node}
     for node, place in sorted(node_files):
         todo.append(
             f"remove them from {place} of {node}: "
@@ -246,7 +250,7 @@ def drop_refused_gates(spec: ClusterSpec, refusals: Mapping[str, str]) -> Cluste
             settings = _parse_flag("", ",".join(as_list(flags[_FLAG])))
             accepted = [setting for setting in settings if setting.gate not in refused_gates]
             flags[_FLAG] = ",".join(f"{setting.gate}={setting.value}" for setting in accepted)
-    gates = {gate: on for gate, on in spec.feature_gates.items() if gate not in refused_gates}
+    gates = {gate: is_on for gate, is_on in spec.feature_gates.items() if gate not in refused_gates}
     return spec.model_copy(update={"feature_gates": gates, "extra_args": arguments})
 
 
@@ -267,7 +271,9 @@ def _read_field(
 ) -> list[Setting]:
     """Return the gates in the field featureGates of a configuration."""
     gates = config.get("featureGates") or {}
-    return [Setting(program, gate, str(on).lower(), place, node) for gate, on in gates.items()]
+    return [
+        Setting(program, gate, str(is_on).lower(), place, node) for gate, is_on in gates.items()
+    ]
 
 
 # Names of earlier releases.

@@ -26,7 +26,7 @@ from kubedrill.terminal.console import Reporter
 T = TypeVar("T")
 
 # Marker file in a node: the upgrade cordoned this node, and so has to uncordon it.
-CORDONED = "/var/lib/kubedrill/cordoned-by-upgrade"
+CORDONED_MARKER = "/var/lib/kubedrill/cordoned-by-upgrade"
 # Generous time limits in seconds: for a drain, and for the API to respond or to show a change.
 DRAIN_SECONDS = 300
 API_SECONDS = 180
@@ -67,13 +67,13 @@ class Kubelets:
             if not alone:
                 self._drain(node, is_cordoned=snapshot.unschedulable)
             self._replace_kubelet(node, bundle)
-        if has_file(node, CORDONED):
+        if has_file(node, CORDONED_MARKER):
             self._uncordon(node)
 
     def _drain(self, node: Node, *, is_cordoned: bool) -> None:
         # If the user has cordoned the node, write no marker, so that the node stays cordoned.
         if not is_cordoned:
-            node.write([File(CORDONED, "")])
+            node.write([File(CORDONED_MARKER, "")])
         seconds = round(self._limit(DRAIN_SECONDS))
         with self.console.step(f"{node.name}: drained"):
             drain.drain(
@@ -106,7 +106,7 @@ class Kubelets:
         with self.console.step(f"{node.name}: uncordoned"):
             # Retry, because the new kubelet may be restarting the only API server.
             self._read_until(lambda: self.control_plane.run(uncordon, timeout=self._limit(30)))
-            node.run(["rm", "-f", CORDONED])
+            node.run(["rm", "-f", CORDONED_MARKER])
 
     def read_node(self, name: str) -> NodeSnapshot:
         """Return what the API says of a node."""
@@ -132,7 +132,7 @@ class Kubelets:
 
         def are_settled(pods: Sequence[PodSnapshot]) -> CheckResult:
             seconds = (time.monotonic() - began_at) / self.slow
-            return settled(pods, node.name, old_hashes, seconds)
+            return check_static_pods_settled(pods, node.name, old_hashes, seconds)
 
         self._read_until(
             lambda: self.api.pods("kube-system"), are_settled, f"static pods of {node.name}"
@@ -158,28 +158,29 @@ class Kubelets:
     node = OldName("read_node")
 
 
-def settled(
-    pods: Sequence[PodSnapshot], node: str, before: Mapping[str, str], passed: float
+@old_parameters(before="old_hashes", passed="seconds_passed")
+def check_static_pods_settled(
+    pods: Sequence[PodSnapshot], node: str, old_hashes: Mapping[str, str], seconds_passed: float
 ) -> CheckResult:
     """Check whether a new kubelet has restarted all static pods of its node, or none.
 
     Args:
-        before: the hashes that the old kubelet gave: {pod: hash}.
-        passed: seconds since the new kubelet started.
+        old_hashes: the hashes that the old kubelet gave: {pod: hash}.
+        seconds_passed: seconds since the new kubelet started.
     """
     mirror_pods = {pod.name: pod for pod in pods if pod.owner == f"Node/{node}"}
     unready = [
         name
-        for name in before
+        for name in old_hashes
         if name not in mirror_pods or not mirror_pods[name].ready or mirror_pods[name].deleting
     ]
     if unready:
         return False, f"not ready: {', '.join(unready)}"
     unchanged = [
-        name for name, old_hash in before.items() if _config_hash(mirror_pods[name]) == old_hash
+        name for name, old_hash in old_hashes.items() if _config_hash(mirror_pods[name]) == old_hash
     ]
-    if len(unchanged) == len(before):
-        return passed >= _KUBELET_SYNC_SECONDS, "all as the old kubelet left them"
+    if len(unchanged) == len(old_hashes):
+        return seconds_passed >= _KUBELET_SYNC_SECONDS, "all as the old kubelet left them"
     if unchanged:
         return False, f"not restarted yet: {', '.join(unchanged)}"
     return True, "all restarted"
@@ -198,6 +199,8 @@ def _has_version(nodes: tuple[NodeSnapshot, ...], name: str, version: str) -> Ch
 
 
 # Names of earlier releases.
+CORDONED = CORDONED_MARKER
+settled = check_static_pods_settled
 DRAIN = DRAIN_SECONDS
 SERVES = API_SECONDS
 

@@ -136,7 +136,7 @@ def _kubernetes_version(name: str) -> str:
 
 def key(component: GoComponent, go_version: str) -> str:
     """Return the content address of a component's build."""
-    return digest.content_address(digest.of_tree(component.folder), go_version)
+    return digest.content_address(digest.hash_tree(component.folder), go_version)
 
 
 def go_version() -> str:

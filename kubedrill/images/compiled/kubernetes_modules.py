@@ -81,10 +81,10 @@ def _template() -> Path:
 def key(kubernetes: str) -> str:
     """Return a hash of the inputs from which a Kubernetes version is compiled. Needs no Go."""
     if kubernetes in versions.kubernetes_minors():
-        return digest.of_tree(folder(kubernetes))
+        return digest.hash_tree(folder(kubernetes))
     template = _template()
     settings = (template / "build.toml").read_bytes()
-    return digest.content_address(kubernetes, settings, digest.of_tree(template / "cmd"))
+    return digest.content_address(kubernetes, settings, digest.hash_tree(template / "cmd"))
 
 
 def _write(target: Path, version: str) -> None:

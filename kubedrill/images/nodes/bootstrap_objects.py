@@ -21,12 +21,12 @@ from kubedrill.images import workshop
 PROGRAM = "bootstrap-objects"
 # File in a node with the certificate and key from its super-admin.conf. It exists only while the
 # objects are created.
-RIGHTS = "/run/kubedrill-rights.pem"
+CREDENTIALS_FILE = "/run/kubedrill-rights.pem"
 # Request that creates one object, in curl's configuration format.
 REQUEST = f"""\
 url = "https://127.0.0.1:6443{{path}}"
 cacert = "/etc/kubernetes/pki/ca.crt"
-cert = "{RIGHTS}"
+cert = "{CREDENTIALS_FILE}"
 header = "Content-Type: application/json"
 output = "/dev/null"
 write-out = "%{{{{http_code}}}}\\n"
@@ -36,10 +36,10 @@ data = {{data}}
 
 def print_objects(programs: Path) -> str:
     """Run PROGRAM from the directory `programs`, and return its objects as a curl configuration."""
-    return requests(workshop.output(programs / PROGRAM))
+    return format_curl_config(workshop.run_binary(programs / PROGRAM))
 
 
-def requests(lines: str) -> str:
+def format_curl_config(lines: str) -> str:
     """Return a configuration for curl that creates objects.
 
     Args:
@@ -57,5 +57,7 @@ def requests(lines: str) -> str:
     return "next\n".join(entries)
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+RIGHTS = CREDENTIALS_FILE
+requests = format_curl_config
 of = print_objects

@@ -29,9 +29,9 @@ RUNTIME = ("containerd", "cri-tools")
 CNI = "cni-plugins"
 # The HTTP proxy that leads into the nodes' network if this machine cannot reach it directly. The
 # proxy's container runs from the node image, too.
-ENTRANCE = "entrance"
+PROXY_PROGRAM = "entrance"
 # The parts whose binaries go to /usr/local/bin of the node image.
-PROGRAMS = (*RUNTIME, ENTRANCE)
+PROGRAMS = (*RUNTIME, PROXY_PROGRAM)
 # All parts with binaries below /usr/local: runc goes to /usr/local/sbin.
 BINARIES = (*PROGRAMS, parts.RUNC)
 # {file that does not go to /usr/local/bin: its directory in the Docker build context}.
@@ -71,7 +71,7 @@ def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
     """Return the name of the node image, given texts that identify its binaries."""
     images = paths.repository() / "images"
     dockerfile = (images / "Dockerfile").read_text()
-    files = digest.of_tree(images / "files")
+    files = digest.hash_tree(images / "files")
     address = digest.content_address(rootfs.key(suite), *programs, dockerfile, files)
     return f"kubedrill/node:{address}"
 
@@ -124,6 +124,9 @@ def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         entry.mode = 0o755 if entry.isdir() or is_executable else 0o644
     return entry
 
+
+# Name of earlier releases.
+ENTRANCE = PROXY_PROGRAM
 
 # A released name that has moved to another module.
 _MOVED = {"ensure": "kubedrill._compat.images:ensure_node_image"}

@@ -2,7 +2,7 @@
 
 A node normally consists of the node image (operating system and containerd) and the image store, a
 Docker volume with the images and binaries of one Kubernetes version. A pod cannot mount that
-volume. So this image is the node image with a copy of the store inside, plus ENTRANCE, the HTTP
+volume. So this image is the node image with a copy of the store inside, plus the HTTP
 proxy through which kubedrill reaches the nodes. Each host keeps only one copy of the image, however
 many pods run from it.
 
@@ -20,7 +20,7 @@ from kubedrill.images import digest
 from kubedrill.images.build import Built
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store
-from kubedrill.images.nodes.node_image import ENTRANCE
+from kubedrill.images.nodes.node_image import PROXY_PROGRAM
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.files import tar_of
@@ -28,7 +28,7 @@ from kubedrill.providers.files import tar_of
 # No registry has this name, so nobody else's image can take the place of this one.
 IMAGE = "kubedrill.local/pod"
 # Shell script that copies the mounted store to the directory $1.
-_COPY = """
+_COPY_STORE = """
 set -eu
 mkdir -p "$1"
 cp -a /store/. "$1/"
@@ -40,8 +40,8 @@ found=$(find "$1" -type c | head -n 3)
 
 def name(node_image: str, store: str, compiler: str) -> str:
     """Return the image's name, whose tag is a hash of the node image, the store and the proxy."""
-    proxy_address = components.key(components.load(ENTRANCE), compiler)
-    return f"{IMAGE}:{digest.content_address(node_image, store, proxy_address, _COPY)}"
+    proxy_address = components.key(components.load(PROXY_PROGRAM), compiler)
+    return f"{IMAGE}:{digest.content_address(node_image, store, proxy_address, _COPY_STORE)}"
 
 
 def names(suite: rootfs.Suite, compiler: str) -> list[str]:
@@ -59,14 +59,14 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
     tag = name(built.node_image, built.store.volume, compiler)
     if docker.has_image(tag):
         return tag
-    proxy = components.build(ENTRANCE, compiler, say) / ENTRANCE
+    proxy = components.build(PROXY_PROGRAM, compiler, say) / PROXY_PROGRAM
     say("building the image of nodes that are pods")
-    proxy_tar = tar_of({f"usr/local/bin/{ENTRANCE}": (proxy.read_bytes(), 0o755)})
+    proxy_tar = tar_of({f"usr/local/bin/{PROXY_PROGRAM}": (proxy.read_bytes(), 0o755)})
     # Copy the store inside a container of the node image. `keep` commits that container as the new
     # image.
     result, _ = docker.run_once(
         built.node_image,
-        ["sh", "-c", _COPY, "sh", f"{STORES}/{built.store.kubernetes}"],
+        ["sh", "-c", _COPY_STORE, "sh", f"{STORES}/{built.store.kubernetes}"],
         host={"binds": [f"{built.store.volume}:/store:ro"]},
         labels={BUILDER: "pod"},
         archives=[("/", proxy_tar)],
@@ -82,3 +82,7 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
             ],
         )
     return tag
+
+
+# Name of earlier releases.
+ENTRANCE = PROXY_PROGRAM

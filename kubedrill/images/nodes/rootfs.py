@@ -72,7 +72,7 @@ class Suite:
     image: str = ""
 
 
-def recipe() -> Path:
+def package_list_file() -> Path:
     """Return the path of the list of packages."""
     return paths.repository() / "images" / "packages.txt"
 
@@ -307,7 +307,7 @@ def key(suite: Suite, extra: Sequence[str] = ()) -> str:
     return digest.content_address(
         suite.distribution,
         suite.codename,
-        *packages(recipe().read_text()),
+        *packages(package_list_file().read_text()),
         *extra,
         *processor.mark(),
         *script,
@@ -331,7 +331,7 @@ def build(
         extra: packages in addition to the list.
         hooks: further arguments for mmdebstrap.
     """
-    wanted = [*packages(recipe().read_text()), *extra]
+    wanted = [*packages(package_list_file().read_text()), *extra]
     if suite.image:
         origin = f"the image {suite.image}"
     else:
@@ -353,7 +353,7 @@ def _install_in_image(
 ) -> None:
     """Write a tar with the files of the distribution's image and the wanted packages."""
     try:
-        image = workshop.image(Docker(), say, suite.image)
+        image = workshop.ensure_image(Docker(), say, suite.image)
     except BuildFailed as error:
         raise BaseFailed(error.what, evidence=error.evidence, todo=error.todo) from error
     # base.sh gets the image's name with its digest.
@@ -407,17 +407,7 @@ def bootstrap(
     log = paths.state() / "build-rootfs.log"
     # apt tells the deb822 format from the one-line format by the file's suffix.
     sources = target.parent / ("node.sources" if "Suites:" in suite.sources else "node.list")
-    command = [
-        "mmdebstrap",
-        "--variant=minbase",
-        f"--include={','.join(wanted)}",
-        *hooks,
-        "--aptopt=Acquire::Languages none",
-        f"--extract-hook={REMOVE_MANUALS_HOOK}",
-        *MERGED_USR_ARGUMENTS.get(suite.codename, []),
-        suite.codename,
-        str(target),
-    ]
+    command = _format_mmdebstrap_command(suite, target, wanted, hooks)
     if suite.sources:
         command.append(str(sources))
     try:
@@ -432,6 +422,22 @@ def bootstrap(
                 "check that `apt-get update` works, then build again: invoke build",
             ],
         ) from error
+
+
+def _format_mmdebstrap_command(
+    suite: Suite, target: Path, package_names: Sequence[str], hooks: Sequence[str]
+) -> list[str]:
+    return [
+        "mmdebstrap",
+        "--variant=minbase",
+        f"--include={','.join(package_names)}",
+        *hooks,
+        "--aptopt=Acquire::Languages none",
+        f"--extract-hook={REMOVE_MANUALS_HOOK}",
+        *MERGED_USR_ARGUMENTS.get(suite.codename, []),
+        suite.codename,
+        str(target),
+    ]
 
 
 def _parse_os_release(text: str) -> Mapping[str, str]:
@@ -452,6 +458,7 @@ def _does_ubuntu_archive_respond() -> bool:
 
 
 # Names of earlier releases.
+recipe = package_list_file
 MERGED = MERGED_USR_ARGUMENTS
 NO_MANUALS = REMOVE_MANUALS_HOOK
 own_sources = read_host_apt_sources

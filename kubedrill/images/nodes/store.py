@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
-from kubedrill._renamed import moved_names, old_parameters
+from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.config import parts as node_parts
 from kubedrill.config import versions
 from kubedrill.config.parts import NodePart
@@ -139,9 +139,12 @@ class Programs:
     policies: Path
     is_static: bool = field(default=True, kw_only=True)
 
-    def of_nodes(self) -> dict[str, Path]:
+    def list_node_binaries(self) -> dict[str, Path]:
         """Return kubeadm, kubelet and kubectl: {name: file on this host}."""
         return {program: self.kubernetes / program for program in NODE_BINARIES}
+
+    # Name of earlier releases.
+    of_nodes = OldName("list_node_binaries")
 
 
 def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
@@ -424,7 +427,7 @@ def plan(
     registry = "registry.k8s.io"
     firewall = bases["firewall"]
     kubeadm = programs.kubernetes / "kubeadm"
-    kubeadm_images = workshop.output(
+    kubeadm_images = workshop.run_binary(
         kubeadm, "config", "images", "list", "--kubernetes-version", version
     )
     sandbox = find_sandbox_image(kubeadm_images.split())

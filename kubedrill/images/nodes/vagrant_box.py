@@ -128,7 +128,7 @@ def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt"
         (images / name).read_text()
         for name in ("box.sh", "box-initramfs.conf", "box-initramfs.modules")
     ]
-    trees = [digest.of_tree(images / "files"), digest.of_tree(images / "box")]
+    trees = [digest.hash_tree(images / "files"), digest.hash_tree(images / "box")]
     settings = [grub_script(), *_GRUB_MODULES, str(DISK_GIB)]
     if kind != "libvirt":
         settings.append(kind)

@@ -106,7 +106,7 @@ def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None])
     for path, sha256 in pin.files.items():
         packages += [path, sha256]
     archive_url = _ARCHIVE_URL.search(sources())
-    if archive_url and workshop.has("apt-get", "dpkg-deb"):
+    if archive_url and workshop.has_tools("apt-get", "dpkg-deb"):
         shell.run(["sh", str(script), str(files), archive_url[1], *packages])
     else:
         # The empty URL makes the script use the container's own apt sources.

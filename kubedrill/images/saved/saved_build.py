@@ -64,7 +64,7 @@ class Description(BaseModel, frozen=True):
 def hash_recipes() -> str:
     """Return a hash of the directory images/, which has the scripts and pins that define nodes."""
     # Ignore the files that Finder and editors create when a user merely looks around.
-    return digest.of_tree(paths.repository() / "images", without=(".DS_Store", "*~", ".*.swp"))
+    return digest.hash_tree(paths.repository() / "images", without=(".DS_Store", "*~", ".*.swp"))
 
 
 def sha256(opened: Any) -> str:

@@ -188,7 +188,7 @@ class AvailableSources:
         if source == PACKAGES or (source == AUTO and self.reachable()):
             # Here and below, `choose` is called only to word the reason for the choice.
             choice = choose(source, reachable=True, built=())
-            yield from _with_versions(choice, [releases.of_packages(wanted)])
+            yield from _with_versions(choice, [releases.find_official_version(wanted)])
         if source in (AUTO, CONDA_FORGE):
             choice = choose(source, reachable=False, built=(), ready_made=True)
             yield from _with_versions(choice, releases.list_conda_forge_candidates(wanted))
@@ -198,7 +198,7 @@ class AvailableSources:
             if not versions.in_components(wanted):
                 go_toolchain.go_command(self.say)
             choice = choose(source, reachable=False, built=())
-            yield from _with_versions(choice, [releases.of_modules(wanted)])
+            yield from _with_versions(choice, [releases.find_compilable_version(wanted)])
 
     def _approximate_choices(self, wanted: str, source: str) -> Iterator[SourceChoice]:
         """Yield the exact version, then another patch version, then the newest tested version."""
@@ -227,9 +227,9 @@ class AvailableSources:
         if not versions.support_ended(built_choice.version()):
             return False
         if wanted == DEFAULT:
-            offered = releases.default_of_packages()
+            offered = releases.find_official_default()
         else:
-            offered = releases.previous_of_packages()
+            offered = releases.find_official_previous()
         return offered is not None and not versions.support_ended(offered)
 
 

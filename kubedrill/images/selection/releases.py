@@ -8,7 +8,7 @@ source is asked.
 version to upgrade from). If a source offers nothing better, DEFAULT and PREVIOUS fall back to the
 exact versions in `versions.FIXED`.
 
-The `of_*` functions return an exact version such as '1.34.3', or None if the source lacks the
+The `find_*` functions return an exact version such as '1.34.3', or None if the source lacks the
 version. They return a minor version such as '1.37' if they mean the patch release that
 images/components pins for it; `versions.parse` converts to that form.
 """
@@ -23,22 +23,22 @@ from kubedrill.images.compiled import kubernetes_modules
 from kubedrill.images.prebuilt import conda_forge, official_packages
 
 
-def of_packages(wanted: str) -> str | None:
+def find_official_version(wanted: str) -> str | None:
     """Return the version to download from the official sites.
 
     An exact version is assumed to exist there, and is not checked.
     """
     if wanted == DEFAULT:
-        return default_of_packages() or versions.FIXED[DEFAULT]
+        return find_official_default() or versions.FIXED[DEFAULT]
     if wanted == PREVIOUS:
-        return previous_of_packages() or versions.FIXED[PREVIOUS]
+        return find_official_previous() or versions.FIXED[PREVIOUS]
     if versions.is_exact(wanted):
         return wanted
     patch = official_packages.newest_patch(wanted)
     return versions.parse(patch) if patch else versions.in_components(wanted)
 
 
-def default_of_packages() -> str | None:
+def find_official_default() -> str | None:
     """Return the official sites' newest release among the minor versions in images/components.
 
     A mirror may have only some of them, or none.
@@ -49,9 +49,9 @@ def default_of_packages() -> str | None:
     return None
 
 
-def previous_of_packages() -> str | None:
+def find_official_previous() -> str | None:
     """Return the official sites' newest release of the minor version before their default."""
-    default = default_of_packages()
+    default = find_official_default()
     if not default:
         return None
     minor = versions.minor_before(default)
@@ -61,7 +61,7 @@ def previous_of_packages() -> str | None:
     return versions.parse(patch) if patch else None
 
 
-def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
+def find_conda_forge_version(wanted: str, *, ask: bool = True) -> str | None:
     """Return the version that conda-forge has.
 
     Args:
@@ -88,7 +88,7 @@ def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
 
 def list_conda_forge_candidates(wanted: str) -> list[str]:
     """Return the versions to try from conda-forge: the best, then the fallback of FIXED, if any."""
-    candidates = [of_conda_forge(wanted)]
+    candidates = [find_conda_forge_version(wanted)]
     if versions.FIXED.get(wanted) in conda_forge.pinned_releases():
         candidates.append(versions.FIXED[wanted])
     return [version for version in dict.fromkeys(candidates) if version]
@@ -107,7 +107,7 @@ def list_conda_forge_versions(*, ask: bool = True) -> list[str]:
     return sorted({*listed, *conda_forge.pinned_releases()}, key=number)
 
 
-def of_modules(wanted: str) -> str | None:
+def find_compilable_version(wanted: str) -> str | None:
     """Return the version that can be compiled from Go modules.
 
     An exact version is not checked, so its download may fail later.
@@ -153,5 +153,8 @@ def _highest(releases: Iterable[str]) -> str | None:
 
 
 # Names of earlier releases.
+of_modules = find_compilable_version
+of_conda_forge = find_conda_forge_version
+of_packages = find_official_version
 has_next = is_next_minor_available
 ready_made = list_conda_forge_versions

@@ -198,7 +198,7 @@ def _compiled_part(name: str, kubernetes: str) -> NodePart:
         address = digest.content_address(inputs, *processor.mark())
         return NodePart(name, kubernetes, COMPILED, address)
     go_component = components.load(name)
-    address = digest.content_address(digest.of_tree(go_component.folder), *processor.mark())
+    address = digest.content_address(digest.hash_tree(go_component.folder), *processor.mark())
     version = go_component.version.removeprefix("v")
     changed_modules = tuple(sorted(go_component.changed))
     return NodePart(name, version, COMPILED, address, changed_modules)
