@@ -61,7 +61,7 @@ def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None
                 "the active node loses its power", Harm.POWER, active_node, is_limited=has_standby
             )
         # Also kill a control plane, unless the active node was one.
-        if active_node not in [lab.node(server).name for server in layout.planes]:
+        if active_node not in [lab.node(server).name for server in layout.control_planes]:
             check.play("a control plane loses its power", Harm.POWER, check.active_server())
     if Harm.API_STOPS in harms:
         check.play("an API server stops", Harm.API_STOPS, check.active_server())

@@ -8,7 +8,7 @@ broken API server.
 
 A "cause" is a sentence for the user, of the form "FILE:LINE: problem; fix". `place` and
 `locate(SETTING)` give that FILE:LINE. An `Instance` is keepalived's VRRP instance on one node, and
-`layout.planes` are the control planes behind the set-up.
+`layout.control_planes` are the control planes behind the set-up.
 
 A slow etcd fails the health checks of all nodes at the same time. So any advice for a quicker or
 deeper check comes with a safeguard: for keepalived a weight, so that some node keeps the address;
@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from kubedrill.endpoints.layout import Layout
-from kubedrill.endpoints.proxies import ASKS_ETCD, HealthCheck, Proxy
+from kubedrill.endpoints.proxies import PATH_THAT_NEEDS_ETCD, HealthCheck, Proxy
 from kubedrill.endpoints.syntax import NGINX
 from kubedrill.endpoints.vrrp import Instance, TrackedScript
 
@@ -35,6 +35,8 @@ _EXPLAINING_SHARE = 0.6
 _PROBE_TIMEOUT = 1
 # The VRRP priority of an address's owner. No weight lowers it.
 _OWNER_PRIORITY = 255
+# If a slow check needs more failures than this, the cause points to `fall`, not to the interval.
+_USUAL_FALL = 3
 # The lowest weight that keepalived accepts.
 _MIN_WEIGHT = -253
 # Seconds. Checks that take longer than this to detect a failure get advice on how to be quicker.
@@ -95,8 +97,12 @@ class FailoverTime:
 
 def list_faults(layout: Layout) -> dict[str, Harm]:
     """Return the FAULTS that apply to a set-up: some need a proxy, or a floating address."""
-    needed_parts = {Harm.PROXY_DIES: layout.proxy, Harm.CUT_OFF: layout.floating}
-    return {name: harm for name, harm in FAULTS.items() if needed_parts.get(harm, True)}
+    impossible_harms = set()
+    if not layout.proxy:
+        impossible_harms.add(Harm.PROXY_DIES)
+    if not layout.floating:
+        impossible_harms.add(Harm.CUT_OFF)
+    return {name: harm for name, harm in FAULTS.items() if harm not in impossible_harms}
 
 
 def list_causes(layout: Layout) -> list[str]:
@@ -105,8 +111,8 @@ def list_causes(layout: Layout) -> list[str]:
     for harm in list_faults(layout).values():
         causes += [time.cause for time in predict(layout, harm)]
     if layout.floating:
-        causes.append(explain_holders(layout))
-    causes += explain_reunion(layout) + explain_stall(layout)
+        causes.append(explain_multiple_holders(layout))
+    causes += explain_outage_after_partition(layout) + explain_slow_etcd_outage(layout)
     return [cause for cause in dict.fromkeys(causes) if cause not in ("", UNKNOWN)]
 
 
@@ -116,53 +122,63 @@ def predict(layout: Layout, harm: Harm) -> list[FailoverTime]:
     times = []
     # The node with the highest priority holds the address at first.
     holder = max(instances, key=lambda node: instances[node].priority, default="")
-    if holder and _must_move(layout, harm):
-        times.append(_predict_move(layout, holder, harm))
-    # Does the proxy lose an API server? A partition isolates the holder, which matters only if that
-    # is a control plane. The death of the proxy harms no API server; all other faults do.
-    hits_server = holder in layout.planes if harm is Harm.CUT_OFF else harm is not Harm.PROXY_DIES
-    if layout.proxy and hits_server:
-        times.append(_predict_removal(layout.proxy, harm))
+    if holder and _must_move_address(layout, harm):
+        times.append(_predict_address_move(layout, holder, harm))
+    if layout.proxy and _harms_api_server(layout, holder, harm):
+        times.append(_predict_server_removal(layout.proxy, harm))
     # If neither program reacts to this fault, there is no recovery.
     return times or [FailoverTime(math.inf)]
+
+
+def _harms_api_server(layout: Layout, holder: str, harm: Harm) -> bool:
+    """Return whether a fault takes an API server away from the proxy."""
+    if harm is Harm.CUT_OFF:  # a partition isolates the holder
+        return holder in layout.control_planes
+    return harm is not Harm.PROXY_DIES
 
 
 def explain(layout: Layout, failover: SlowFailover) -> list[str]:
     """Return the causes whose predictions agree with a slow failover, or UNKNOWN."""
     times = []
+    most_of_outage = _EXPLAINING_SHARE * failover.failing
     # keepalived is a suspect only if the address moved late in the outage, or not at all.
-    is_late = failover.moved is None or failover.moved >= _EXPLAINING_SHARE * failover.failing
-    if failover.was_holder and _must_move(layout, failover.harm) and is_late:
-        move = _predict_move(layout, failover.node, failover.harm)
+    is_late = failover.moved is None or failover.moved >= most_of_outage
+    if failover.was_holder and _must_move_address(layout, failover.harm) and is_late:
+        move = _predict_address_move(layout, failover.node, failover.harm)
         # Drop a prediction of "never" if the address did move.
         if failover.moved is None or move.seconds != math.inf:
             times.append(move)
-    if layout.proxy and failover.harm is not Harm.PROXY_DIES and failover.node in layout.planes:
-        times.append(_predict_removal(layout.proxy, failover.harm))
-    causes = [
-        time.cause for time in times if (time.seconds or 0) >= _EXPLAINING_SHARE * failover.failing
-    ]
-    return list(filter(None, causes)) or [UNKNOWN]
+    if (
+        layout.proxy
+        and failover.harm is not Harm.PROXY_DIES
+        and failover.node in layout.control_planes
+    ):
+        times.append(_predict_server_removal(layout.proxy, failover.harm))
+    causes = []
+    for time in times:
+        if time.cause and (time.seconds or 0) >= most_of_outage:
+            causes.append(time.cause)
+    return causes or [UNKNOWN]
 
 
-def explain_holders(layout: Layout) -> str:
+def explain_multiple_holders(layout: Layout) -> str:
     """Return why several nodes hold the address although no network fault is active, or UNKNOWN."""
     first, *others = layout.instances.values()
     for other in others:
-        # `shared` has the settings that must be equal on all nodes, such as virtual_router_id.
-        for setting, value in first.shared.items():
-            if other.shared[setting] != value:
+        # These settings, such as virtual_router_id, must be equal on all nodes.
+        for setting, value in first.shared_settings.items():
+            if other.shared_settings[setting] != value:
                 places = f"{first.block.locate(setting)} and {other.block.locate(setting)}"
                 return f"{places} differ in {setting}, so they ignore each other; make it equal"
         if bool(first.peers) != bool(other.peers):
             return f"only one of {first.block.place} and {other.block.place} has unicast_peer"
     for instance in (first, *others):
-        if instance.peers and len(set(instance.peers) - {instance.source}) < len(others):
+        if instance.peers and len(set(instance.peers) - {instance.own_address}) < len(others):
             return f"{instance.block.locate('unicast_peer')}: unicast_peer lacks a node; list all"
     return UNKNOWN
 
 
-def explain_reunion(layout: Layout) -> list[str]:
+def explain_outage_after_partition(layout: Layout) -> list[str]:
     """Return why clients may lose the address when a partition with two holders ends."""
     for instance in layout.instances.values():
         if not instance.announces_again:
@@ -171,23 +187,27 @@ def explain_reunion(layout: Layout) -> list[str]:
     return []
 
 
-def explain_stall(layout: Layout) -> list[str]:
+def explain_slow_etcd_outage(layout: Layout) -> list[str]:
     """Return the settings by which a slow etcd takes all servers or all holders away."""
     proxy = layout.proxy
     causes = []
     reason = "a slow etcd fails this check on all nodes"
-    if proxy and proxy.check and proxy.check.asks_etcd and not proxy.has_last_resort:
+    if proxy and proxy.check and proxy.check.needs_etcd and not proxy.has_last_resort:
         causes.append(f"{proxy.locate('httpchk')}: {reason}{_advise_last_resort(proxy)}")
     first_instance = next(iter(layout.instances.values()), None)
     scripts = first_instance.scripts if first_instance else ()
     for script in scripts:
-        if ASKS_ETCD.search(script.text) and not script.weight and not script.is_opaque:
+        if (
+            PATH_THAT_NEEDS_ETCD.search(script.text)
+            and not script.weight
+            and not script.is_unpredictable
+        ):
             fix = f"set {_advise_weight(layout, [])}"
             causes.append(f"{script.block.place}: {reason}, and none keeps the address; {fix}")
     return causes
 
 
-def _must_move(layout: Layout, harm: Harm) -> bool:
+def _must_move_address(layout: Layout, harm: Harm) -> bool:
     """Return whether recovery from a fault requires the floating address to move.
 
     It does not if only an API server fails and there is a proxy, which can use another server.
@@ -195,26 +215,30 @@ def _must_move(layout: Layout, harm: Harm) -> bool:
     return layout.proxy is None or harm not in (Harm.API_STOPS, Harm.API_HANGS)
 
 
-def _predict_move(layout: Layout, holder: str, harm: Harm) -> FailoverTime:
+def _predict_address_move(layout: Layout, holder: str, harm: Harm) -> FailoverTime:
     """Return when another node takes the address."""
     instance = layout.instances[holder]
     if harm in (Harm.POWER, Harm.CUT_OFF):
-        adverts = f"3 missed adverts, {instance.advert:g} s apart, take {3 * instance.advert:g} s"
+        interval = instance.advert_seconds
+        adverts = f"3 missed adverts, {interval:g} s apart, take {3 * interval:g} s"
         cause = f"{instance.block.locate('advert_int')}: {adverts}; set `advert_int 1`"
-        return FailoverTime(instance.takeover, cause if instance.advert > 1 else "")
+        return FailoverTime(instance.takeover_seconds, cause if interval > 1 else "")
     # The node itself is alive, so only a check can move the address. Some checks cannot be
     # predicted: a tracked process or file, or a script that waits or restarts programs.
-    if instance.tracks_more or any(script.is_opaque for script in instance.scripts):
+    if instance.tracks_process_or_file or any(
+        script.is_unpredictable for script in instance.scripts
+    ):
         return FailoverTime(None)
     scripts = [script for script in instance.scripts if _detects_fault(script, layout.proxy, harm)]
     if scripts:
-        return _predict_checks(layout, holder, scripts, harm)
+        return _predict_move_by_scripts(layout, holder, scripts, harm)
     return FailoverTime(math.inf, _explain_missing_check(layout, instance))
 
 
 def _explain_missing_check(layout: Layout, instance: Instance) -> str:
     """Return the cause for a keepalived that has no check for the failed program."""
-    if proxy := layout.proxy:
+    proxy = layout.proxy
+    if proxy:
         unchecked = f"the proxy on port {proxy.port}"
         command = f"/usr/bin/pgrep -x {proxy.program}"
     else:
@@ -237,7 +261,7 @@ def _detects_fault(script: TrackedScript, proxy: Proxy | None, harm: Harm) -> bo
     return bool(words & {proxy.program, str(proxy.port)}) or str(proxy.server_port) not in words
 
 
-def _predict_checks(
+def _predict_move_by_scripts(
     layout: Layout, holder: str, scripts: Sequence[TrackedScript], harm: Harm
 ) -> FailoverTime:
     """Return when the holder's failing scripts make another node take the address."""
@@ -246,22 +270,24 @@ def _predict_checks(
     checks = f"{script.fall} failed checks, {script.interval:g} s apart,"
     seconds = script.fall * script.interval
     if harm is Harm.API_HANGS:
-        # Each check now blocks for `patience` seconds, and keepalived skips the runs in between.
-        checks += f" that wait {script.patience:g} s each,"
-        seconds = seconds * math.ceil(script.patience / script.interval) + script.patience
-    # A script's timeout defaults to its interval. Without a proxy, it must find a hung server.
+        # Each check now blocks until its timeout, and keepalived skips the runs in between.
+        checks += f" that wait {script.hang_timeout:g} s each,"
+        seconds = seconds * math.ceil(script.hang_timeout / script.interval) + script.hang_timeout
+    # The advice shortens the interval, to which the timeout defaults, so it names a timeout too.
+    # Without a proxy, the script itself must detect a hung server, so the timeout is short.
     timeout = script.timeout if layout.proxy else 1
     is_slow = seconds > _SLOW_SCRIPT_SECONDS
     quicker_settings = ["interval 1", f"timeout {timeout:g}", "fall 3"] if is_slow else []
     fix = f"set {_advise_weight(layout, quicker_settings)}"
     others = [other for node, other in layout.instances.items() if node != holder]
-    if reason := _explain_useless_weight(instance, others, scripts):
+    reason = _explain_useless_weight(instance, others, scripts)
+    if reason:
         return FailoverTime(math.inf, f"{reason}; {fix}")
-    place = script.block.locate("fall" if script.fall > 3 else "interval")
+    place = script.block.locate("fall" if script.fall > _USUAL_FALL else "interval")
     cause = f"{place}: {checks} take {seconds:g} s; {fix}" if quicker_settings else ""
     # A weighted script only lowers the priority, so a peer takes over after its usual timeout. An
     # unweighted script makes the node give up the address.
-    handover = instance.takeover if script.weight else instance.advert
+    handover = instance.takeover_seconds if script.weight else instance.advert_seconds
     return FailoverTime(seconds + handover, cause)
 
 
@@ -293,7 +319,7 @@ def _advise_weight(layout: Layout, settings: Sequence[str]) -> str:
     priorities = [instance.priority for instance in instances]
     # Large enough to drop the highest priority 10 below the lowest.
     weight = max(min(priorities) - max(priorities) - 10, _MIN_WEIGHT)
-    changes = [_quote([*settings, f"weight {weight}"])]
+    changes = [_quote_settings([*settings, f"weight {weight}"])]
     if not all(instance.preempts for instance in instances):
         changes.append("remove `nopreempt`")
     if _OWNER_PRIORITY in priorities:
@@ -303,14 +329,14 @@ def _advise_weight(layout: Layout, settings: Sequence[str]) -> str:
     return "; ".join(changes)
 
 
-def _predict_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
+def _predict_server_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
     """Return when a proxy stops losing requests to a broken API server."""
     hangs = harm is Harm.API_HANGS
     if len(proxy.servers) == 1:
         return FailoverTime(math.inf, f"{proxy.place}: this is the only API server; list all")
-    fails_quickly = harm is Harm.API_STOPS or proxy.connect < _PROBE_TIMEOUT
+    fails_quickly = harm is Harm.API_STOPS or proxy.connect_timeout < _PROBE_TIMEOUT
     # No request is lost if the proxy retries another server before the client gives up.
-    if proxy.tries_next and fails_quickly and not hangs:
+    if proxy.tries_next_server and fails_quickly and not hangs:
         return FailoverTime(0)
     if proxy.program == NGINX:
         return FailoverTime(math.inf, _explain_nginx(proxy, hangs=hangs))
@@ -325,7 +351,7 @@ def _predict_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
 
 def _explain_nginx(proxy: Proxy, *, hangs: bool) -> str:
     """Return why nginx keeps losing requests to a broken API server."""
-    if not proxy.tries_next:
+    if not proxy.tries_next_server:
         return f"{proxy.locate('proxy_next_upstream')}: nginx never retries"
     if hangs:
         return f"{proxy.place}: nginx checks no server, and a hung one still connects"
@@ -336,21 +362,21 @@ def _explain_nginx(proxy: Proxy, *, hangs: bool) -> str:
 def _predict_health_checks(proxy: Proxy, check: HealthCheck, harm: Harm) -> FailoverTime:
     """Return when HAProxy's checks take a broken API server out."""
     # Each failed check takes no time if the port is closed, and a timeout if nothing responds.
-    waits = {Harm.API_STOPS: 0, Harm.API_HANGS: check.hang_timeout}
-    wait = waits.get(harm, check.timeout)
+    waits_by_harm = {Harm.API_STOPS: 0, Harm.API_HANGS: check.hang_timeout}
+    wait = waits_by_harm.get(harm, check.timeout)
     # The worst case: a full interval until the first check, then `fall` checks in a row.
-    seconds = check.interval + (check.fall - 1) * check.retry + check.fall * wait
+    seconds = check.interval + (check.fall - 1) * check.retry_interval + check.fall * wait
     checks = f"{check.fall} failed checks, {check.interval:g} s apart,"
     if wait:
         checks += f" that wait {wait:g} s each,"
-    place = proxy.locate("fall" if check.fall > 3 else "inter")
+    place = proxy.locate("fall" if check.fall > _USUAL_FALL else "inter")
     settings = ["inter 1s fall 2"]
     # A wait other than `check.timeout` comes from the setting `timeout check`.
     if wait > 2 and wait != check.timeout:
         place = proxy.locate("timeout check")
         settings.append("timeout check 2s")
-    fix = f"set {_quote(settings)}"
-    if check.asks_etcd:
+    fix = f"set {_quote_settings(settings)}"
+    if check.needs_etcd:
         fix += _advise_last_resort(proxy)
     cause = f"{place}: {checks} take up to {seconds:g} s; {fix}"
     return FailoverTime(seconds, cause if seconds > _SLOW_HEALTH_CHECK_SECONDS else "")
@@ -365,5 +391,5 @@ def _advise_last_resort(proxy: Proxy) -> str:
     return fix if proxy.has_backups else f"{fix}, and set `option allbackups`"
 
 
-def _quote(settings: Sequence[str]) -> str:
+def _quote_settings(settings: Sequence[str]) -> str:
     return ", ".join(f"`{setting}`" for setting in settings)

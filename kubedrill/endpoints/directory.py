@@ -23,7 +23,7 @@ DEFAULT = "default"
 NAMES = (DEFAULT, "kubeadm", "keepalived", "kubespray")
 SHIPPED = Path(__file__).parent / "setups"
 # Advice for error messages.
-GUIDE = "see docs/test-your-load-balancer.md"
+SEE_THE_GUIDE = "see docs/test-your-load-balancer.md"
 _MAX_ENTRIES = 200
 _MAX_FILE_KIB = 256
 # Matches {{ x }}, {% or <name> in a line, unless a comment or a quote begins before it.
@@ -36,14 +36,14 @@ class SetUp:
 
     Args:
         name: the value of `--endpoint`.
-        of_nodes: one set of files for each node that has its own keepalived.conf.
+        files_of_nodes: one set of files for each node that has its own keepalived.conf.
         common: the files for all other nodes; may be empty.
         unused: the paths of files that no configuration refers to. They are not copied to nodes.
     """
 
     name: str
     directory: Path
-    of_nodes: tuple[Files, ...]
+    files_of_nodes: tuple[Files, ...]
     common: Files
     unused: tuple[str, ...]
 
@@ -51,11 +51,11 @@ class SetUp:
 def read(name: str) -> SetUp:
     """Return the set-up that `--endpoint` names: one of NAMES, or the path of a directory."""
     if not name:
-        raise InvalidSpec("--endpoint is empty", todo=[GUIDE])
+        raise InvalidSpec("--endpoint is empty", todo=[SEE_THE_GUIDE])
     directory = SHIPPED / name if name in NAMES else Path(name).expanduser()
     try:
         if directory.is_dir():
-            return _read(name, directory)
+            return _read_directory(name, directory)
         if directory.exists():
             todo = [f"name its directory: --endpoint {directory.absolute().parent}"]
             raise InvalidSpec(f"--endpoint takes a directory, and {name} is a file", todo=todo)
@@ -64,24 +64,26 @@ def read(name: str) -> SetUp:
     # `nearest` suggests a similar name, if there is one.
     raise InvalidSpec(
         f"there is no set-up or directory '{name}'{nearest(name, NAMES)}",
-        todo=[GUIDE],
+        todo=[SEE_THE_GUIDE],
     )
 
 
-def _read(name: str, directory: Path) -> SetUp:
+def _read_directory(name: str, directory: Path) -> SetUp:
     paths = _list_paths(directory)
-    parts = SetUpParts({path: _peek(directory / path) for path in paths})
+    parts = SetUpParts({path: _read_start(directory / path) for path in paths})
     # Without keepalived there is a single set of files, which gets the key ''.
-    keepalived_files = parts.list_keepalived() or [""]
+    keepalived_files = parts.list_keepalived_files() or [""]
     files_by_node = {
-        keepalived: _read_files(directory, parts.collect(keepalived))
+        keepalived: _read_files(directory, parts.collect_node_files(keepalived))
         for keepalived in keepalived_files
     }
-    used_paths = {source.path for files in files_by_node.values() for source in files.values()}
+    used_paths: set[str] = set()
+    for files in files_by_node.values():
+        used_paths.update(source.path for source in files.values())
     parts.require_used(used_paths)
     if not used_paths:
         names = ", ".join(MAIN_FILES.values())
-        raise InvalidSpec(f"{name} has none of these files: {names}", todo=[GUIDE])
+        raise InvalidSpec(f"{name} has none of these files: {names}", todo=[SEE_THE_GUIDE])
     # A keepalived.conf is for all nodes if its path has no word that could name a node.
     for_all_nodes = [
         keepalived for keepalived in keepalived_files if not list_node_words(keepalived)
@@ -110,7 +112,7 @@ def _list_paths(directory: Path) -> list[str]:
     return sorted(paths)
 
 
-def _peek(file: Path) -> str:
+def _read_start(file: Path) -> str:
     """Return the start of a file as text, to recognize its type; '' if it is unreadable.
 
     Removing NUL characters makes UTF-16 recognizable, too.

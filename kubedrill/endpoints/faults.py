@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from kubedrill.endpoints.layout import CARD
+from kubedrill.endpoints.layout import NODE_INTERFACE
 from kubedrill.faults.model import ClusterView, Command, NodeHandle, Plan, Text, node_name
 from kubedrill.faults.network import Partition, drop_arriving, join_plans
 from kubedrill.faults.pods import RemoveStaticPod
@@ -59,7 +59,9 @@ def _match_senders(nodes: list[NodeHandle]) -> list[str]:
     """Return nftables conditions that match all packets sent by these nodes."""
     matches = []
     for node in nodes:
-        mac_address = node.run(["cat", f"/sys/class/net/{CARD}/address"], show=False).stdout.strip()
+        mac_address = node.run(
+            ["cat", f"/sys/class/net/{NODE_INTERFACE}/address"], show=False
+        ).stdout.strip()
         # Match the IP address, too: with use_vmac, keepalived sends from another MAC address.
         matches += [f"ether saddr {mac_address}", f"ip saddr {node.address}"]
     return matches

@@ -5,8 +5,9 @@ and a maintenance playbook or script (`--runbook`). Both may name real productio
 test must never contact.
 
 The rules do not depend on those files. They allow the cluster's own addresses and block everything
-else, including the host, its networks, and Docker's resolver. `rules` covers only the node's own
-processes; `lasting_rules` also covers pods, whose packets are forwarded.
+else, including the host, its networks, and Docker's resolver. The firewall for a load balancer
+covers only the node's own processes. The one for a runbook also covers pods, whose packets are
+forwarded.
 """
 
 from __future__ import annotations
@@ -14,17 +15,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from ipaddress import IPv4Network
 
-# The nftables tables of `rules` and of `lasting_rules`.
-TABLE = "inet kubedrill_guard"
-LASTING_TABLE = "inet kubedrill_runbook"
+# The nftables tables of the two firewalls.
+ENDPOINT_TABLE = "inet kubedrill_guard"
+RUNBOOK_TABLE = "inet kubedrill_runbook"
 # The kernel capabilities that these rules need: conntrack and routing expressions.
-NEEDS = ("nft_ct", "nft_rt")
+KERNEL_NEEDS = ("nft_ct", "nft_rt")
 DOCKER_RESOLVER = "127.0.0.11"
 # IGMP, VRRP with the authentication AH, and plain VRRP.
 _VRRP_PROTOCOLS = "2, 51, 112"
 
 
-def rules(nodes: Sequence[str], subnet: str, pods: str) -> str:
+def render_endpoint_rules(nodes: Sequence[str], subnet: str, pods: str) -> str:
     """Return the firewall for a load balancer configuration, as input for `nft -f`.
 
     Loading it again replaces the table.
@@ -34,31 +35,32 @@ def rules(nodes: Sequence[str], subnet: str, pods: str) -> str:
         subnet: the CIDR of the nodes' network.
         pods: the CIDR of the pod network.
     """
+    allowed_addresses = ", ".join(dict.fromkeys(nodes))
     return f"""\
-add table {TABLE}
-delete table {TABLE}
-table {TABLE} {{
+add table {ENDPOINT_TABLE}
+delete table {ENDPOINT_TABLE}
+table {ENDPOINT_TABLE} {{
   chain leaving {{
     type filter hook output priority filter; policy drop;
     ip daddr {DOCKER_RESOLVER} drop
-{_list_accepted(", ".join(dict.fromkeys(nodes)), subnet, pods)}
+{_render_accept_rules(allowed_addresses, subnet, pods)}
   }}
 }}
 """
 
 
-def lasting_rules(subnet: IPv4Network, pods: str, services: str) -> str:
+def render_runbook_rules(subnet: IPv4Network, pods: str, services: str) -> str:
     """Return the firewall for a runbook, as input for `nft -f`.
 
-    Unlike `rules`, it also filters pod traffic, and records each refused destination in the set
-    `blocked`. `subnet`, `pods` and `services` are the networks of nodes, pods and Services.
+    It also filters pod traffic, and records each refused destination in the set `blocked`.
+    `subnet`, `pods` and `services` are the networks of nodes, pods and Services.
     """
     # Allow the nodes' subnet, except .1 (the host) and .64 to .95 (the user's own containers).
     inside = f"{subnet[2]}-{subnet[63]}, {subnet[96]}-{subnet[254]}"
     return f"""\
-add table {LASTING_TABLE}
-delete table {LASTING_TABLE}
-table {LASTING_TABLE} {{
+add table {RUNBOOK_TABLE}
+delete table {RUNBOOK_TABLE}
+table {RUNBOOK_TABLE} {{
   set blocked {{ type ipv4_addr . inet_service; flags dynamic; size 1024; }}
   chain refusing {{
     meta l4proto {{ tcp, udp }} add @blocked {{ ip daddr . th dport }}
@@ -66,7 +68,7 @@ table {LASTING_TABLE} {{
   }}
   chain inside {{
     ip daddr {DOCKER_RESOLVER} goto refusing
-{_list_accepted(inside, str(subnet), pods)}
+{_render_accept_rules(inside, str(subnet), pods)}
     ip daddr {subnet} tcp flags & ack == ack accept comment "a late response to a probe"
     ip saddr {pods} udp dport 53 reject comment "CoreDNS asks its upstream without any runbook"
     ip daddr {services} reject comment "kube-proxy does not know the Service yet"
@@ -78,7 +80,7 @@ table {LASTING_TABLE} {{
 """
 
 
-def _list_accepted(inside: str, subnet: str, pods: str) -> str:
+def _render_accept_rules(inside: str, subnet: str, pods: str) -> str:
     """Return the accept rules that both firewalls share. `inside` lists the allowed addresses."""
     # Service IPs need no rule, because these chains see packets after kube-proxy's DNAT. The last
     # rule lets a node that has just taken over the floating address reset unknown connections.

@@ -38,7 +38,7 @@ _REAL_ERROR = re.compile(r"(?i)unknown keyword|not found|missing|unexpected|unab
 _MAX_EVIDENCE_LINES = 6
 
 
-def require_possible(spec: ClusterSpec) -> None:
+def require_supported_cluster(spec: ClusterSpec) -> None:
     """Raise FaultRefused if `--endpoint` does not support this kind of cluster."""
     if spec.kind is not KINDS[CONTAINERS]:
         problem = f"--endpoint needs nodes that are containers, and these are {spec.kind.plural}"
@@ -49,7 +49,7 @@ def require_possible(spec: ClusterSpec) -> None:
         raise FaultRefused("hollow nodes need the cluster's own load balancer", todo=[FRESH])
 
 
-def quote(output: str, program: str, host: Host) -> list[str]:
+def clean_output(output: str, program: str, host: Host) -> list[str]:
     """Prepare a program's output for the user, as a list of lines.
 
     Passwords are hidden, and paths on the node are replaced with those in the user's directory.
@@ -107,54 +107,72 @@ class SwapEndpoint:
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the only plan. The old load balancer runs until all files have been validated."""
-        hosts = {cluster.node(host.node).name: host for host in self.layout.hosts}
+        hosts = self._list_hosts(cluster)
         balancer = cluster.node(BALANCER).name
-        # If the set-up runs elsewhere than on the load balancer's node, every node needs the
-        # redirect to it. Add the remaining nodes as hosts without files.
-        if balancer not in hosts:
-            for key in (*self.cluster.spec.node_keys(), BALANCER):
-                hosts.setdefault(cluster.node(key).name, Host(key, files={}, instance=None))
-        others = [node for node in hosts if node != balancer]
         for node in hosts:
-            _require_unused(cluster.node(node), is_balancer=node == balancer)
-        start = node_files.start_script()
-        undo = {node: node_files.undo_script(self.layout, host) for node, host in hosts.items()}
-        # After the undo, close the connections to the API. Otherwise the kubelets would notice only
-        # at their next ping that the set-up is gone.
-        api = f"{self.layout.addresses.balancer}:{API_PORT}"
-        reconnect = f"ss --kill --tcp dst {api} >/dev/null 2>&1 || true"
+            _require_no_installed_proxy(cluster.node(node), is_balancer=node == balancer)
         haproxy_is_active = Command(balancer, ("systemctl", "is-active", "haproxy"))
+        are_running = [StateIs(node, "running") for node in hosts]
+        files_are_gone = [Command(node, ("test", "!", "-e", HOME)) for node in hosts]
         plan = Plan(
-            before=(*(StateIs(node, "running") for node in hosts), haproxy_is_active),
-            inject=(
-                Together(
-                    tuple(
-                        _PythonStep(node, self._copy_and_validate, host)
-                        for node, host in hosts.items()
-                    )
-                ),
-                Command.shell(balancer, start),
-                Together(tuple(Command.shell(node, start) for node in others)),
-            ),
-            undo=(
-                *(Command.shell(node, script) for node, script in undo.items()),
-                *(Command.shell(node, reconnect, until_boot=True) for node in others),
-            ),
-            healed=(
-                *(Command(node, ("test", "!", "-e", HOME)) for node in hosts),
-                haproxy_is_active,
-            ),
-            needs=tuple((balancer, need) for need in guard.NEEDS),
+            before=(*are_running, haproxy_is_active),
+            inject=self._list_install_steps(hosts, balancer),
+            undo=self._list_undo_steps(hosts, balancer),
+            healed=(*files_are_gone, haproxy_is_active),
+            needs=tuple((balancer, need) for need in guard.KERNEL_NEEDS),
         )
         return (plan,)
+
+    def _list_hosts(self, cluster: ClusterView) -> dict[str, Host]:
+        """Return the hosts that the installation changes, by the full names of their nodes."""
+        hosts = {cluster.node(host.node).name: host for host in self.layout.hosts}
+        # If the set-up runs elsewhere than on the load balancer's node, every node needs the
+        # redirect to it. Add the remaining nodes as hosts without files.
+        if cluster.node(BALANCER).name not in hosts:
+            for short_name in (*self.cluster.spec.node_keys(), BALANCER):
+                empty_host = Host(short_name, files={}, instance=None)
+                hosts.setdefault(cluster.node(short_name).name, empty_host)
+        return hosts
+
+    def _list_install_steps(
+        self, hosts: dict[str, Host], balancer: str
+    ) -> tuple[Together | Command, ...]:
+        """Return the steps that prepare all nodes, and then start the set-up."""
+        prepare_all = [
+            _PythonStep(node, self._copy_and_validate, host) for node, host in hosts.items()
+        ]
+        start_script = node_files.start_script()
+        start_balancer = Command.shell(balancer, start_script)
+        start_others = [Command.shell(node, start_script) for node in hosts if node != balancer]
+        # `Together` runs its steps in parallel.
+        return Together(tuple(prepare_all)), start_balancer, Together(tuple(start_others))
+
+    def _list_undo_steps(self, hosts: dict[str, Host], balancer: str) -> tuple[Command, ...]:
+        steps = []
+        for node, host in hosts.items():
+            steps.append(Command.shell(node, node_files.undo_script(self.layout, host)))
+        # Then close the connections to the API. Otherwise the kubelets would notice only at their
+        # next ping that the set-up is gone.
+        api = f"{self.layout.addresses.balancer}:{API_PORT}"
+        close_connections = f"ss --kill --tcp dst {api} >/dev/null 2>&1 || true"
+        for node in hosts:
+            if node != balancer:
+                # `until_boot` skips the step on a stopped node.
+                steps.append(Command.shell(node, close_connections, until_boot=True))
+        return tuple(steps)
 
     def _copy_and_validate(self, host: Host) -> None:
         """Copy files and binaries to a node, load its firewall, and validate the configuration."""
         node = self.cluster.node(host.node)
         node.run(["mkdir", HOME])
-        inside = [*(other.address for other in self.cluster.nodes), *self.layout.floating]
+        allowed_addresses = [
+            *(other.address for other in self.cluster.nodes),
+            *self.layout.floating,
+        ]
         subnet = str(self.layout.addresses.subnet)
-        firewall = guard.rules(inside, subnet, self.cluster.spec.pod_subnet)
+        firewall = guard.render_endpoint_rules(
+            allowed_addresses, subnet, self.cluster.spec.pod_subnet
+        )
         node.write(node_files.list_files(self.layout, host, firewall))
         if self.programs and host.files:
             node.send(self.programs, ARCHIVE)
@@ -165,13 +183,13 @@ class SwapEndpoint:
 
     def _check_files(self, program: str, host: Host) -> None:
         """Let a program check its files, and raise FaultRefused if it rejects them."""
-        check = node_files.command_of(program, host, only_check=True)
+        check = node_files.build_command(program, host, only_check=True)
         # keepalived 2.2.7 sends itself SIGTERM when it checks a script of another user.
         argv = ["env", "--ignore-signal=TERM", f"--chdir={FILES}", *ENVIRONMENT, *check]
         result = self.cluster.node(host.node).run(argv, check=False, timeout=60)
         if result.status == 0:
             return
-        lines = quote(result.output, program, host)
+        lines = clean_output(result.output, program, host)
         if program == KEEPALIVED and lines and not any(map(_REAL_ERROR.search, lines)):
             self.remarks.extend(f"keepalived says: {line}" for line in lines)
             return
@@ -184,7 +202,7 @@ class SwapEndpoint:
         raise FaultRefused(problem, evidence=lines[:_MAX_EVIDENCE_LINES], todo=todo)
 
 
-def _require_unused(node: Runs, *, is_balancer: bool) -> None:
+def _require_no_installed_proxy(node: Runs, *, is_balancer: bool) -> None:
     """Raise FaultRefused if the user has installed keepalived, nginx or HAProxy on a node."""
     script = "for unit in keepalived nginx; do systemctl cat $unit >/dev/null && echo $unit; done"
     if not is_balancer:

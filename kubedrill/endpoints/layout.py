@@ -3,11 +3,11 @@
 With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
 HAProxy, nginx or keepalived configuration, called a "set-up". Its files name the user's real
 machines. `arrange` chooses a cluster node for each machine, and "maps" the files: it rewrites their
-addresses, ports and network interfaces ("cards") to the cluster's. The result is a `Layout`.
+addresses, ports and network interfaces to the cluster's. The result is a `Layout`.
 
 `Files` are the files of one machine, a `Proxy` is their parsed HAProxy or nginx part, and an
-`Instance` their keepalived VRRP instance. A machine's "source" is its own IP address. A "place" is
-a position in the user's files, as FILE:LINE.
+`Instance` their keepalived VRRP instance. A "place" is a position in the user's files, as
+FILE:LINE.
 
 Safety does not depend on this module: the firewall of guard.py blocks any address that it misses.
 """
@@ -31,12 +31,12 @@ from kubedrill.kube.network import API_PORT, Addresses
 
 # Roles of nodes. A node's short name is its role and a number, such as 'worker-2'.
 BALANCER = "load-balancer"
-PLANE = "control-plane"
+CONTROL_PLANE = "control-plane"
 WORKER = "worker"
-# The network card of each node.
-CARD = "eth0"
+# The network interface of each node.
+NODE_INTERFACE = "eth0"
 # Placeholder addresses, for checking a set-up before a cluster exists.
-EXAMPLE = Addresses(IPv4Network("172.28.0.0/24"))
+EXAMPLE_ADDRESSES = Addresses(IPv4Network("172.28.0.0/24"))
 # Host numbers in the subnet that no node has. The range is for additional floating addresses. The
 # single number stands in for any machine that has no counterpart in the cluster.
 _SPARE_HOST_NUMBERS = range(41, 61)
@@ -46,8 +46,10 @@ _MAX_NODES = 5
 _SERVER = re.compile(r"(?m)((?:^|[;{])[ \t]*server[ \t]+[^;{\n]+)")
 # Addresses that name no machine, and are never mapped: 0.0.0.0, loopback, multicast and netmasks.
 _SPECIAL_ADDRESS = re.compile(r"(0|127|224|255)\.")
-# Group 1 is a name, an address (its dots may be escaped) or a port. Group 2 is an optional /PREFIX.
-_WORD = re.compile(r"(?<![\w.])(\w(?:[\w.-]|(?<=\d)\\\.(?=\d))*)(/\d{1,2}\b(?!/))?")
+# `word` is a name, an address (its dots may be escaped) or a port. `prefix` is as in /24.
+_WORD = re.compile(
+    r"(?<![\w.])(?P<word>\w(?:[\w.-]|(?<=\d)\\\.(?=\d))*)(?P<prefix>/\d{1,2}\b(?!/))?"
+)
 
 
 @dataclass(frozen=True)
@@ -86,7 +88,7 @@ class Layout:
     Args:
         port: the port on which the proxy listens after the mapping.
         floating: the mapped floating addresses, the API's first.
-        planes: the control planes to which the set-up can lead.
+        control_planes: the control planes to which the set-up can lead.
         mapping: lines for the user that say what was replaced, and what was assumed.
     """
 
@@ -96,7 +98,7 @@ class Layout:
     proxy: Proxy | None
     port: int = API_PORT
     floating: tuple[str, ...] = ()
-    planes: tuple[str, ...] = ()
+    control_planes: tuple[str, ...] = ()
     mapping: tuple[str, ...] = ()
 
     @property
@@ -121,23 +123,25 @@ class Layout:
     def needs(self) -> dict[str, int]:
         """The smallest cluster on which the set-up can run."""
         workers = sum(host.node.startswith(WORKER) for host in self.hosts)
-        planes = len(self.planes) if workers else max(len(self.planes), len(self.hosts))
+        planes = len(self.control_planes)
+        if not workers:  # the hosts are control planes or the load balancer's node
+            planes = max(planes, len(self.hosts))
         # A cluster with a load balancer has 3 or 5 control planes.
         return {"controlPlanes": 3 if planes <= 3 else 5, "workers": workers}
 
 
-def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> Layout:
+def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int = 1) -> Layout:
     """Choose nodes for a set-up, and map its files to the cluster's addresses.
 
     `workers` is the number of workers. It matters only if each worker gets a proxy on localhost.
     """
-    file_sets = [files for files in (*setup.of_nodes, setup.common) if files]
-    proxy = proxies.find(file_sets[0])
-    instance = vrrp.find(file_sets[0], proxy.binds if proxy else ())
+    file_sets = [files for files in (*setup.files_of_nodes, setup.common) if files]
+    proxy = proxies.find_api_proxy(file_sets[0])
+    instance = vrrp.find_api_instance(file_sets[0], proxy.binds if proxy else ())
     # The cluster node for each of the user's keepalived machines.
-    owners: dict[str, str] = {}
+    node_by_machine: dict[str, str] = {}
     if instance:
-        hosts, owners = _place_keepalived(file_sets, instance, proxy, bool(setup.common))
+        hosts, node_by_machine = _place_keepalived(file_sets, instance, proxy, bool(setup.common))
     elif proxy and proxy.is_local:
         hosts = [Host(f"{WORKER}-{number + 1}", file_sets[0], None) for number in range(workers)]
     else:
@@ -146,22 +150,11 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
     if len(servers) > _MAX_NODES or (instance and len(hosts) > _MAX_NODES):
         raise InvalidSpec(f"{setup.name} names more than {_MAX_NODES} API servers or peers")
 
-    planes = {server: f"{PLANE}-{number}" for number, server in enumerate(servers, 1)}
-    mapper = _Mapper(addresses, proxy, planes, owners)
+    planes = {server: f"{CONTROL_PLANE}-{number}" for number, server in enumerate(servers, 1)}
+    mapper = _Mapper(addresses, proxy, planes, node_by_machine)
     mapped_hosts = tuple(mapper.map_host(host) for host in hosts)
     port = mapper.ports.get(str(proxy.port), proxy.port) if proxy else API_PORT
 
-    lines = [
-        *_describe_hosts(hosts),
-        *mapper.lines,
-        *_describe_missing(hosts),
-        *_describe_assumptions(hosts),
-        *_describe_other_proxies(proxy, file_sets[1:]),
-    ]
-    if mapper.unmapped:
-        lines.append(f"not mapped, so nothing is there: {', '.join(sorted(mapper.unmapped))}")
-    if setup.unused:
-        lines.append(f"not used, since no file names them: {', '.join(setup.unused)}")
     return Layout(
         setup.name,
         addresses,
@@ -169,9 +162,31 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> L
         proxy,
         port=int(port),
         floating=tuple(mapper.floating.values()),
-        planes=tuple(planes.values()) or tuple(host.node for host in hosts),
-        mapping=tuple(lines),
+        control_planes=tuple(planes.values()) or tuple(host.node for host in hosts),
+        mapping=_describe_mapping(setup, hosts, mapper, proxy, file_sets),
     )
+
+
+def _describe_mapping(
+    setup: SetUp,
+    hosts: Sequence[Host],
+    mapper: _Mapper,
+    proxy: Proxy | None,
+    file_sets: Sequence[Files],
+) -> tuple[str, ...]:
+    """Return lines for the user on where the files run, and what was replaced or assumed."""
+    lines = [
+        *_describe_hosts(hosts),
+        *mapper.lines,
+        *_describe_missing_scripts(hosts),
+        *_describe_assumptions(hosts),
+        *_describe_other_proxies(proxy, file_sets[1:]),
+    ]
+    if mapper.unmapped:
+        lines.append(f"not mapped, so nothing is there: {', '.join(sorted(mapper.unmapped))}")
+    if setup.unused:
+        lines.append(f"not used, since no file names them: {', '.join(setup.unused)}")
+    return tuple(lines)
 
 
 def _place_keepalived(
@@ -185,40 +200,51 @@ def _place_keepalived(
         first: the VRRP instance in the first set of files.
         has_common: whether the last set of files is meant for any node, rather than for one.
     """
-    instances = [vrrp.find(files, first.addresses[:1]) or first for files in file_sets]
+    instances = [vrrp.find_api_instance(files, first.addresses[:1]) or first for files in file_sets]
     _require_one_floating_address(first, instances, proxy)
     peers = _list_peers(instances)
     servers = list(proxy.servers) if proxy else []
-    has_own_machines = _has_own_machines(proxy, peers)
+    has_dedicated_machines = _runs_on_dedicated_machines(proxy, peers)
 
-    hosts: dict[str, Host] = {}
-    for index, (files, instance) in enumerate(zip(file_sets, instances, strict=True)):
-        source = (
-            instance.source or _guess_source(files, instance, peers, servers, hosts) or str(index)
-        )
-        host = Host("", files, replace(instance, source=source))
-        if source in hosts:
-            paths = f"{hosts[source].main_path(KEEPALIVED)} and {host.main_path(KEEPALIVED)}"
-            raise InvalidSpec(f"{paths} are both for the node {source}")
-        hosts[source] = host
+    hosts = _index_hosts_by_machine(file_sets, instances, peers, servers)
 
     # Add the machines that have no files of their own. They run the last set of files.
     without_files = [peer for peer in peers if peer not in hosts]
     # With multicast, no file lists the peers. Assume a pair of dedicated machines, or else one
     # machine for each API server (3 if unknown, and at least 2).
     if not first.peers and (has_common or len(file_sets) == 1):
-        machine_count = 2 if has_own_machines else max(len(servers) or 3, 2)
+        machine_count = 2 if has_dedicated_machines else max(len(servers) or 3, 2)
         without_files += map(str, range(len(hosts), machine_count))
     last_host = list(hosts.values())[-1]
     hosts |= dict.fromkeys(without_files, last_host)
 
     # Workers stand in for dedicated load balancer machines.
-    if has_own_machines:
-        owners = _assign_nodes(list(hosts), WORKER, servers=[])
+    if has_dedicated_machines:
+        node_by_machine = _assign_nodes(list(hosts), WORKER, servers=[])
     else:
-        owners = _assign_nodes(list(hosts), PLANE, servers)
-    placed_hosts = [replace(host, node=owners[source]) for source, host in hosts.items()]
-    return sorted(placed_hosts, key=lambda host: host.node), owners
+        node_by_machine = _assign_nodes(list(hosts), CONTROL_PLANE, servers)
+    placed_hosts = [replace(host, node=node_by_machine[machine]) for machine, host in hosts.items()]
+    return sorted(placed_hosts, key=lambda host: host.node), node_by_machine
+
+
+def _index_hosts_by_machine(
+    file_sets: Sequence[Files],
+    instances: Sequence[Instance],
+    peers: Sequence[str],
+    servers: Sequence[str],
+) -> dict[str, Host]:
+    """Return a host without a node for each set of files, by its machine's address or number."""
+    hosts: dict[str, Host] = {}
+    for index, (files, instance) in enumerate(zip(file_sets, instances, strict=True)):
+        machine = instance.own_address or _guess_own_address(files, instance, peers, servers, hosts)
+        if not machine:
+            machine = str(index)
+        host = Host(node="", files=files, instance=replace(instance, own_address=machine))
+        if machine in hosts:
+            paths = f"{hosts[machine].main_path(KEEPALIVED)} and {host.main_path(KEEPALIVED)}"
+            raise InvalidSpec(f"{paths} are both for the node {machine}")
+        hosts[machine] = host
+    return hosts
 
 
 def _require_one_floating_address(
@@ -233,7 +259,8 @@ def _require_one_floating_address(
                 f"{other.addresses[0]} in {other.block.place}",
                 todo=["keep only the files of one load balancer in the directory"],
             )
-    if proxy and (place := proxy.servers.get(address)):
+    place = proxy.servers.get(address) if proxy else None
+    if place:
         todo = ["list each control plane by its own address"]
         raise InvalidSpec(f"{place}: this server has the floating address", todo=todo)
 
@@ -242,11 +269,11 @@ def _list_peers(instances: Sequence[Instance]) -> list[str]:
     """Return the address of each machine that keepalived's files name."""
     addresses = []
     for instance in instances:
-        addresses += [instance.source, *instance.peers]
+        addresses += [instance.own_address, *instance.peers]
     return [address for address in dict.fromkeys(addresses) if address]
 
 
-def _has_own_machines(proxy: Proxy | None, peers: Sequence[str]) -> bool:
+def _runs_on_dedicated_machines(proxy: Proxy | None, peers: Sequence[str]) -> bool:
     """Return whether the set-up runs on other machines than the control planes."""
     if proxy is None:
         return False
@@ -256,7 +283,7 @@ def _has_own_machines(proxy: Proxy | None, peers: Sequence[str]) -> bool:
     return are_comparable and set(peers).isdisjoint(proxy.servers)
 
 
-def _guess_source(
+def _guess_own_address(
     files: Files,
     instance: Instance,
     peers: Sequence[str],
@@ -275,24 +302,24 @@ def _guess_source(
     return candidates[0] if candidates else ""
 
 
-def _assign_nodes(sources: Sequence[str], role: str, servers: Sequence[str]) -> dict[str, str]:
-    """Return a node of the given role for each machine in `sources`.
+def _assign_nodes(machines: Sequence[str], role: str, servers: Sequence[str]) -> dict[str, str]:
+    """Return a node of the given role for each machine in `machines`.
 
     The machine that is the Nth of the proxy's `servers` gets node N. The others get the lowest free
     numbers.
     """
-    numbers = {source: servers.index(source) + 1 for source in sources if source in servers}
-    for source in sources:
-        free_numbers = set(range(1, len(sources) + 2)) - set(numbers.values())
-        numbers.setdefault(source, min(free_numbers))
-    return {source: f"{role}-{number}" for source, number in numbers.items()}
+    numbers = {machine: servers.index(machine) + 1 for machine in machines if machine in servers}
+    for machine in machines:
+        free_numbers = set(range(1, len(machines) + 2)) - set(numbers.values())
+        numbers.setdefault(machine, min(free_numbers))
+    return {machine: f"{role}-{number}" for machine, number in numbers.items()}
 
 
 def _describe_other_proxies(proxy: Proxy | None, file_sets: Sequence[Files]) -> list[str]:
     """Return a line for each node whose proxy differs from that of the first node."""
     lines = []
     for files in file_sets:
-        other = proxies.find(files)
+        other = proxies.find_api_proxy(files)
         if not proxy or not other:
             continue
         if other.check != proxy.check or other.servers.keys() != proxy.servers.keys():
@@ -309,11 +336,11 @@ def _describe_hosts(hosts: Sequence[Host]) -> list[str]:
     return [f"{path} runs on {', '.join(names)}" for path, names in nodes.items()]
 
 
-def _describe_missing(hosts: Sequence[Host]) -> list[str]:
+def _describe_missing_scripts(hosts: Sequence[Host]) -> list[str]:
     """Return a line for each script that keepalived calls, but that the user has not supplied."""
     missing: set[str] = set()
     for host in hosts:
-        missing |= set(vrrp.list_missing(syntax.parse(KEEPALIVED, host.files), host.files))
+        missing |= set(vrrp.list_missing_scripts(syntax.parse(KEEPALIVED, host.files), host.files))
     return [f"missing from the directory: {path}" for path in sorted(missing)]
 
 
@@ -330,7 +357,7 @@ def _describe_assumptions(hosts: Sequence[Host]) -> list[str]:
     return lines
 
 
-def _has_host(subnet: str, hosts: Iterable[str]) -> bool:
+def _subnet_contains_host(subnet: str, hosts: Iterable[str]) -> bool:
     """Return whether `subnet` is a CIDR, as in an access rule, that contains one of these hosts."""
     if "/" in subnet and not _SPECIAL_ADDRESS.match(subnet):
         with contextlib.suppress(ValueError):
@@ -351,7 +378,7 @@ class _Mapper:
 
     Args:
         planes: the control plane for each server of the proxy.
-        owners: the node for each machine that runs keepalived.
+        node_by_machine: the node for each machine that runs keepalived.
 
     Attributes:
         floating: the replacement of each floating address.
@@ -365,14 +392,14 @@ class _Mapper:
         addresses: Addresses,
         proxy: Proxy | None,
         planes: Mapping[str, str],
-        owners: Mapping[str, str],
+        node_by_machine: Mapping[str, str],
     ) -> None:
         self._addresses = addresses
-        self._planes = planes
-        self._owners = owners
-        self._api = _Replacement(addresses.floating, "the API's address")
+        self._plane_by_server = planes
+        self._node_by_machine = node_by_machine
+        self._api_replacement = _Replacement(addresses.floating, "the API's address")
         # Servers of the proxy that are no control planes.
-        self._dead = proxy.dead if proxy else ()
+        self._other_servers = proxy.other_servers if proxy else ()
         self.unmapped: set[str] = set()
         self.floating: dict[str, str] = {}
         self.lines: dict[str, None] = {}
@@ -383,39 +410,51 @@ class _Mapper:
             users_port = str(proxy.server_port)
             api_port = str(API_PORT)
             self.ports = {users_port: api_port, api_port: users_port}
-            self._note(f"the ports {users_port} and {api_port} change places")
+            self._record_line(f"the ports {users_port} and {api_port} change places")
 
     def map_host(self, host: Host) -> Host:
-        """Return a node whose files have the cluster's addresses, ports and network cards."""
+        """Return a node whose files have the cluster's addresses, ports and network interfaces."""
         binds, remote_hosts = proxies.list_hosts(host.files)
-        nodes = {name: node for name, node in self._owners.items() if IPV4.fullmatch(name)}
-        nodes |= self._planes
+        nodes = {name: node for name, node in self._node_by_machine.items() if IPV4.fullmatch(name)}
+        nodes |= self._plane_by_server
         targets = self._choose_targets(host, nodes, binds, remote_hosts)
         # Ports and network interfaces to replace. Host names and addresses are in `targets`.
         replaced_words = dict(self.ports)
         if host.instance:
-            replaced_words |= {card: CARD for card in host.instance.cards if card != CARD}
+            replaced_words |= {
+                name: NODE_INTERFACE for name in host.instance.interfaces if name != NODE_INTERFACE
+            }
         for word in replaced_words:
             if word not in self.ports:
-                self._note(f"{word} -> {CARD}")
+                self._record_line(f"{word} -> {NODE_INTERFACE}")
         for name, target in targets.items():
-            self._note(f"{name} -> {target.address} ({target.description})")
+            self._record_line(f"{name} -> {target.address} ({target.description})")
 
         addresses = {name: target.address for name, target in targets.items()}
         own_addresses = addresses | self._swap_own_address(host, nodes, binds)
         files = {}
         for name, source in host.files.items():
-            # The odd pieces are `server` directives, which must name the same machines on every
-            # node. The even pieces are the text in between, where an address may mean "this node".
-            pieces = _SERVER.split(source.text)
-            pieces[::2] = [
-                self._rewrite(piece, own_addresses, replaced_words) for piece in pieces[::2]
-            ]
-            pieces[1::2] = [
-                self._rewrite(piece, addresses, replaced_words) for piece in pieces[1::2]
-            ]
-            files[name] = replace(source, text="".join(pieces))
+            text = self._rewrite_file(source.text, addresses, own_addresses, replaced_words)
+            files[name] = replace(source, text=text)
         return replace(host, files=files)
+
+    def _rewrite_file(
+        self,
+        text: str,
+        server_addresses: Mapping[str, str],
+        own_addresses: Mapping[str, str],
+        words: Mapping[str, str],
+    ) -> str:
+        """Rewrite `server` directives with `server_addresses`, and the rest with `own_addresses`.
+
+        The directives must name the same machines on every node. Elsewhere, an address may mean
+        "this node".
+        """
+        # The odd pieces are the `server` directives, and the even pieces the text in between.
+        pieces = _SERVER.split(text)
+        pieces[::2] = [self._rewrite(piece, own_addresses, words) for piece in pieces[::2]]
+        pieces[1::2] = [self._rewrite(piece, server_addresses, words) for piece in pieces[1::2]]
+        return "".join(pieces)
 
     def _choose_targets(
         self,
@@ -438,19 +477,19 @@ class _Mapper:
         for name in remote_hosts:
             if not IPV4.match(name):  # a proxy does not start with a name that it cannot resolve
                 targets[name] = _Replacement(nowhere, "nothing is there")
-        for name in self._dead:
+        for name in self._other_servers:
             targets[name] = _Replacement(nowhere, "no control plane, so it stays dead")
         for name in binds:
             # With keepalived, a proxy that listens on a DNS name listens on the floating address.
             is_floating = host.instance and not IPV4.fullmatch(name)
-            targets[name] = self._api if is_floating else self._find_target(host.node)
+            targets[name] = self._api_replacement if is_floating else self._find_target(host.node)
         for name, node in nodes.items():
             targets[name] = self._find_target(node)
         if host.instance:
             targets |= self._map_floating(host.instance)
         return targets
 
-    def _note(self, line: str) -> None:
+    def _record_line(self, line: str) -> None:
         self.lines[line] = None
 
     def _swap_own_address(
@@ -463,15 +502,15 @@ class _Mapper:
         node's own.
         """
         partners = {}
-        if host.instance and host.instance.source in nodes:
-            home_of_files = self._owners[host.instance.source]
-            partners = {home_of_files: host.node, host.node: home_of_files}
-        traded = {name: partners[node] for name, node in nodes.items() if node in partners}
-        traded |= {name: host.node for name in binds if name in nodes}
-        for name, node in traded.items():
+        if host.instance and host.instance.own_address in nodes:
+            node_of_files = self._node_by_machine[host.instance.own_address]
+            partners = {node_of_files: host.node, host.node: node_of_files}
+        swapped_nodes = {name: partners[node] for name, node in nodes.items() if node in partners}
+        swapped_nodes |= {name: host.node for name in binds if name in nodes}
+        for name, node in swapped_nodes.items():
             if node == host.node and nodes[name] != host.node:
-                self._note(f"{name} is each node's own address, except in lists of servers")
-        return {name: self._find_target(node).address for name, node in traded.items()}
+                self._record_line(f"{name} is each node's own address, except in lists of servers")
+        return {name: self._find_target(node).address for name, node in swapped_nodes.items()}
 
     def _find_target(self, node: str) -> _Replacement:
         address = self._addresses.balancer if node == BALANCER else self._addresses.node(node)
@@ -491,7 +530,7 @@ class _Mapper:
             name: _Replacement(address, "not measured") for name, address in self.floating.items()
         }
         api_address = next(iter(self.floating))
-        targets[api_address] = self._api
+        targets[api_address] = self._api_replacement
         return targets
 
     def _rewrite(self, text: str, hosts: Mapping[str, str], words: Mapping[str, str]) -> str:
@@ -501,11 +540,11 @@ class _Mapper:
         """
 
         def substitute(match: re.Match[str]) -> str:
-            word = match[1].replace("\\", "")  # a pattern of grep may escape the dots
-            prefix = match[2] or ""
+            word = match["word"].replace("\\", "")  # a pattern of grep may escape the dots
+            prefix = match["prefix"] or ""
             # A subnet of the user's machines becomes the cluster's subnet.
-            if word not in hosts and _has_host(word + prefix, hosts):
-                self._note(f"{word}{prefix} -> {self._addresses.subnet}")
+            if word not in hosts and _subnet_contains_host(word + prefix, hosts):
+                self._record_line(f"{word}{prefix} -> {self._addresses.subnet}")
                 return str(self._addresses.subnet)
             if word not in hosts and IPV4.fullmatch(word) and not _SPECIAL_ADDRESS.match(word):
                 self.unmapped.add(word + prefix)
@@ -513,7 +552,7 @@ class _Mapper:
             # label of a server or a backend.
             has_port = re.match(r":[\d$]", text[match.end() : match.end() + 2])
             if word not in hosts or not ("." in word or has_port):
-                return words.get(word, match[1]) + prefix
+                return words.get(word, match["word"]) + prefix
             if word in self.floating and prefix not in ("", "/32"):
                 prefix = f"/{self._addresses.subnet.prefixlen}"
             return hosts[word] + prefix

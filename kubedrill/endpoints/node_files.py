@@ -39,12 +39,12 @@ _MAIN_UNIT = "kubedrill-endpoint"
 _RELAY_UNIT = "kubedrill-relay"
 _UNIT_DIRECTORY = "/etc/systemd/system"
 # Nodes have a unit for HAProxy already, so it is overridden with a drop-in.
-_DROP_IN = f"{_UNIT_DIRECTORY}/haproxy.service.d/{_MAIN_UNIT}.conf"
-_ENABLED = f"{_UNIT_DIRECTORY}/multi-user.target.wants/{_MAIN_UNIT}.service"
+_HAPROXY_DROP_IN = f"{_UNIT_DIRECTORY}/haproxy.service.d/{_MAIN_UNIT}.conf"
+_START_AT_BOOT_LINK = f"{_UNIT_DIRECTORY}/multi-user.target.wants/{_MAIN_UNIT}.service"
 _NAT_TABLE = "ip kubedrill_endpoint"
 _STREAM_MODULE = "ngx_stream_module.so"
 # The path on a node of each file that kubedrill supplies, by file name.
-_PROVIDED = {
+_PROVIDED_PATHS = {
     _STREAM_MODULE: f"{HOME}/nginx/modules/{_STREAM_MODULE}",
     "mime.types": f"{HOME}/nginx/mime.types",
     **{name: f"{HOME}/bin/{name}" for name in ("killall", "nc", "netstat", "wget")},
@@ -68,6 +68,7 @@ user() {{
     group "$1"; later userdel "$1"; useradd --system --gid "$1" "$1"
 }}
 """
+# An absolute path that is no part of a URL, of a longer path, or of a variable's expansion.
 _ABSOLUTE_PATH = re.compile(r"(?<![\w/:.$}])(?:/[\w.+@-]+)+")
 # Logs each boot and each address change with a timestamp, to show who had the floating address.
 _LOG_ADDRESSES = f"""\
@@ -76,12 +77,12 @@ _LOG_ADDRESSES = f"""\
 """
 
 
-def log_of(program: str) -> str:
+def log_path(program: str) -> str:
     """Return the path of a program's output."""
     return f"{HOME}/{program}.log"
 
 
-def command_of(program: str, host: Host, *, only_check: bool = False) -> list[str]:
+def build_command(program: str, host: Host, *, only_check: bool = False) -> list[str]:
     """Return the command that runs a program in the foreground, or that checks its files."""
     file = f"{FILES}/{MAIN_FILES[program]}"
     if program == HAPROXY:
@@ -91,31 +92,25 @@ def command_of(program: str, host: Host, *, only_check: bool = False) -> list[st
     if program == KEEPALIVED:
         mode = ["--config-test"] if only_check else ["--dont-fork", "--log-console", "--no-syslog"]
         return [f"{HOME}/bin/keepalived", *mode, "--use-file", file]
-    root = syntax.parse(NGINX, host.files)
-    settings = "" if root.all("daemon") else "daemon off;"
-    if not any(_STREAM_MODULE in "".join(line.words) for line in root.all("load_module")):
-        settings += (
-            f"load_module {_PROVIDED[_STREAM_MODULE]};"  # the user's nginx may have it built in
-        )
+    settings = _render_nginx_settings(host)
     mode = ["-t", "-q"] if only_check else []
     return [f"{HOME}/bin/nginx", *mode, "-p", f"{HOME}/nginx", "-c", file, "-g", settings]
 
 
+def _render_nginx_settings(host: Host) -> str:
+    """Return the global directives that nginx needs, and that the user's file lacks."""
+    config = syntax.parse(NGINX, host.files)
+    settings = "" if config.find_all("daemon") else "daemon off;"
+    loaded_modules = ["".join(line.words) for line in config.find_all("load_module")]
+    # The user's nginx may have the stream module built in, and then the file does not load it.
+    if not any(_STREAM_MODULE in module for module in loaded_modules):
+        settings += f"load_module {_PROVIDED_PATHS[_STREAM_MODULE]};"
+    return settings
+
+
 def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
     """Return all files to write to a node. `firewall` is the text of its nftables rules."""
-    commands = {program: command_of(program, host) for program in host.programs}
-    if _is_relay(layout, host):
-        listen = f"TCP-LISTEN:{API_PORT},bind={layout.addresses.node(host.node)},fork,reuseaddr"
-        connect = f"TCP:127.0.0.1:{layout.port},nodelay"
-        commands[_RELAY_UNIT] = ["/usr/bin/socat", f"{listen},nodelay,backlog=128", connect]
-    main_unit = [
-        "[Unit]",
-        f"Wants={' '.join(f'{name}.service' for name in commands)}",
-        "[Service]",
-        f"ExecStartPre=/bin/sh {HOME}/prepare.sh",
-        f"ExecStartPre=/bin/sh -e {HOME}/network.sh",
-        f"ExecStart=/bin/sh {HOME}/log-addresses.sh",
-    ]
+    commands = _list_unit_commands(layout, host)
     texts = {
         f"{HOME}/guard.nft": firewall,
         # A container may not open as many files as the maxconn of a large server needs.
@@ -123,14 +118,14 @@ def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
         f"{HOME}/prepare.sh": _render_prepare_script(layout, host),
         f"{HOME}/network.sh": _render_network_script(layout, host),
         f"{HOME}/log-addresses.sh": _LOG_ADDRESSES,
-        f"{_UNIT_DIRECTORY}/{_MAIN_UNIT}.service": "\n".join([*main_unit, ""]),
+        f"{_UNIT_DIRECTORY}/{_MAIN_UNIT}.service": _render_main_unit(list(commands)),
         # Keep the node's own HAProxy from starting. The loop below replaces this drop-in if the
         # set-up runs HAProxy on this node.
-        _DROP_IN: f"[Unit]\nConditionPathExists=!{HOME}\n",
+        _HAPROXY_DROP_IN: f"[Unit]\nConditionPathExists=!{HOME}\n",
     }
     for name, command in commands.items():
-        path = _DROP_IN if name == HAPROXY else f"{_UNIT_DIRECTORY}/{name}.service"
-        texts[path] = _render_unit(name, command)
+        path = _HAPROXY_DROP_IN if name == HAPROXY else f"{_UNIT_DIRECTORY}/{name}.service"
+        texts[path] = _render_program_unit(name, command)
     files = [File(path, text) for path, text in texts.items()]
     for name, source in host.files.items():
         # keepalived refuses a configuration that is executable.
@@ -139,10 +134,33 @@ def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
     return files
 
 
+def _list_unit_commands(layout: Layout, host: Host) -> dict[str, list[str]]:
+    """Return the command of each program that runs on a node, by the name of its unit."""
+    commands = {program: build_command(program, host) for program in host.programs}
+    if _is_relay(layout, host):
+        listen = f"TCP-LISTEN:{API_PORT},bind={layout.addresses.node(host.node)},fork,reuseaddr"
+        connect = f"TCP:127.0.0.1:{layout.port},nodelay"
+        commands[_RELAY_UNIT] = ["/usr/bin/socat", f"{listen},nodelay,backlog=128", connect]
+    return commands
+
+
+def _render_main_unit(program_units: list[str]) -> str:
+    """Return the systemd unit that prepares the node, and starts the programs' units."""
+    wanted_units = " ".join(f"{name}.service" for name in program_units)
+    return f"""\
+[Unit]
+Wants={wanted_units}
+[Service]
+ExecStartPre=/bin/sh {HOME}/prepare.sh
+ExecStartPre=/bin/sh -e {HOME}/network.sh
+ExecStart=/bin/sh {HOME}/log-addresses.sh
+"""
+
+
 def start_script() -> str:
     """Return the script that stops a node's own HAProxy, and starts the set-up now and at boot."""
     return (
-        f"set -e; touch {HOME}/started; ln -s ../{_MAIN_UNIT}.service {_ENABLED}; "
+        f"set -e; touch {HOME}/started; ln -s ../{_MAIN_UNIT}.service {_START_AT_BOOT_LINK}; "
         f"systemctl daemon-reload; systemctl stop haproxy; systemctl start {_MAIN_UNIT}"
     )
 
@@ -162,11 +180,15 @@ def undo_script(layout: Layout, host: Host) -> str:
         # that the unit does not exist.
         f"  for unit in {' '.join(names)} haproxy; do systemctl stop $unit || [ $? = 5 ]; done",
         "fi",
-        f"rm -f {_ENABLED} {_DROP_IN} {' '.join(units)}",
-        f"rmdir {PurePosixPath(_DROP_IN).parent} || true",
+        f"rm -f {_START_AT_BOOT_LINK} {_HAPROXY_DROP_IN} {' '.join(units)}",
+        f"rmdir {PurePosixPath(_HAPROXY_DROP_IN).parent} || true",
         f"systemctl daemon-reload; systemctl reset-failed haproxy {' '.join(names)} || true",
+        # Run the commands that prepare.sh has recorded, the last one first.
         f"[ ! -e {HOME}/undo ] || tac {HOME}/undo | sh || true",
-        *(f"nft 'add table {table}; delete table {table}'" for table in (_NAT_TABLE, guard.TABLE)),
+        *(
+            f"nft 'add table {table}; delete table {table}'"
+            for table in (_NAT_TABLE, guard.ENDPOINT_TABLE)
+        ),
     ]
     lines += [f"ip address flush to {address}/32" for address in layout.floating]
     # Forget the redirected connections. Otherwise conntrack would keep redirecting them, and new
@@ -182,7 +204,7 @@ def _is_relay(layout: Layout, host: Host) -> bool:
     return layout.is_local and host is layout.hosts[0]
 
 
-def _render_unit(name: str, command: list[str]) -> str:
+def _render_program_unit(name: str, command: list[str]) -> str:
     """Return the systemd unit of one program. keepalived starts after the proxies."""
     proxies = " haproxy.service nginx.service" if name == KEEPALIVED else ""
     return f"""\
@@ -197,7 +219,7 @@ ExecStart={shlex.join(command)}
 Restart=no
 KillMode=mixed
 TimeoutStopSec=5
-StandardOutput=append:{log_of(name)}
+StandardOutput=append:{log_path(name)}
 StandardError=inherit
 """
 
@@ -217,7 +239,7 @@ def _render_prepare_script(layout: Layout, host: Host) -> str:
             calls += _list_directive_calls(line, host)
     if NGINX in host.programs:
         calls += [("link", f"{HOME}/nginx/logs", f"/var/{part}/nginx") for part in ("lib", "log")]
-        calls.append(("link", _PROVIDED["mime.types"], f"{FILES}/mime.types"))
+        calls.append(("link", _PROVIDED_PATHS["mime.types"], f"{FILES}/mime.types"))
     lines = [_SHELL_FUNCTIONS, f"nft -f {HOME}/guard.nft"]
     for call in dict.fromkeys(calls):
         # Skip a call with special characters, because its words are written unquoted to the undo
@@ -229,22 +251,25 @@ def _render_prepare_script(layout: Layout, host: Host) -> str:
 
 def _list_links(host: Host) -> list[tuple[str, ...]]:
     """Return the calls of `link` that put files at the paths where the set-up expects them."""
-    paths_by_name = dict(_PROVIDED)
+    paths_by_name = dict(_PROVIDED_PATHS)
     for name, source in host.files.items():
         paths_by_name[name] = f"{FILES}/{name}"
         paths_by_name[PurePosixPath(source.path).name] = f"{FILES}/{name}"
     calls: list[tuple[str, ...]] = []
     for source in host.files.values():
         for expected_path in _ABSOLUTE_PATH.findall(syntax.drop_comments(source.text)):
-            if actual_path := paths_by_name.get(PurePosixPath(expected_path).name):
+            actual_path = paths_by_name.get(PurePosixPath(expected_path).name)
+            if actual_path:
                 calls.append(("link", actual_path, expected_path))
     return calls
 
 
 def _list_directive_calls(line: syntax.Directive, host: Host) -> list[tuple[str, ...]]:
     """Return the shell calls that create the user, group or path which a directive names."""
+    # Only the first absolute path counts. The list is empty if the directive has none.
     paths = [word for word in line.words if word.startswith("/")][:1]
     if line.name in ("user", "script_user") and len(line.words) <= 2:
+        # The arguments are USER, or USER GROUP.
         return list(zip(("user", "group"), line.words, strict=False))
     if line.name == "group" and len(line.words) == 1:
         return [("group", line.words[0])]

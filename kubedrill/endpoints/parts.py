@@ -36,6 +36,11 @@ _CONFIG_SUFFIX = re.compile(r"\.(cfg|conf)[^/]*$")
 _OLD_COPY = r"bak|bkp|old|orig|dist|rpm\w+|default|disabled|20\d\d-?\d\d-?\d\d"
 _IGNORED_SUFFIX = re.compile(rf"(~|[._-]({_OLD_COPY}|j2|tm?pl|template|erb|md|sh))$")
 _TEMPLATE = re.compile(r"[._-](j2|tm?pl|template|erb)$")
+# The group is the path or glob after an `include` of keepalived or nginx.
+_INCLUDE_PATTERN = re.compile(r"\binclude\s+[\"']?([^\s;\"']+)")
+_FILE_NAME = re.compile(r"[\w.+@-]+")
+# A run of letters, or a run of digits.
+_LETTERS_OR_DIGITS = re.compile(r"[^\W\d_]+|\d+")
 # Words of a path that do not tell one node from another.
 _GENERIC_WORDS = {*MAIN_FILES, "etc", "usr", "local", "conf", "cfg"}
 
@@ -44,23 +49,29 @@ class SetUpParts:
     """Classifies the files of a directory. `texts` has the content of each file by its path."""
 
     def __init__(self, texts: Mapping[str, str]) -> None:
-        self._texts = {path: syntax.drop_comments(text) for path, text in texts.items()}
+        self._text_by_path = {path: syntax.drop_comments(text) for path, text in texts.items()}
         # The program that each file configures, or ''.
-        self._programs = {path: _recognize(path, text) for path, text in self._texts.items()}
-        self._configs = [path for path in texts if self._programs[path] and _is_config(path)]
+        self._program_by_path = {
+            path: _recognize_program(path, text) for path, text in self._text_by_path.items()
+        }
+        self._config_files = [
+            path for path in texts if self._program_by_path[path] and _is_config(path)
+        ]
         included = set()
-        for config in self._configs:
+        for config in self._config_files:
             included.update(self._find_included(config, config))
         # The files with which a program starts.
-        self._mains = [
-            path for path in self._configs if path not in included and self._can_start(path)
+        self._main_files = [
+            path
+            for path in self._config_files
+            if path not in included and self._can_be_main_file(path)
         ]
 
-    def list_keepalived(self) -> list[str]:
+    def list_keepalived_files(self) -> list[str]:
         """Return the main files of keepalived. Each stands for a node."""
-        return [path for path in self._mains if self._programs[path] == KEEPALIVED]
+        return self._list_main_files(KEEPALIVED)
 
-    def collect(self, keepalived: str) -> dict[str, str]:
+    def collect_node_files(self, keepalived: str) -> dict[str, str]:
         """Return one node's files, as {name on the node: path in the directory}.
 
         Args:
@@ -68,9 +79,15 @@ class SetUpParts:
         """
         files: dict[str, str] = {}
         for program, name in MAIN_FILES.items():
-            if mains := [path for path in self._mains if self._programs[path] == program]:
-                main = keepalived if keepalived in mains else self._find_nearest(mains, keepalived)
-                files |= {**self._follow_references(main), name: main}
+            candidates = self._list_main_files(program)
+            if not candidates:
+                continue
+            if keepalived in candidates:
+                main = keepalived
+            else:
+                main = self._choose_nearest(candidates, keepalived)
+            files |= self._follow_references(main)
+            files[name] = main
         return files
 
     def require_used(self, used: Collection[str]) -> None:
@@ -79,18 +96,21 @@ class SetUpParts:
         Ignoring such a file would test another configuration than the user's. A duplicate of a used
         file is harmless.
         """
-        used_texts = [self._texts[path].split() for path in used]
-        running = {self._programs[path] for path in used if path in self._mains}
+        used_texts = [self._text_by_path[path].split() for path in used]
+        used_programs = {self._program_by_path[path] for path in used if path in self._main_files}
         # If one proxy is used, tolerate documents and templates that show the other proxy.
-        if running - {KEEPALIVED}:
-            running |= {HAPROXY, NGINX}
-        for path, program in self._programs.items():
-            is_part = path in self._configs or (program and program not in running)
-            if is_part and self._texts[path].split() not in used_texts:
+        if used_programs - {KEEPALIVED}:
+            used_programs |= {HAPROXY, NGINX}
+        for path, program in self._program_by_path.items():
+            is_part = path in self._config_files or (program and program not in used_programs)
+            if is_part and self._text_by_path[path].split() not in used_texts:
                 raise self._explain_unused(path, program)
 
+    def _list_main_files(self, program: str) -> list[str]:
+        return [path for path in self._main_files if self._program_by_path[path] == program]
+
     def _explain_unused(self, path: str, program: str) -> InvalidSpec:
-        if _TEMPLATE.search(path) or file_kinds.has_placeholder(self._texts[path]):
+        if _TEMPLATE.search(path) or file_kinds.has_placeholder(self._text_by_path[path]):
             problem = f"{path} is a template for {program}, with variables that only you know"
             return InvalidSpec(problem, todo=[advise_rendered_file(program)])
         drop_ins = "conf.d" if program == HAPROXY else "a directory that an `include` names"
@@ -99,13 +119,13 @@ class SetUpParts:
             f"if it adds to {MAIN_FILES[program]}, move it to {drop_ins}, beside that file",
             "if your servers do not have it, move it out of the directory",
         ]
-        reason = "nothing loads it" if path in self._configs else "is no plain .cfg or .conf"
+        reason = "nothing loads it" if path in self._config_files else "is no plain .cfg or .conf"
         return InvalidSpec(f"{path} configures {program}, but {reason}", todo=todo)
 
-    def _can_start(self, path: str) -> bool:
+    def _can_be_main_file(self, path: str) -> bool:
         """Return whether a configuration file could be its program's main file."""
-        program = self._programs[path]
-        is_whole = bool(re.search(_MAIN_FILE_PATTERNS[program], self._texts[path]))
+        program = self._program_by_path[path]
+        is_whole = bool(re.search(_MAIN_FILE_PATTERNS[program], self._text_by_path[path]))
         is_drop_in = dirname(path).endswith(".d")
         return not is_drop_in and (is_whole or basename(path) == MAIN_FILES[program])
 
@@ -116,7 +136,7 @@ class SetUpParts:
         does.
         """
         files: dict[str, str] = {}
-        candidates = [path for path in self._list_visible(main) if path not in self._configs]
+        candidates = [path for path in self._list_visible(main) if path not in self._config_files]
         candidate_names = {basename(path) for path in candidates}
         queue = [main]
         for path in queue:  # the queue grows meanwhile
@@ -124,40 +144,41 @@ class SetUpParts:
                 _relative_name(other, main): other for other in self._find_included(path, main)
             }
             included_names = {basename(name) for name in referenced}
-            words = set(re.findall(r"[\w.+@-]+", self._texts[path])) - MAIN_FILES.keys()
+            words = set(_FILE_NAME.findall(self._text_by_path[path])) - MAIN_FILES.keys()
             for name in sorted((words & candidate_names) - included_names):
                 namesakes = [other for other in candidates if basename(other) == name]
-                referenced[name] = self._find_nearest(namesakes, main)
+                referenced[name] = self._choose_nearest(namesakes, main)
             queue += [other for other in referenced.values() if other not in queue]
             files |= referenced
         return files
 
     def _list_visible(self, main: str) -> list[str]:
         """Return the paths that a main file may use: those outside other nodes' directories."""
-        peers = [path for path in self._mains if self._programs[path] == self._programs[main]]
-        foreign = set()
+        peers = self._list_main_files(self._program_by_path[main])
+        peer_directories = set()
         for peer in peers:
             # The peer's directory is the first one in which its path differs from `main`.
-            _, is_below, rest = _relative_name(peer, main).partition("/")
-            if is_below:
-                foreign.add(peer.removesuffix(rest))
-        return [path for path in self._texts if not path.startswith(tuple(foreign))]
+            _, slash, path_in_directory = _relative_name(peer, main).partition("/")
+            if slash:
+                peer_directories.add(peer.removesuffix(path_in_directory))
+        hidden_prefixes = tuple(peer_directories)
+        return [path for path in self._text_by_path if not path.startswith(hidden_prefixes)]
 
     def _find_included(self, path: str, main: str) -> list[str]:
         """Return the files that a file includes, if the program starts with this main file."""
-        program = self._programs[main]
+        program = self._program_by_path[main]
         patterns: Sequence[str] = syntax.HAPROXY_DROP_INS
         if program != HAPROXY:
-            patterns = re.findall(r"\binclude\s+[\"']?([^\s;\"']+)", self._texts[path])
+            patterns = _INCLUDE_PATTERN.findall(self._text_by_path[path])
         included = []
         for pattern in patterns:
-            for other, other_program in self._programs.items():
+            for other, other_program in self._program_by_path.items():
                 matches = syntax.is_included(_relative_name(other, main), pattern)
                 if matches and other != path and other_program in (program, ""):
                     included.append(other)
         return included
 
-    def _find_nearest(self, paths: Sequence[str], main: str) -> str:
+    def _choose_nearest(self, paths: Sequence[str], main: str) -> str:
         """Return the one of `paths` that most likely belongs to the same node as `main`.
 
         That is the path with the longest common directory, and then with the most similar words.
@@ -165,12 +186,13 @@ class SetUpParts:
         """
 
         def measure_distance(path: str) -> tuple[int, int]:
-            shared = commonpath([dirname(path), dirname(main)])
-            return -len(shared), len(list_node_words(path) ^ list_node_words(main))
+            common_directory = commonpath([dirname(path), dirname(main)])
+            differing_words = list_node_words(path) ^ list_node_words(main)
+            return -len(common_directory), len(differing_words)
 
         first, *others = sorted(paths, key=measure_distance)
         for other in others:
-            is_same = self._texts[other].split() == self._texts[first].split()
+            is_same = self._text_by_path[other].split() == self._text_by_path[first].split()
             if measure_distance(other) == measure_distance(first) and not is_same:
                 todo = ["keep one, or give each node a directory with its keepalived.conf"]
                 raise InvalidSpec(f"cannot tell whether to use {first} or {other}", todo=todo)
@@ -179,14 +201,18 @@ class SetUpParts:
 
 def list_node_words(path: str) -> set[str]:
     """Return the words of a path that may name a node. A file for all nodes has none."""
-    return set(re.findall(r"[^\W\d_]+|\d+", path.lower())) - _GENERIC_WORDS
+    return set(_LETTERS_OR_DIGITS.findall(path.lower())) - _GENERIC_WORDS
 
 
-def _recognize(path: str, text: str) -> str:
+def _recognize_program(path: str, text: str) -> str:
     """Return the program that a file configures; '' if none."""
-    programs = [program for program, name in MAIN_FILES.items() if name == basename(path)]
-    programs += [program for program, sign in _PROGRAM_PATTERNS.items() if re.search(sign, text)]
-    return next(iter(programs), "")
+    for program, main_file_name in MAIN_FILES.items():
+        if basename(path) == main_file_name:
+            return program
+    for program, pattern in _PROGRAM_PATTERNS.items():
+        if re.search(pattern, text):
+            return program
+    return ""
 
 
 def advise_rendered_file(program: str) -> str:

@@ -23,12 +23,15 @@ _PASSWORD_PREFIXES = (
 )
 # Group 1 is the prefix, and group 2 the password, with or without quotes.
 _PASSWORD = re.compile(rf"""(?i)({"|".join(_PASSWORD_PREFIXES)})("[^"\n]*"|'[^'\n]*'|[^\s"']+)""")
-_KEY = re.compile(r"(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(?=-----END|\Z)")
+# Matches a private key in PEM format. Group 1 is its BEGIN line.
+_PRIVATE_KEY = re.compile(r"(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(?=-----END|\Z)")
 
 
 def hide_in_file(text: str) -> str:
     """Return a configuration or a script without its passwords and keys."""
-    return _PASSWORD.sub(rf"\1{_HIDDEN}", _KEY.sub(rf"\1{_HIDDEN}", text))
+    keep_only_prefix = rf"\1{_HIDDEN}"
+    without_keys = _PRIVATE_KEY.sub(keep_only_prefix, text)
+    return _PASSWORD.sub(keep_only_prefix, without_keys)
 
 
 def hide_in_output(output: str, texts: Iterable[str]) -> str:

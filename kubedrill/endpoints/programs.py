@@ -40,18 +40,18 @@ tar --create --file programs.tar --directory out .
 """
 
 
-def fetch(node: Node, say: Callable[[str], None]) -> Path:
+def fetch_keepalived_and_nginx(node: Node, say: Callable[[str], None]) -> Path:
     """Return the path of a tar with the binaries, and the libraries that the node's image lacks.
 
     `say` receives progress messages.
     """
-    return fetch_tar(node, say, "endpoint", _FETCH_SCRIPT, "keepalived and nginx")
+    return fetch_in_node_image(node, say, "endpoint", _FETCH_SCRIPT, "keepalived and nginx")
 
 
-def fetch_tar(
+def fetch_in_node_image(
     node: Node, say: Callable[[str], None], name: str, script: str, description: str
 ) -> Path:
-    """Do what `fetch_in_image` does, in the Docker image of a node."""
+    """Call `fetch_in_image` with the Docker image of a node."""
     image = Docker().inspect_container(node.name)["Image"]
     return fetch_in_image(image, say, name, script, description)
 
@@ -69,16 +69,16 @@ def fetch_in_image(
         script: a shell script that writes /build/programs.tar.
         description: what is fetched, for messages.
     """
-    target = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
-    report = cache.timed(say, f"fetching {description}", f"fetched {description}")
+    cached_tar = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
+    report_progress = cache.timed(say, f"fetching {description}", f"fetched {description}")
 
-    def make(file: Path) -> None:
+    def build_tar(file: Path) -> None:
         argv = ["sh", "-c", script]
         # Run the script in a temporary container, and copy the tar out of it to `file`.
         workshop.run(argv, {}, say, fetch="/build/programs.tar", into=file, base=image)
 
     try:
-        return cache.ensure(target, make, report)
+        return cache.ensure(cached_tar, build_tar, report_progress)
     except CommandFailed as error:
         raise BuildFailed(
             f"{description} could not be fetched; nothing was changed",

@@ -2,11 +2,11 @@
 
 With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
 HAProxy, nginx or keepalived configuration, called a "set-up". The files may configure many
-backends; `find` picks the one for the Kubernetes API. Nothing here has side effects.
+backends; `find_api_proxy` picks the one for the Kubernetes API. Nothing here has side effects.
 
-A `Directive` is one parsed line or block: `all(NAME)` returns its children with that keyword,
-`entries(NAME)` the children of those, and `value(NAME)` the first argument of the last one. A
-"place" is a position in the user's files, as FILE:LINE.
+A `Directive` is one parsed line, with its keyword (`name`), its arguments (`words`), its position
+as FILE:LINE (`place`), and the lines nested in it (`block`). `Files` maps the names of one node's
+files to their content.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import re
 from dataclasses import dataclass, field, replace
 
 from kubedrill.endpoints import syntax
-from kubedrill.endpoints.directory import GUIDE
+from kubedrill.endpoints.directory import SEE_THE_GUIDE
 from kubedrill.endpoints.syntax import (
     HAPROXY,
     MAIN_FILES,
@@ -30,11 +30,15 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT
 
 # Matches the URL paths of API server health checks that fail if etcd is slow or down.
-ASKS_ETCD = re.compile(r"/(healthz|livez|readyz)(?!/ping|\S*exclude=etcd)")
+PATH_THAT_NEEDS_ETCD = re.compile(r"/(healthz|livez|readyz)(?!/ping|\S*exclude=etcd)")
 # Words in a server's name that show it is no control plane, such as OpenShift's bootstrap node.
 _NO_CONTROL_PLANE = re.compile(r"(?i)bootstrap|worker|compute")
 # Words in a backend's name that suggest the Kubernetes API.
 _API_NAME = re.compile(r"(?i)apiserver|kube|k[38]s|master|control")
+# A host name or an IPv4 address.
+_PLAIN_HOST = re.compile(r"[\w.-]+")
+# The group is the host in a URL, in syslog:server=HOST, or in a plain HOST:PORT.
+_NGINX_TARGET_HOST = re.compile(r"(?:://|server=|^(?=\S+:\d))([\w-]+[.:][\w.:-]+)")
 
 
 @dataclass(frozen=True)
@@ -42,23 +46,23 @@ class HealthCheck:
     """How HAProxy checks an API server. Times are seconds.
 
     Args:
-        retry: the interval after a failed check (`fastinter`).
+        retry_interval: the interval after a failed check (`fastinter`).
         fall: the number of failed checks after which the server is down.
         rise: the number of successful checks after which it is up again.
         timeout: how long a check waits for a node that does not respond at all.
         hang_timeout: how long it waits for a server that accepts the connection, and then hangs.
         depth: how far the check goes: 'tcp', 'tls' or 'http'.
-        asks_etcd: whether the check fails if etcd is slow or down.
+        needs_etcd: whether the check fails if etcd is slow or down.
     """
 
     interval: float
-    retry: float
+    retry_interval: float
     fall: int
     rise: int
     timeout: float
     hang_timeout: float
     depth: str
-    asks_etcd: bool
+    needs_etcd: bool
 
 
 @dataclass(frozen=True)
@@ -70,12 +74,12 @@ class Proxy:
         name: the name of the backend or upstream.
         lines: the directives that apply to the first server, followed by its own `server` line.
         servers: the place of each control plane's `server` line, by its host name or address.
-        dead: the hosts of the other servers, which are disabled or no control planes.
+        other_servers: the hosts of the other servers, which are disabled or no control planes.
         server_port: the port of the API servers.
         binds: the hosts on which the proxy listens for the API; '' means all addresses.
         port: the port on which it listens.
-        connect: the timeout for connecting to a server, in seconds.
-        tries_next: whether the proxy tries another server after a failed connection.
+        connect_timeout: the timeout for connecting to a server, in seconds.
+        tries_next_server: whether the proxy tries another server after a failed connection.
         has_backups: whether any server is marked as `backup`.
         has_last_resort: whether requests still go somewhere if all health checks fail.
     """
@@ -84,13 +88,13 @@ class Proxy:
     name: str
     lines: list[Directive] = field(repr=False)
     servers: dict[str, str]
-    dead: tuple[str, ...]
+    other_servers: tuple[str, ...]
     server_port: int
     binds: tuple[str, ...]
     port: int
     check: HealthCheck | None = None
-    connect: float = math.inf
-    tries_next: bool = False
+    connect_timeout: float = math.inf
+    tries_next_server: bool = False
     has_backups: bool = False
     has_last_resort: bool = False
 
@@ -111,14 +115,16 @@ class Proxy:
         return all(map(is_loopback, self.binds))
 
 
-def find(files: Files) -> Proxy | None:
+def find_api_proxy(files: Files) -> Proxy | None:
     """Return the proxy of the API; None if there is no file of a proxy."""
     paths = [files[name].path for name in (MAIN_FILES[HAPROXY], MAIN_FILES[NGINX]) if name in files]
     if not paths:
         return None
     haproxy = syntax.parse(HAPROXY, files)
     nginx = syntax.parse(NGINX, files)
-    candidates = _select_likely(_list_haproxy_backends(haproxy) + _list_nginx_upstreams(nginx))
+    candidates = _select_api_candidates(
+        _list_haproxy_backends(haproxy) + _list_nginx_upstreams(nginx)
+    )
     if len(candidates) > 1:
         raise InvalidSpec(
             "several backends may be that of the API servers",
@@ -128,14 +134,19 @@ def find(files: Files) -> Proxy | None:
     if not candidates:
         raise _explain_missing_listener(haproxy, paths)
     (proxy,) = candidates
-    for server, place in proxy.servers.items():
-        if not re.fullmatch(r"[\w.-]+", server) or is_loopback(server):
-            problem = f"{place}: cannot map the server '{server}' to a control plane"
-            raise InvalidSpec(problem, todo=["name each by its IPv4 address or its host name"])
+    _require_mappable_servers(proxy)
     return proxy
 
 
-def _select_likely(backends: list[Proxy]) -> list[Proxy]:
+def _require_mappable_servers(proxy: Proxy) -> None:
+    """Raise InvalidSpec unless each server has a plain host name or IPv4 address."""
+    for server, place in proxy.servers.items():
+        if not _PLAIN_HOST.fullmatch(server) or is_loopback(server):
+            problem = f"{place}: cannot map the server '{server}' to a control plane"
+            raise InvalidSpec(problem, todo=["name each by its IPv4 address or its host name"])
+
+
+def _select_api_candidates(backends: list[Proxy]) -> list[Proxy]:
     """Return the backends that may be that of the API: by their ports, or else by their names."""
     on_api_port = [proxy for proxy in backends if API_PORT in (proxy.server_port, proxy.port)]
     if on_api_port:
@@ -149,7 +160,7 @@ def _select_likely(backends: list[Proxy]) -> list[Proxy]:
 
 def _explain_missing_listener(haproxy: Directive, paths: list[str]) -> InvalidSpec:
     """Return the error for files in which no backend for the API was found."""
-    for frontend in haproxy.all("frontend", "listen"):
+    for frontend in haproxy.find_all("frontend", "listen"):
         if ":" in "".join(frontend.words[1:]):
             return InvalidSpec(f"{frontend.place}: since HAProxy 1.6, this address needs a `bind`")
     return InvalidSpec(
@@ -159,7 +170,7 @@ def _explain_missing_listener(haproxy: Directive, paths: list[str]) -> InvalidSp
             "nginx needs a `stream` with `listen`, `proxy_pass` and an `upstream`",
             "servers that come from DNS, as with server-template, cannot be mapped",
         ],
-        todo=[GUIDE],
+        todo=[SEE_THE_GUIDE],
     )
 
 
@@ -171,9 +182,11 @@ def list_hosts(files: Files) -> tuple[list[str], list[str]]:
         if directive.name in ("bind", "source"):
             binds += directive.word(0).split(",")
         elif directive.name in ("server", "peer", "mailer", "nameserver"):
-            remote += directive.words[1:2]
+            remote += directive.words[1:2]  # the address follows a name
         elif directive.name == "log":
-            remote += [word for word in directive.words[:1] if re.search(r"[.:]", word)]
+            target = directive.word(0)
+            if "." in target or ":" in target:  # an address, unlike `global` or `stdout`
+                remote.append(target)
     for directive in syntax.parse(NGINX, files).walk():
         if directive.name in ("listen", "proxy_bind"):
             binds += directive.words[:1]
@@ -181,8 +194,7 @@ def list_hosts(files: Files) -> tuple[list[str], list[str]]:
             remote += directive.words[:1]
         elif directive.name in ("proxy_pass", "error_log", "access_log"):
             target = directive.word(0)
-            # Find the host in a URL, in syslog:server=HOST, or in a plain HOST:PORT.
-            remote += re.findall(r"(?:://|server=|^(?=\S+:\d))([\w-]+[.:][\w.:-]+)", target)
+            remote += _NGINX_TARGET_HOST.findall(target)
     return _extract_hosts(binds), _extract_hosts(remote)
 
 
@@ -193,7 +205,7 @@ def is_loopback(host: str) -> bool:
 
 def _extract_hosts(addresses: list[str]) -> list[str]:
     hosts = dict.fromkeys(_split_address(address)[0] for address in addresses)
-    return [host for host in hosts if re.fullmatch(r"[\w.-]+", host) and not is_loopback(host)]
+    return [host for host in hosts if _PLAIN_HOST.fullmatch(host) and not is_loopback(host)]
 
 
 def _split_address(address: str) -> tuple[str, int]:
@@ -220,7 +232,7 @@ def _make_proxy(
 
     address_index = 1 if program == HAPROXY else 0  # HAProxy's servers have names
     servers: dict[str, Directive] = {}
-    for line in backend.all("server"):
+    for line in backend.find_all("server"):
         host, _ = _split_address(line.word(address_index))
         servers.setdefault(host, line)
     control_planes = {host: line for host, line in servers.items() if _is_control_plane(host, line)}
@@ -233,7 +245,7 @@ def _make_proxy(
         name=backend.word(0),
         lines=[*settings, first_server],
         servers={host: line.place for host, line in control_planes.items()},
-        dead=tuple(host for host in servers if host not in control_planes),
+        other_servers=tuple(host for host in servers if host not in control_planes),
         server_port=server_port or port,
         binds=tuple(host for host, listener_port in listeners if listener_port == port),
         port=port,
@@ -241,6 +253,8 @@ def _make_proxy(
 
 
 def _is_control_plane(host: str, server: Directive) -> bool:
+    """Return whether a `server` line is enabled, and its names suggest no other role."""
+    # The first word of the line is the server's label. Ignore the domain of both names.
     names = " ".join(name.partition(".")[0] for name in (host, *server.words[:1]))
     is_disabled = any(word in ("disabled", "down") for word in server.words[1:])
     return not is_disabled and not _NO_CONTROL_PLANE.search(names)
@@ -253,11 +267,11 @@ def _list_haproxy_backends(root: Directive) -> list[Proxy]:
         if section.name == "defaults":
             defaults = section.block
         binds, has_fallback_rule = _find_listeners(root, section)
-        if not section.all("server") or not binds:
+        if not section.find_all("server") or not binds:
             continue
         settings = [line for line in (*defaults, *section.block) if line.name != "server"]
-        proxy = _add_timers(_make_proxy(HAPROXY, section, settings, binds))
-        backups = [line for line in section.all("server") if "backup" in line.words]
+        proxy = _add_haproxy_timers(_make_proxy(HAPROXY, section, settings, binds))
+        backups = [line for line in section.find_all("server") if "backup" in line.words]
         has_last_resort = has_fallback_rule or any("no-check" in line.words for line in backups)
         proxies.append(replace(proxy, has_backups=bool(backups), has_last_resort=has_last_resort))
     return proxies
@@ -270,80 +284,102 @@ def _find_listeners(root: Directive, backend: Directive) -> tuple[list[str], boo
     """
     binds = []
     has_fallback_rule = False
-    for frontend in root.all("frontend", "listen"):
-        rules = frontend.all("default_backend", "use_backend")
+    for frontend in root.find_all("frontend", "listen"):
+        rules = frontend.find_all("default_backend", "use_backend")
         if frontend is backend or any(rule.words[:1] == backend.words[:1] for rule in rules):
             has_fallback_rule |= any("nbsrv" in "".join(rule.words) for rule in rules)
-            for line in frontend.all("bind"):
+            for line in frontend.find_all("bind"):
                 binds += line.word(0).split(",")
     return binds, has_fallback_rule
 
 
-def _add_timers(proxy: Proxy) -> Proxy:
+def _add_haproxy_timers(proxy: Proxy) -> Proxy:
     """Return a proxy of HAProxy with its timeout for connections, and with its health check.
 
     The defaults are HAProxy's: https://docs.haproxy.org/2.6/configuration.html#5.2
     """
-    connect = parse_number(word_after(_list_words(proxy, "timeout"), "connect"), math.inf, "ms")
-    tries_next = "redispatch" in _list_words(proxy, "option")
-    return replace(proxy, connect=connect, tries_next=tries_next, check=_read_check(proxy, connect))
+    timeout_text = word_after(_list_arguments(proxy, "timeout"), "connect")
+    connect_timeout = parse_number(timeout_text, default=math.inf, unit="ms")
+    tries_next_server = "redispatch" in _list_arguments(proxy, "option")
+    return replace(
+        proxy,
+        connect_timeout=connect_timeout,
+        tries_next_server=tries_next_server,
+        check=_read_check(proxy, connect_timeout),
+    )
 
 
-def _read_check(proxy: Proxy, connect: float) -> HealthCheck | None:
+def _read_check(proxy: Proxy, connect_timeout: float) -> HealthCheck | None:
     """Return HAProxy's health check of the first server, or None if it has none.
 
-    `connect` is the value of `timeout connect`, in seconds.
+    `connect_timeout` is the value of `timeout connect`, in seconds.
     """
-    server_words = _list_words(proxy, "default-server", "server")
+    server_words = _list_arguments(proxy, "default-server", "server")
     if "check" not in server_words:
         return None
-    check_words = server_words + _list_words(proxy, "http-check", "tcp-check")
+    check_words = server_words + _list_arguments(proxy, "http-check", "tcp-check")
     uses_tls = "check-ssl" in check_words or "ssl" in check_words
 
-    interval = parse_number(word_after(server_words, "inter"), 2, "ms")
+    interval = parse_number(word_after(server_words, "inter"), default=2, unit="ms")
     timeout = interval
     hang_timeout = interval
     # Without `timeout check`, a whole check may take one interval. With it, connecting and reading
     # have separate limits.
-    if read_timeout := word_after(_list_words(proxy, "timeout"), "check"):
-        timeout = min(interval, connect)
+    read_timeout = word_after(_list_arguments(proxy, "timeout"), "check")
+    if read_timeout:
+        timeout = min(interval, connect_timeout)
         # A TLS handshake counts as a part of connecting, but the hello of ssl-hello-chk does not.
-        hang_timeout = timeout if uses_tls else parse_number(read_timeout, interval, "ms")
+        if uses_tls:
+            hang_timeout = timeout
+        else:
+            hang_timeout = parse_number(read_timeout, default=interval, unit="ms")
 
-    depth = "tls" if uses_tls else "tcp"
-    depth_by_option = {"httpchk": "http", "ssl-hello-chk": "tls", "tcp-check": depth}
-    for option in _list_words(proxy, "option"):  # the last one replaces the others
-        depth = depth_by_option.get(option, depth)
-    request_words = _list_words(proxy, "option", "http-check")
+    depth = _read_check_depth(proxy, uses_tls=uses_tls)
+    request_words = _list_arguments(proxy, "option", "http-check")
     return HealthCheck(
         interval=interval,
-        retry=parse_number(word_after(server_words, "fastinter"), interval, "ms"),
-        fall=int(parse_number(word_after(server_words, "fall"), 3)),
-        rise=int(parse_number(word_after(server_words, "rise"), 2)),
+        retry_interval=parse_number(
+            word_after(server_words, "fastinter"), default=interval, unit="ms"
+        ),
+        fall=int(parse_number(word_after(server_words, "fall"), default=3)),
+        rise=int(parse_number(word_after(server_words, "rise"), default=2)),
         timeout=timeout,
         hang_timeout=hang_timeout,
         depth=depth,
-        asks_etcd=depth == "http" and any(ASKS_ETCD.search(word) for word in request_words),
+        needs_etcd=depth == "http"
+        and any(PATH_THAT_NEEDS_ETCD.search(word) for word in request_words),
     )
 
 
-def _list_words(proxy: Proxy, *keywords: str) -> list[str]:
+def _read_check_depth(proxy: Proxy, *, uses_tls: bool) -> str:
+    """Return how far HAProxy's health check goes: 'tcp', 'tls' or 'http'."""
+    depth = "tls" if uses_tls else "tcp"
+    depth_by_option = {"httpchk": "http", "ssl-hello-chk": "tls", "tcp-check": depth}
+    for option in _list_arguments(proxy, "option"):  # the last one replaces the others
+        depth = depth_by_option.get(option, depth)
+    return depth
+
+
+def _list_arguments(proxy: Proxy, *keywords: str) -> list[str]:
     """Return the arguments of all of a proxy's lines that begin with one of these keywords."""
     return [word for line in proxy.lines if line.name in keywords for word in line.words]
 
 
 def _list_nginx_upstreams(root: Directive) -> list[Proxy]:
-    stream = Directive("", block=root.entries("stream"))
+    stream = root.merge_blocks("stream")
     proxies = []
-    for upstream in stream.all("upstream"):
+    for upstream in stream.find_all("upstream"):
+        # Collect the settings of `stream`, and of each `server` that leads to this upstream.
         settings = Directive("", block=list(stream.block))
-        for server in stream.all("server"):
-            if server.value("proxy_pass") == "".join(upstream.words):
+        for server in stream.find_all("server"):
+            if server.read_value("proxy_pass") == "".join(upstream.words):
                 settings.block += server.block
-        binds = [line.words[0] for line in settings.all("listen") if line.words]
-        if upstream.all("server") and binds:
+        binds = [line.words[0] for line in settings.find_all("listen") if line.words]
+        if upstream.find_all("server") and binds:
             proxy = _make_proxy(NGINX, upstream, settings.block, binds)
-            connect = parse_number(settings.value("proxy_connect_timeout"), 60)
-            tries_next = settings.value("proxy_next_upstream") != "off"
-            proxies.append(replace(proxy, connect=connect, tries_next=tries_next))
+            connect_timeout = parse_number(settings.read_value("proxy_connect_timeout"), default=60)
+            tries_next_server = settings.read_value("proxy_next_upstream") != "off"
+            proxies.append(
+                replace(proxy, connect_timeout=connect_timeout, tries_next_server=tries_next_server)
+            )
     return proxies

@@ -20,7 +20,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints import install, node_files, proxies, vrrp
 from kubedrill.endpoints.directory import DEFAULT
 from kubedrill.endpoints.faults import CutLinks
-from kubedrill.endpoints.layout import BALANCER, PLANE, Host, Layout
+from kubedrill.endpoints.layout import BALANCER, CONTROL_PLANE, Host, Layout
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, ConfigSource
 from kubedrill.faults.network import Partition
 from kubedrill.kube.components import loadbalancer
@@ -59,7 +59,7 @@ class ApiEndpoint:
     @property
     def layout(self) -> Layout:
         """The set-up that serves the API."""
-        return self.swapped or self._own_layout
+        return self.swapped or self._built_in_layout
 
     @property
     def floats(self) -> bool:
@@ -72,16 +72,20 @@ class ApiEndpoint:
         return Addresses(IPv4Network(f"{self._cluster.node(BALANCER).address}/24", strict=False))
 
     @cached_property
-    def _own_layout(self) -> Layout:
+    def _built_in_layout(self) -> Layout:
         """The cluster's own HAProxy, described as a set-up."""
         path = loadbalancer.CONFIG_PATH
         files = {MAIN_FILES[HAPROXY]: ConfigSource(path, self._run(BALANCER, "cat", path))}
-        planes = tuple(key for key in self._cluster.spec.node_keys() if key.startswith(PLANE))
+        planes = tuple(
+            key for key in self._cluster.spec.node_keys() if key.startswith(CONTROL_PLANE)
+        )
         hosts = (Host(BALANCER, files, None),)
-        return Layout(DEFAULT, self.addresses, hosts, proxies.find(files), planes=planes)
+        return Layout(
+            DEFAULT, self.addresses, hosts, proxies.find_api_proxy(files), control_planes=planes
+        )
 
     @cached_property
-    def _api(self) -> SocketAddress:
+    def _api_address(self) -> SocketAddress:
         return access(self._cluster.admin_conf()).endpoint()
 
     def list_nodes(self) -> list[str]:
@@ -98,7 +102,7 @@ class ApiEndpoint:
     def list_servers(self) -> list[str]:
         """Return the control planes that new connections reach now, by their certificates."""
         reached = []
-        for node, link in self._connect():
+        for node, link in self._open_connections():
             reached.append(node)
             link.close()
         # Sort by name, but put the nodes that were reached only once last.
@@ -109,13 +113,13 @@ class ApiEndpoint:
         # Keep the other connections open meanwhile. A proxy that balances by the number of
         # connections would otherwise choose the same server every time.
         with contextlib.ExitStack() as others:
-            for reached, link in self._connect():
+            for reached, link in self._open_connections():
                 if reached == node:
                     return link
                 others.callback(link.close)
         return None
 
-    def _connect(self) -> Iterator[tuple[str, Link]]:
+    def _open_connections(self) -> Iterator[tuple[str, Link]]:
         """Open TLS connections to the endpoint, and yield each with the node that it reached.
 
         The node is recognized by the names in its certificate. The caller must close the
@@ -125,11 +129,12 @@ class ApiEndpoint:
         for _ in range(_CONNECTION_COUNT):
             try:
                 deadline = time.monotonic() + self._cluster.limit(1)  # 1 s, more on slow nodes
-                link = Link(self._api, deadline)
+                link = Link(self._api_address, deadline)
             except Unanswered:
                 continue
-            if named := nodes.intersection(link.list_names()):
-                yield min(named), link
+            nodes_in_certificate = nodes.intersection(link.list_names())
+            if nodes_in_certificate:
+                yield min(nodes_in_certificate), link
             else:
                 link.close()
 
@@ -141,9 +146,13 @@ class ApiEndpoint:
         """
         if not self.swapped:
             return preferred
-        holders = [node for node in self.list_active() if self._cluster.node(node).role == PLANE]
-        candidates = holders or self.list_servers() or [preferred]
-        return preferred if preferred in candidates else candidates[0]
+        holders = [
+            node for node in self.list_active() if self._cluster.node(node).role == CONTROL_PLANE
+        ]
+        candidates = holders or self.list_servers()
+        if not candidates or preferred in candidates:
+            return preferred
+        return candidates[0]
 
     def seal(self, cut: Partition) -> Partition:
         """Return a partition that also blocks the floating address, if there is one."""
@@ -161,8 +170,8 @@ class ApiEndpoint:
 
     def read_log(self, host: Host, program: str) -> list[str]:
         """Return the end of a program's output, without the lines that quote a command."""
-        output = self._run(host.node, "tail", "--lines=100", node_files.log_of(program))
-        return [line for line in install.quote(output, program, host) if "`" not in line]
+        output = self._run(host.node, "tail", "--lines=100", node_files.log_path(program))
+        return [line for line in install.clean_output(output, program, host) if "`" not in line]
 
     def list_failing_checks(self) -> list[str]:
         """Return the last result of each of keepalived's checks that succeeds on no node."""
@@ -183,16 +192,16 @@ class ApiEndpoint:
 
     def run_checks(self, host: Host) -> list[str]:
         """Run a node's tracked scripts once, and return their output, which keepalived discards."""
-        instance = vrrp.find(host.files, self.layout.floating[:1])
+        instance = vrrp.find_api_instance(host.files, self.layout.floating[:1])
         if not instance:
             return []
         lines = []
         for script in instance.scripts:
             shell = ["env", *node_files.ENVIRONMENT, "timeout", "10", "sh"]
             argv = ["runuser", "-u", script.user, "--", *shell]
-            command = script.block.value("script")
+            command = script.block.read_value("script")
             result = self._cluster.node(host.node).run(argv, stdin=command, check=False, show=False)
-            last_lines = install.quote(result.output, KEEPALIVED, host)[-3:]
+            last_lines = install.clean_output(result.output, KEEPALIVED, host)[-3:]
             output = " | ".join(last_lines)[-300:]
             ending = f"ends with {result.status}, and prints: {output or 'nothing'}"
             lines.append(f"{script.block.locate('script')}: as {script.user}, the script {ending}")
@@ -206,7 +215,9 @@ class ApiEndpoint:
             output = self._run(node, "sh", "-c", f"cat {node_files.ADDRESS_LOG}; date +%s.%N")
             # `fault.target` is a comma-separated list of node names.
             fault_times = [fault.injected for fault in faults if node in fault.target.split(", ")]
-            holders += parse_holder(node, output, self.addresses.floating, self._now(), fault_times)
+            holders += parse_holding_periods(
+                node, output, self.addresses.floating, self._now(), fault_times
+            )
         self.holders = sorted(holders, key=lambda holder: holder.start)
         return self.holders
 
@@ -215,8 +226,8 @@ class ApiEndpoint:
         return self._cluster.node(node).run(argv, check=False, show=False, timeout=timeout).stdout
 
 
-def parse_holder(
-    node: str, log: str, address: str, now: float, hits: Sequence[float]
+def parse_holding_periods(
+    node: str, log: str, address: str, now: float, fault_times: Sequence[float]
 ) -> list[Holder]:
     """Return the periods in which a node held an address, in seconds since the test began.
 
@@ -224,7 +235,7 @@ def parse_holder(
         log: lines of "TIMESTAMP EVENT", where the event is "boot" or a line of `ip monitor
             address`. The last line is only the node's current timestamp.
         now: the test's time at that last timestamp.
-        hits: the times at which faults were injected into the node.
+        fault_times: the times at which faults were injected into the node.
     """
     *lines, node_clock = log.strip().split("\n")
     holders = []
@@ -241,7 +252,8 @@ def parse_holder(
             # A node that loses its power logs nothing until it boots. It lost the address at the
             # last fault before that boot.
             if event == "boot":
-                moment = max((hit for hit in hits if held_since <= hit <= moment), default=moment)
+                earlier_faults = [at for at in fault_times if held_since <= at <= moment]
+                moment = max(earlier_faults, default=moment)
             holders.append(Holder(node, held_since, moment))
             held_since = None
     if held_since is not None:

@@ -23,8 +23,10 @@ HAPROXY_DROP_INS = ("conf.d/*.cfg", "haproxy.d/*.cfg")
 
 # The keywords that begin a section of HAProxy's configuration.
 _SECTIONS = ("global", "defaults", "frontend", "backend", "listen", "peers", "resolvers", "ring")
-# Quoted text, a comment, a separator, or a word. `format` fills in the characters of comments.
-_TOKEN = r""""[^"\n]*"|'[^'\n]*'|[{comment}].*|[{{}};\n]|(?:\$\{{\w+\}}|[^\s{{}};#])+"""
+# The tokens of keepalived's and nginx's files, apart from comments. A word may contain ${VARIABLE}.
+_QUOTED_TEXT = r""""[^"\n]*"|'[^'\n]*'"""
+_SEPARATOR = r"[{};\n]"
+_WORD = r"(?:\$\{\w+\}|[^\s{};#])+"
 _SECONDS_PER_UNIT = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
@@ -60,13 +62,13 @@ class Directive:
         """Return an argument; '' if the directive has too few."""
         return self.words[index] if index < len(self.words) else ""
 
-    def all(self, *names: str) -> list[Directive]:
+    def find_all(self, *names: str) -> list[Directive]:
         """Return the directives of the block that have one of these keywords."""
         return [directive for directive in self.block if directive.name in names]
 
-    def value(self, name: str, default: str = "") -> str:
+    def read_value(self, name: str, default: str = "") -> str:
         """Return the first argument of the block's last directive with this keyword."""
-        values = [directive.words[0] for directive in self.all(name) if directive.words]
+        values = [directive.words[0] for directive in self.find_all(name) if directive.words]
         return values[-1] if values else default
 
     def locate(self, name: str) -> str:
@@ -74,17 +76,22 @@ class Directive:
         matching_lines = [line for line in self.walk() if line.name == name]
         return matching_lines[-1].place if matching_lines else self.place
 
-    def entries(self, *names: str) -> list[Directive]:
+    def list_entries_in(self, *names: str) -> list[Directive]:
         """Return the content of all inner blocks with one of these keywords."""
-        return [entry for directive in self.all(*names) for entry in directive.block]
+        return [entry for directive in self.find_all(*names) for entry in directive.block]
+
+    def merge_blocks(self, name: str) -> Directive:
+        """Return one block with the content of all inner blocks that have this keyword."""
+        return Directive("", block=self.list_entries_in(name))
 
     def walk(self) -> Iterator[Directive]:
         """Yield the directives at any depth."""
-        waiting = self.block[::-1]
-        while waiting:
-            directive = waiting.pop()
+        # The stack is reversed, so that `pop` gives the directives in the order of the file.
+        stack = list(reversed(self.block))
+        while stack:
+            directive = stack.pop()
             yield directive
-            waiting += directive.block[::-1]
+            stack += reversed(directive.block)
 
 
 def parse(program: str, files: Files) -> Directive:
@@ -93,14 +100,18 @@ def parse(program: str, files: Files) -> Directive:
     if name not in files:
         return Directive("")
     if program == HAPROXY:
-        roots = [_parse_sections(files[name]) for name in list_haproxy_files(files)]
-        return Directive("", block=[section for root in roots for section in root.block])
-    return _parse_blocks(program, name, dict(files))
+        sections = []
+        for file_name in list_haproxy_files(files):
+            sections += _parse_haproxy_file(files[file_name]).block
+        return Directive("", block=sections)
+    return _parse_with_includes(program, name, dict(files))
 
 
 def list_haproxy_files(files: Files) -> list[str]:
     """Return the names of HAProxy's files, in the order in which it loads them."""
-    drop_ins = [name for glob in HAPROXY_DROP_INS for name in files if is_included(name, glob)]
+    drop_ins = []
+    for pattern in HAPROXY_DROP_INS:
+        drop_ins += [name for name in files if is_included(name, pattern)]
     return [MAIN_FILES[HAPROXY], *sorted(drop_ins)]
 
 
@@ -145,7 +156,7 @@ def parse_number(text: str, default: float, unit: str = "s") -> float:
     return float(match["number"]) * _SECONDS_PER_UNIT[match["unit"] or unit]
 
 
-def _parse_sections(source: ConfigSource) -> Directive:
+def _parse_haproxy_file(source: ConfigSource) -> Directive:
     """Parse a file of HAProxy, in which each line belongs to the section above it."""
     root = Directive("")
     section = root
@@ -162,18 +173,18 @@ def _parse_sections(source: ConfigSource) -> Directive:
     return root
 
 
-def _parse_blocks(program: str, name: str, unread: dict[str, ConfigSource]) -> Directive:
+def _parse_with_includes(program: str, name: str, unread: dict[str, ConfigSource]) -> Directive:
     """Parse a file of keepalived or nginx, and the files that it includes.
 
     Each parsed file is removed from `unread`, so that an include cycle ends.
     """
     root = _parse_braces(program, unread.pop(name))
     for parent in [root, *root.walk()]:
-        for include in parent.all("include"):
+        for include in parent.find_all("include"):
             for other in sorted(unread):
                 # An included file may have included this one meanwhile.
                 if other in unread and is_included(other, "".join(include.words)):
-                    parent.block += _parse_blocks(program, other, unread).block
+                    parent.block += _parse_with_includes(program, other, unread).block
     return root
 
 
@@ -185,7 +196,7 @@ def _parse_braces(program: str, source: ConfigSource) -> Directive:
     stack = [Directive("")]
     line_number = 1
     is_inside_directive = False
-    for token in re.findall(_TOKEN.format(comment=comment_characters), source.text):
+    for token in _split_into_tokens(source.text, comment_characters):
         block = stack[-1].block
         if token == "\n":
             line_number += 1
@@ -203,3 +214,8 @@ def _parse_braces(program: str, source: ConfigSource) -> Directive:
             block.append(Directive(token, [], f"{source.path}:{line_number}"))
             is_inside_directive = True
     return stack[0]
+
+
+def _split_into_tokens(text: str, comment_characters: str) -> list[str]:
+    comment = f"[{comment_characters}].*"
+    return re.findall(f"{_QUOTED_TEXT}|{comment}|{_SEPARATOR}|{_WORD}", text)
