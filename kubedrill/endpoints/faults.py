@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from kubedrill.endpoints.layout import NODE_INTERFACE
 from kubedrill.faults.model import ClusterView, Command, NodeHandle, Plan, Text, node_name
-from kubedrill.faults.network import Partition, drop_arriving, join_plans
+from kubedrill.faults.network import Partition, join_plans, plan_incoming_drop
 from kubedrill.faults.pods import RemoveStaticPod
 
 
@@ -48,10 +48,10 @@ class CutLinks(Partition):
         others = [cluster.node(node_name(cluster, other)) for other in self.others]
         plans = []
         if self.direction != "out":
-            plans.append(drop_arriving(node.name, mark, _match_senders(others)))
+            plans.append(plan_incoming_drop(node.name, mark, _match_senders(others)))
         if self.direction != "in":
             matches = _match_senders([node])
-            plans += [drop_arriving(other.name, mark, matches) for other in others]
+            plans += [plan_incoming_drop(other.name, mark, matches) for other in others]
         return (join_plans(plans),)
 
 

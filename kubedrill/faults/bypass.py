@@ -27,7 +27,7 @@ _NODE_TRAFFIC_FAULTS = (Partition, PacketLoss, SlowNetwork)
 _POD_TRAFFIC_FAULTS = (DropForward, SlowService)
 
 
-def name_ebpf_plugin(devices: Collection[str]) -> str:
+def detect_ebpf_plugin(devices: Collection[str]) -> str:
     """Return the plugin that forwards with eBPF, given the nodes' devices; '' if there is none."""
     for device, plugin in _EBPF_PLUGIN_BY_DEVICE.items():
         if device in devices:
@@ -46,13 +46,13 @@ def list_devices(cluster: ClusterNodes) -> set[str]:
     return devices
 
 
-def find_reason(fault: Fault, devices: Collection[str]) -> str:
+def explain_bypass(fault: Fault, devices: Collection[str]) -> str:
     """Return why a fault would not affect pod traffic, or '' if it would.
 
     Args:
         devices: the names of the nodes' network devices.
     """
-    plugin = name_ebpf_plugin(devices)
+    plugin = detect_ebpf_plugin(devices)
     if plugin and isinstance(fault, _POD_TRAFFIC_FAULTS):
         return f"{plugin} forwards the packets of pods with eBPF, past the rules of this fault"
     if plugin and isinstance(fault, _NODE_TRAFFIC_FAULTS) and _TUNNEL_DEVICES.isdisjoint(devices):
@@ -70,6 +70,7 @@ def require_effect(fault: Fault, cluster: ClusterNodes) -> None:
     """Raise FaultRefused if the plugin of a cluster would bypass a fault."""
     if not isinstance(fault, (*_NODE_TRAFFIC_FAULTS, *_POD_TRAFFIC_FAULTS)):
         return
-    if reason := find_reason(fault, list_devices(cluster)):
+    reason = explain_bypass(fault, list_devices(cluster))
+    if reason:
         todo = ["choose a drill that kills, freezes or drains nodes"]
         raise FaultRefused(f"{reason} ({fault.name})", todo=todo)

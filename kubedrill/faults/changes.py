@@ -80,27 +80,14 @@ class ChangeFile(OnNode):
         saved_copy = f"{_BACKUP_DIRECTORY}/{mark}"
         # A copy of the file as the fault wrote it. The undo compares with it to find later edits.
         written_copy = "" if self.gone else f"{saved_copy}.written"
-        # Exists if the file was missing before the fault.
-        missing_marker = f"{saved_copy}.none"
         # Hidden, so that the kubelet does not take the temporary file for another manifest.
         directory, _, file_name = self.path.rpartition("/")
         temporary_file = f"{directory}/.{file_name}.{mark}"
 
-        save = (
-            f"if test -e {self.path}; "
-            f"then cp -p {self.path} {saved_copy}.new && mv {saved_copy}.new {saved_copy}; "
-            f"else touch {missing_marker}; fi"
-        )
+        save = self._build_save(saved_copy)
         change = self._build_change(temporary_file, written_copy)
-        restart = self._build_restart()
-        is_repaired = self._build_repair_check(cluster.node(node), saved_copy)
-        restore = (
-            f"if test -e {saved_copy} && ! {{ {is_repaired}; }}; "
-            f"then cp -p {saved_copy} {temporary_file} && "
-            f"mv {temporary_file} {self.path} && {restart}; fi; "
-            f"if test -e {missing_marker}; then rm -f {self.path} && {restart}; fi; "
-            f"rm -f {saved_copy}* {temporary_file}"
-        )
+        restore = self._build_restore(cluster.node(node), saved_copy, temporary_file)
+        copies_are_gone = f"test ! -e {saved_copy} && test ! -e {_missing_marker(saved_copy)}"
 
         before: list[Check] = [StateIs(node, "running")]
         if not self.text:
@@ -109,15 +96,37 @@ class ChangeFile(OnNode):
             before=tuple(before),
             inject=(
                 Command.shell(node, f"set -e; mkdir -p {_BACKUP_DIRECTORY}; {save}"),
-                Command.shell(node, f"set -e; {change}; {restart}", stdin=self.text),
+                Command.shell(node, f"set -e; {change}; {self._build_restart()}", stdin=self.text),
             ),
             undo=(
                 KeepEdits(node, self.path, saved_copy, written_copy, mark),
                 Command.shell(node, f"set -e; {restore}"),
             ),
-            healed=(Command.shell(node, f"test ! -e {saved_copy} && test ! -e {missing_marker}"),),
+            healed=(Command.shell(node, copies_are_gone),),
         )
         return (plan,)
+
+    def _build_save(self, saved_copy: str) -> str:
+        """Return the script that copies the file, or records that it is missing."""
+        return (
+            f"if test -e {self.path}; "
+            f"then cp -p {self.path} {saved_copy}.new && mv {saved_copy}.new {saved_copy}; "
+            f"else touch {_missing_marker(saved_copy)}; fi"
+        )
+
+    def _build_restore(self, node: NodeHandle, saved_copy: str, temporary_file: str) -> str:
+        """Return the script that restores the saved copy, or removes a file that was missing."""
+        restart = self._build_restart()
+        is_repaired = self._build_repair_check(node, saved_copy)
+        restore_copy = (
+            f"if test -e {saved_copy} && ! {{ {is_repaired}; }}; "
+            f"then cp -p {saved_copy} {temporary_file} && "
+            f"mv {temporary_file} {self.path} && {restart}; fi"
+        )
+        remove_new_file = (
+            f"if test -e {_missing_marker(saved_copy)}; then rm -f {self.path} && {restart}; fi"
+        )
+        return f"{restore_copy}; {remove_new_file}; rm -f {saved_copy}* {temporary_file}"
 
     def _build_change(self, temporary_file: str, written_copy: str) -> str:
         """Return the script that edits, replaces or removes the file."""
@@ -173,6 +182,11 @@ class ChangeFile(OnNode):
         return f"{{ {stop_containers}; systemctl restart kubelet; }}"
 
 
+def _missing_marker(saved_copy: str) -> str:
+    """Return the path of an empty file that says: there was no file to copy."""
+    return f"{saved_copy}.none"
+
+
 @dataclass(frozen=True)
 class ChangeObject(OnNode):
     """Edit a Kubernetes object by running `sed` over its YAML.
@@ -208,44 +222,66 @@ class ChangeObject(OnNode):
         node = node_name(cluster, self.node)
         saved_copy = f"{_BACKUP_DIRECTORY}/{mark}"
         written_copy = f"{saved_copy}.written"
-        kubectl = f"kubectl --request-timeout=10s --namespace {self.namespace}"
-        read_object = f"{kubectl} get --ignore-not-found {self.resource} -o yaml"
-        # Leaves out the fields that the API server sets.
-        print_saved = f"sed -E '/^  (resourceVersion|uid|creationTimestamp):/d' {saved_copy}"
-        then_restart = ""
-        if self.restart:
-            then_restart = (
-                f"; {kubectl} rollout restart {self.restart}"
-                f"; kubectl --namespace {self.namespace} rollout status {self.restart} "
-                "--timeout=50s"
-            )
-
-        change = (
-            f"set -e; mkdir -p {_BACKUP_DIRECTORY}; "
-            f"{kubectl} get {self.resource} -o yaml >{saved_copy}.new; "
-            f"mv {saved_copy}.new {saved_copy}; "
-            f"{print_saved} | sed -E {shlex.quote(self.sed)} | {kubectl} replace -f -; "
-            f"{read_object} >{written_copy}.new; "
-            f"mv {written_copy}.new {written_copy}{then_restart}"
-        )
-        replace_or_create = (
-            f"{print_saved} | {kubectl} replace -f - || {print_saved} | {kubectl} create -f -"
-        )
-        restore = (
-            f"set -e; if test -e {saved_copy}; then {{ {replace_or_create}; }}{then_restart}; fi; "
-            f"rm -f {saved_copy}*"
-        )
-        object_exists = Command.shell(node, f"{kubectl} get {self.resource}")
+        change = self._build_change(saved_copy, written_copy)
+        restore = self._build_restore(saved_copy)
+        object_exists = Command.shell(node, f"{self._kubectl} get {self.resource}")
         plan = Plan(
             before=(StateIs(node, "running"), object_exists),
             inject=(Command.shell(node, change, timeout=90),),
             undo=(
-                KeepEdits(node, self.resource, saved_copy, written_copy, mark, read=read_object),
+                KeepEdits(
+                    node, self.resource, saved_copy, written_copy, mark, read=self._print_object
+                ),
                 Command.shell(node, restore, timeout=90),
             ),
             healed=(Command(node, ("test", "!", "-e", saved_copy)),),
         )
         return (plan,)
+
+    @property
+    def _kubectl(self) -> str:
+        return f"kubectl --request-timeout=10s --namespace {self.namespace}"
+
+    @property
+    def _print_object(self) -> str:
+        """The command that prints the object's YAML, or nothing if the object is missing."""
+        return f"{self._kubectl} get --ignore-not-found {self.resource} -o yaml"
+
+    def _build_change(self, saved_copy: str, written_copy: str) -> str:
+        """Return the script that saves the object, edits it, and saves the edited version."""
+        commands = [
+            "set -e",
+            f"mkdir -p {_BACKUP_DIRECTORY}",
+            f"{self._kubectl} get {self.resource} -o yaml >{saved_copy}.new",
+            f"mv {saved_copy}.new {saved_copy}",
+            f"{_print_without_server_fields(saved_copy)} | sed -E {shlex.quote(self.sed)} | "
+            f"{self._kubectl} replace -f -",
+            f"{self._print_object} >{written_copy}.new",
+            f"mv {written_copy}.new {written_copy}",
+            *self._list_restart_commands(),
+        ]
+        return "; ".join(commands)
+
+    def _build_restore(self, saved_copy: str) -> str:
+        """Return the script that replaces the object with its saved copy, or creates it again."""
+        print_saved = _print_without_server_fields(saved_copy)
+        replace = f"{print_saved} | {self._kubectl} replace -f -"
+        create = f"{print_saved} | {self._kubectl} create -f -"
+        restore = "; ".join([f"{{ {replace} || {create}; }}", *self._list_restart_commands()])
+        return f"set -e; if test -e {saved_copy}; then {restore}; fi; rm -f {saved_copy}*"
+
+    def _list_restart_commands(self) -> list[str]:
+        if not self.restart:
+            return []
+        return [
+            f"{self._kubectl} rollout restart {self.restart}",
+            f"kubectl --namespace {self.namespace} rollout status {self.restart} --timeout=50s",
+        ]
+
+
+def _print_without_server_fields(yaml_file: str) -> str:
+    """Return the command that prints an object without the fields that the API server sets."""
+    return f"sed -E '/^  (resourceVersion|uid|creationTimestamp):/d' {yaml_file}"
 
 
 @dataclass(frozen=True)

@@ -38,7 +38,9 @@ from kubedrill.providers.base import KUBERNETES, ClusterNodes
 MAX_DELAY = 10_000
 _IPTABLES_BY_VERSION = {4: "iptables", 6: "ip6tables"}
 # Opens a shell loop that sets $ipt to iptables and then, if the kernel has IPv6, to ip6tables.
-EACH_FAMILY = "for ipt in iptables $([ ! -e /proc/net/if_inet6 ] || echo ip6tables); do"
+FOR_EACH_IPTABLES = "for ipt in iptables $([ ! -e /proc/net/if_inet6 ] || echo ip6tables); do"
+# The binary in $ipt, for the table `security`.
+_IPTABLES = "$ipt -w -t security"
 
 
 @dataclass(frozen=True)
@@ -79,16 +81,20 @@ class SlowNetwork(OnNodes):
         rules = []
         # `ipv6.address` gives the IPv6 address of the node that has an IPv4 address.
         for address in (*addresses, *map(ipv6.address, addresses)):
-            # Also match the pod networks that are routed through the node. With flannel's host-gw
-            # backend, packets are addressed to the pod, and the node is only their next hop.
-            version = ip_address(address).version
-            pod_networks = (
-                f"$(ip -{version} route show via {address} 2>/dev/null | cut -d ' ' -f 1 | "
-                "grep -v default)"
-            )
-            iptables = _IPTABLES_BY_VERSION[version]
-            rules.append(f'for to in {address} {pod_networks}; do delay {iptables} -d "$to"; done')
+            rules.append(_build_node_rule(address))
         return (_plan_delay(senders, rules, self.milliseconds, self.jitter, mark),)
+
+
+def _build_node_rule(address: str) -> str:
+    """Return a shell line that calls the function `delay` for the packets to a node."""
+    # Also match the pod networks that are routed through the node. With flannel's host-gw
+    # backend, packets are addressed to the pod, and the node is only their next hop.
+    version = ip_address(address).version
+    pod_networks = (
+        f"$(ip -{version} route show via {address} 2>/dev/null | cut -d ' ' -f 1 | grep -v default)"
+    )
+    iptables = _IPTABLES_BY_VERSION[version]
+    return f'for to in {address} {pod_networks}; do delay {iptables} -d "$to"; done'
 
 
 @dataclass(frozen=True)
@@ -145,13 +151,13 @@ class SlowService(Described):
         return f"delay packets to the Service {self.service} by {delay}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        matches = service_matches(self.addresses, self.node_ports, self.pods)
+        matches = list_service_matches(self.addresses, self.node_ports, self.pods)
         rules = [f"delay {match}" for match in matches]
         nodes = [node_name(cluster, node) for node in self.nodes]
         return (_plan_delay(nodes, rules, self.milliseconds, self.jitter, mark),)
 
 
-def service_matches(
+def list_service_matches(
     addresses: Sequence[str], node_ports: Sequence[tuple[int, str]], pods: Sequence[str]
 ) -> list[str]:
     """Return 'iptables MATCH' or 'ip6tables MATCH' for each path from clients to a Service."""
@@ -196,43 +202,18 @@ def _plan_delay(
 ) -> Plan:
     """Return the plan that starts the delay daemon on each node, and sends packets to it.
 
-    `rules` are shell lines that call the function `delay`, which is defined here. Its arguments are
-    'iptables' or 'ip6tables', and then the options that match packets.
+    `rules` are shell lines that call the function `delay`. Its arguments are 'iptables' or
+    'ip6tables', and then the options that match packets.
     """
     unit = f"kubedrill-delay-{mark}"
     chain = f"KUBEDRILL-DELAY-{mark}"
     # Derive the 16-bit queue number from the random ID, so that simultaneous faults are unlikely to
     # share a queue.
     queue = 1000 + int(mark, 16) % 60_000
-    iptables = "$ipt -w -t security"
-
-    # Give the daemon a high CPU priority, or a busy host would add to the delay.
-    start_queue = (
-        f"systemd-run --quiet --collect --unit {unit} "
-        "-p Type=notify -p Nice=-20 -p CPUWeight=10000 "
-        f"kubedrill-delay --queue {queue} --delay {milliseconds:.3f}ms --jitter {jitter:.3f}ms"
-    )
-    add_chain = (
-        f"{EACH_FAMILY} {iptables} -N {chain}; "
-        f"{iptables} -A OUTPUT -j {chain}; {iptables} -A FORWARD -j {chain}; done"
-    )
-    define_delay = (
-        'delay() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0\n'
-        f'{iptables} -A {chain} "$@" -j NFQUEUE --queue-num {queue} --queue-bypass; }}'
-    )
-    inject = "\n".join(["set -e", start_queue, add_chain, define_delay, *rules])
-
-    is_stopped = f"! systemctl --quiet is-active {unit}"
-    undo = (
-        f"{EACH_FAMILY} {iptables} -F {chain}; "
-        f"{iptables} -D OUTPUT -j {chain}; {iptables} -D FORWARD -j {chain}\n"
-        f"{iptables} -X {chain}; done 2>/dev/null\n"
-        f"{is_stopped} || systemctl stop {unit}"
-    )
-    is_undone = (
-        f"{EACH_FAMILY} all=$({iptables} -S) || exit 1; "
-        f"case $all in *{chain}*) exit 1;; esac; done; {is_stopped}"
-    )
+    start_daemon = _build_daemon_command(unit, queue, milliseconds, jitter)
+    inject = "\n".join(["set -e", start_daemon, _build_chain_script(chain, queue), *rules])
+    undo = _build_undo_script(unit, chain)
+    is_undone = _build_undo_check(unit, chain)
     return Plan(
         before=tuple(StateIs(node, "running") for node in nodes),
         inject=(Together(tuple(Command.shell(node, inject) for node in nodes)),),
@@ -240,4 +221,45 @@ def _plan_delay(
         healed=tuple(Command.shell(node, is_undone, until_boot=True) for node in nodes),
         needs=tuple((node, "delay") for node in nodes),
         at_once=True,  # undo on all nodes in parallel
+    )
+
+
+def _build_daemon_command(unit: str, queue: int, milliseconds: float, jitter: float) -> str:
+    # Give the daemon a high CPU priority, or a busy host would add to the delay.
+    return (
+        f"systemd-run --quiet --collect --unit {unit} "
+        "-p Type=notify -p Nice=-20 -p CPUWeight=10000 "
+        f"kubedrill-delay --queue {queue} --delay {milliseconds:.3f}ms --jitter {jitter:.3f}ms"
+    )
+
+
+def _build_chain_script(chain: str, queue: int) -> str:
+    """Return the script that creates a chain, and defines the shell function `delay`."""
+    add_chain = (
+        f"{FOR_EACH_IPTABLES} {_IPTABLES} -N {chain}; "
+        f"{_IPTABLES} -A OUTPUT -j {chain}; {_IPTABLES} -A FORWARD -j {chain}; done"
+    )
+    # The function adds a rule to the chain. It skips rules for ip6tables if there is no IPv6.
+    define_delay = (
+        'delay() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0\n'
+        f'{_IPTABLES} -A {chain} "$@" -j NFQUEUE --queue-num {queue} --queue-bypass; }}'
+    )
+    return f"{add_chain}\n{define_delay}"
+
+
+def _build_undo_script(unit: str, chain: str) -> str:
+    """Return the script that deletes the chain, and stops the daemon's unit."""
+    return (
+        f"{FOR_EACH_IPTABLES} {_IPTABLES} -F {chain}; "
+        f"{_IPTABLES} -D OUTPUT -j {chain}; {_IPTABLES} -D FORWARD -j {chain}\n"
+        f"{_IPTABLES} -X {chain}; done 2>/dev/null\n"
+        f"! systemctl --quiet is-active {unit} || systemctl stop {unit}"
+    )
+
+
+def _build_undo_check(unit: str, chain: str) -> str:
+    """Return a script that succeeds if no rule names the chain, and the unit is stopped."""
+    return (
+        f"{FOR_EACH_IPTABLES} all=$({_IPTABLES} -S) || exit 1; "
+        f"case $all in *{chain}*) exit 1;; esac; done; ! systemctl --quiet is-active {unit}"
     )

@@ -16,7 +16,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults.needs import Lack
 
 # Generic advice with the placeholder ENTRY. `invoke heal` prints it once for each journal entry.
-DROP = "if an undo can never succeed, give it up: invoke heal --drop ENTRY"
+DROP_ENTRY_ADVICE = "if an undo can never succeed, give it up: invoke heal --drop ENTRY"
 
 
 class FaultRefused(KubedrillError):
@@ -41,7 +41,7 @@ class BrokenJournal(KubedrillError):
         what: str,
         *,
         evidence: Sequence[str] = (),
-        todo: Sequence[str] = (DROP, "or remove the cluster: invoke down"),
+        todo: Sequence[str] = (DROP_ENTRY_ADVICE, "or remove the cluster: invoke down"),
     ) -> None:
         super().__init__(what, evidence=evidence, todo=todo)
 
@@ -66,7 +66,7 @@ class HealFailed(KubedrillError):
         if during is not None:
             error_name = type(during).__name__
             all_evidence.append(f"before the undo, the drill ended with {error_name}: {during}")
-        todo = ["run: invoke heal", DROP, "or remove the cluster: invoke down"]
+        todo = ["run: invoke heal", DROP_ENTRY_ADVICE, "or remove the cluster: invoke down"]
         super().__init__(what, evidence=all_evidence, todo=todo)
         self.during = during
         self.late = late

@@ -90,11 +90,7 @@ def inject(
     _require_no_leftovers(journal)
     mark = secrets.token_hex(4)
     plan = _choose_plan(fault, cluster, mark, is_nested=not journal.is_empty())
-    # `evicts` names a node that loses all its pods. Refuse if that would delete a user's data.
-    if plan.evicts:
-        from kubedrill.faults import user_data
-
-        user_data.require_evictable(cluster, plan.evicts, str(fault))
+    _require_no_data_loss(fault, cluster, plan)
     # Do not start a fault if a termination signal has already arrived.
     endings.raise_if_requested()
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
@@ -103,9 +99,7 @@ def inject(
     with endings.heeded():  # termination signals raise an exception in this block
         try:
             journal.write(entry)
-            for action in plan.inject:
-                with contextlib.nullcontext() if plan.interruptible else _hold_signals(always=True):
-                    perform(cluster, action)
+            _run_injection(cluster, plan)
             means = f" (by {entry.means})" if entry.means else ""
             tell(f"injected: {entry.fault}{means}")
             # A plan may ask to stay in place (`NotUndone`). That applies only after a complete
@@ -155,7 +149,7 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
             block_error = error
             raise
         finally:
-            with _hold_signals():
+            with _delay_signals():
                 if journal.has(entry):  # otherwise nothing was changed
                     try:
                         back()
@@ -194,7 +188,7 @@ def heal(
     entries, unreadable_files = journal.claim()
     reports: list[str] = []
     failures = []
-    with _hold_signals():
+    with _delay_signals():
         for entry in reversed(entries):
             tell(f"healing: {entry.fault}")
             error_of_undo = _try_undo(entry, cluster, journal, note or reports.append, whole)
@@ -226,6 +220,24 @@ def _require_no_leftovers(journal: Journal) -> None:
         )
 
 
+def _require_no_data_loss(fault: Fault, cluster: ClusterNodes, plan: Plan) -> None:
+    """Raise FaultRefused if a plan evicts a node's pods, and that would delete a user's data."""
+    if plan.evicts:
+        from kubedrill.faults import user_data
+
+        user_data.require_evictable(cluster, plan.evicts, str(fault))
+
+
+def _run_injection(cluster: ClusterNodes, plan: Plan) -> None:
+    """Run the actions of `plan.inject`. Unless the plan is interruptible, signals wait for each."""
+    for action in plan.inject:
+        if plan.interruptible:
+            perform(cluster, action)
+        else:
+            with _delay_signals(delivers_after_error=True):
+                perform(cluster, action)
+
+
 def require_no_clash(cluster: ClusterNodes, *faults: Fault) -> None:
     """Raise FaultRefused if the cluster's configuration conflicts with one of these faults.
 
@@ -244,7 +256,9 @@ def _list_plans_or_refuse(fault: Fault, cluster: ClusterNodes, mark: str) -> tup
         raise FaultRefused(clash.what, evidence=clash.evidence, todo=clash.todo) from clash
 
 
-def _require_healable(fault: Fault, cluster: ClusterNodes, plan: Plan, *, is_nested: bool) -> None:
+def _require_passing_undo_checks(
+    fault: Fault, cluster: ClusterNodes, plan: Plan, *, is_nested: bool
+) -> None:
     """Raise FaultRefused if a check that must hold after the undo does not hold now.
 
     Args:
@@ -253,18 +267,22 @@ def _require_healable(fault: Fault, cluster: ClusterNodes, plan: Plan, *, is_nes
 
     def require(check: Check) -> None:
         is_met, reason = await_before(cluster, check)
-        if not is_met and not (is_nested and _lacks_api(check, reason)):
+        if is_met:
+            return
+        is_excused = is_nested and _failed_for_lack_of_api(check, reason)
+        if not is_excused:
             raise FaultRefused(
                 f"this fault could not be undone, so it was not injected: {fault!s}",
                 evidence=[f"a check of its undo fails already: {reason}"],
                 todo=["see what is broken: invoke status", f"or {FRESH}"],
             )
 
+    # The checks of `plan.before` have passed already.
     untested_checks = [check for check in plan.healed if check not in plan.before]
     _run_steps(require, untested_checks, at_once=plan.at_once)
 
 
-def _lacks_api(check: Check, reason: str) -> bool:
+def _failed_for_lack_of_api(check: Check, reason: str) -> bool:
     """Return whether a check failed only because the API did not respond."""
     uses_api = check.node == ANY_CONTROL_PLANE
     return uses_api and (client.unanswered(reason) or "was refused" in reason)
@@ -281,19 +299,23 @@ def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: b
     lacks: list[needs.Lack] = []
     for plan in _list_plans_or_refuse(fault, cluster, mark):
         _require_intact_target(fault, cluster, plan)
-        plan_lacks = needs.lacks_of_plan(cluster.node, plan.needs)
+        plan_lacks = needs.find_plan_lacks(cluster.node, plan.needs)
         if not plan_lacks:
-            _require_healable(fault, cluster, plan, is_nested=is_nested)
+            _require_passing_undo_checks(fault, cluster, plan, is_nested=is_nested)
             return plan
         lacks += plan_lacks
-    # No plan is possible. Choose the advice by what is missing: a kernel feature, or a VM.
+    raise _explain_lacks(fault, lacks)
+
+
+def _explain_lacks(fault: Fault, lacks: list[needs.Lack]) -> Unsupported:
+    """Return the error for a fault without a possible plan, with advice on what is missing."""
     unmet_needs = {lack.need for lack in lacks if lack.is_certain}
     todo = []
-    if unmet_needs & needs.OF_KERNEL.keys():
-        todo.append(needs.OTHER_KERNEL)
+    if unmet_needs & needs.KERNEL_FEATURES_BY_NEED.keys():
+        todo.append(needs.OTHER_KERNEL_ADVICE)
     elif needs.OWN_MACHINE in unmet_needs:
         todo.append("use VMs, on a machine that runs Linux: docs/virtual-machines.md")
-    raise Unsupported(f"the nodes do not support this fault: {fault!s}", lacks, todo=todo)
+    return Unsupported(f"the nodes do not support this fault: {fault!s}", lacks, todo=todo)
 
 
 def _require_intact_target(fault: Fault, cluster: ClusterNodes, plan: Plan) -> None:
@@ -329,7 +351,7 @@ def _undo_or_raise(
 
     Raise HealFailed if that fails.
     """
-    with _hold_signals():
+    with _delay_signals():
         # Nothing was written, so nothing was injected; or `down` removed the cluster.
         if not journal.has(entry):
             return
@@ -366,8 +388,9 @@ def _try_undo(
     """
 
     def undo(action: Action) -> None:
-        if sentence := mend(cluster, action):
-            note(sentence)
+        notice = mend(cluster, action)  # retries the action until it succeeds
+        if notice:
+            note(notice)
 
     try:
         if entry.whole is not None:
@@ -375,9 +398,9 @@ def _try_undo(
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
         # An older release may have written the entry, so update its steps first.
-        actions = older_entries.renew_undo(cluster, entry.undo, entry.mark)
+        actions = older_entries.update_undo(cluster, entry.undo, entry.mark)
         _run_steps(undo, actions, at_once=at_once)
-        checks = map(older_entries.renew_check, entry.healed)
+        checks = map(older_entries.update_check, entry.healed)
         _run_steps(partial(verify, cluster), checks, at_once=at_once)
         journal.remove(entry)
     except (KubedrillError, OSError) as error:
@@ -398,14 +421,14 @@ def _run_steps(run_step: Callable[[_Step], None], steps: Iterable[_Step], *, at_
 
 
 @contextlib.contextmanager
-def _hold_signals(*, always: bool = False) -> Iterator[None]:
+def _delay_signals(*, delivers_after_error: bool = False) -> Iterator[None]:
     """Delay the signals that end this program until the end of the block.
 
     Only the main thread receives signals.
 
     Args:
-        always: deliver a delayed signal even if the block failed. It may have failed because of
-            Ctrl-C, which a terminal also sends to the programs that the block started.
+        delivers_after_error: deliver a delayed signal even if the block failed. It may have failed
+            because of Ctrl-C, which a terminal also sends to the programs that the block started.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
@@ -416,7 +439,7 @@ def _hold_signals(*, always: bool = False) -> Iterator[None]:
         pending_signals.append(number)
 
     old_handlers = {number: signal.signal(number, remember) for number in endings.SIGNALS}
-    must_deliver = always
+    must_deliver = delivers_after_error
     try:
         yield
         must_deliver = True

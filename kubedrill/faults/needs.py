@@ -25,40 +25,56 @@ from kubedrill.providers.base import Node
 OWN_MACHINE = "own_machine"
 # Building blocks of the nftables trials: a chain, and a command that adds it with one rule.
 _POSTROUTING = "add chain inet kd c { type filter hook postrouting priority raw; }"
-_NFT = "nft 'add table inet kd; {chain}; add rule inet kd c {rule}'"
+_NFT_TRIAL = "nft 'add table inet kd; {chain}; add rule inet kd c {rule}'"
+# The trial of 'delay': the node has the daemon that delays packets, and iptables can queue them.
+_REQUIRE_DELAY_DAEMON = (
+    "command -v kubedrill-delay >/dev/null || "
+    "{ echo an older kubedrill created this node: use a new cluster; exit 1; }"
+)
+_ADD_DELAY_RULE = (
+    "iptables -w -t security -A OUTPUT -m conntrack --ctdir ORIGINAL -j NFQUEUE --queue-bypass"
+)
+# The trial of 'close_sockets' listens on a port in the background, waits until ss lists the socket,
+# and kills it. Without CONFIG_INET_DIAG_DESTROY, ss leaves the socket open, and does not fail.
+_OPEN_A_SOCKET = (
+    "ip link set lo up; timeout 20 socat TCP-LISTEN:9 - </dev/null >/dev/null 2>&1 & "
+    'while kill -0 $! && [ -z "$(ss -Hlt)" ]; do sleep 0.01; done'
+)
+_KILL_SOCKETS = "ss -Klt >/dev/null"
+_REQUIRE_NO_SOCKET = (
+    "left=$(ss -Hlt); kill $!; "
+    '[ -z "$left" ] || { echo the kernel cannot close sockets: '
+    "it lacks CONFIG_INET_DIAG_DESTROY; false; }"
+)
+# The node must have a memory limit, or filling its memory would exhaust the host's. Only such nodes
+# have this kubelet flag (bootstrap/kubeadm_config.py).
+_REQUIRE_MEMORY_LIMIT = (
+    "grep -q memory.available /var/lib/kubelet/kubeadm-flags.env && "
+    "{ [ -e /run/kubedrill-meminfo ] || ! systemd-detect-virt --quiet --container; } || "
+    "{ echo the node has no size: set its memory in the configuration; false; }"
+)
+# A container shares clock, disk and kernel with this host, and a fault must not break those.
+_REQUIRE_VM = (
+    "! systemd-detect-virt --container || { echo is a container, "
+    "and this fault needs a VM; false; }"
+)
 # For each need, a script that succeeds on a node that meets the need.
 TRIALS = {
     "iptables": "iptables -w -I FORWARD -m comment --comment kd -j DROP",
-    "nftables": _NFT.format(chain=_POSTROUTING, rule="ip daddr 192.0.2.1 drop"),
-    "nft_numgen": _NFT.format(chain=_POSTROUTING, rule="numgen random mod 10000 < 5000 drop"),
-    "nft_ct": _NFT.format(chain=_POSTROUTING, rule="ct mark != 1 drop"),
-    "nft_rt": _NFT.format(chain=_POSTROUTING, rule="rt ip nexthop 192.0.2.1 drop"),
+    "nftables": _NFT_TRIAL.format(chain=_POSTROUTING, rule="ip daddr 192.0.2.1 drop"),
+    "nft_numgen": _NFT_TRIAL.format(chain=_POSTROUTING, rule="numgen random mod 10000 < 5000 drop"),
+    "nft_ct": _NFT_TRIAL.format(chain=_POSTROUTING, rule="ct mark != 1 drop"),
+    "nft_rt": _NFT_TRIAL.format(chain=_POSTROUTING, rule="rt ip nexthop 192.0.2.1 drop"),
     "netem": "tc qdisc add dev lo root netem loss 1%",
     "nfqueue": "iptables -w -A OUTPUT -j NFQUEUE --queue-bypass",
-    "delay": "command -v kubedrill-delay >/dev/null || "
-    "{ echo an older kubedrill created this node: use a new cluster; exit 1; }; "
-    "iptables -w -t security -A OUTPUT -m conntrack --ctdir ORIGINAL -j NFQUEUE --queue-bypass",
-    # Without CONFIG_INET_DIAG_DESTROY, ss leaves the socket open, and does not fail.
-    "close_sockets": "ip link set lo up; timeout 20 socat TCP-LISTEN:9 - </dev/null "
-    ">/dev/null 2>&1 & "
-    'while kill -0 $! && [ -z "$(ss -Hlt)" ]; do sleep 0.01; done; ss -Klt >/dev/null; '
-    "left=$(ss -Hlt); kill $!; "
-    '[ -z "$left" ] || { echo the kernel cannot close sockets: '
-    "it lacks CONFIG_INET_DIAG_DESTROY; false; }",
-    # The node must have a memory limit, or filling its memory would exhaust the host's. Only such
-    # nodes have this kubelet flag (bootstrap/kubeadm_config.py).
-    "memory_size": "grep -q memory.available /var/lib/kubelet/kubeadm-flags.env && "
-    "{ [ -e /run/kubedrill-meminfo ] || ! systemd-detect-virt --quiet --container; } || "
-    "{ echo the node has no size: set its memory in the configuration; false; }",
-    # A container shares clock, disk and kernel with this host, and a fault must not break those.
-    OWN_MACHINE: (
-        "! systemd-detect-virt --container || { echo is a container, "
-        "and this fault needs a VM; false; }"
-    ),
+    "delay": f"{_REQUIRE_DELAY_DAEMON}; {_ADD_DELAY_RULE}",
+    "close_sockets": f"{_OPEN_A_SOCKET}; {_KILL_SOCKETS}; {_REQUIRE_NO_SOCKET}",
+    "memory_size": _REQUIRE_MEMORY_LIMIT,
+    OWN_MACHINE: _REQUIRE_VM,
 }
 # For each need that depends on the kernel, the names of its kernel features in host/kernel.py. The
 # remaining needs depend on the cluster's configuration.
-OF_KERNEL = {
+KERNEL_FEATURES_BY_NEED = {
     "iptables": (),
     "nftables": ("nftables",),
     "nft_numgen": ("nftables", "nft_numgen"),
@@ -70,7 +86,7 @@ OF_KERNEL = {
     "close_sockets": ("inet_diag_destroy",),
 }
 # Advice for an error message.
-OTHER_KERNEL = "use a host with another kernel, such as that of Debian or Ubuntu"
+OTHER_KERNEL_ADVICE = "use a host with another kernel, such as that of Debian or Ubuntu"
 
 
 @dataclass(frozen=True)
@@ -86,38 +102,40 @@ class Lack:
     is_certain: bool = True
 
 
-def declared(needs: Iterable[str]) -> tuple[str, ...]:
+def validate_needs(needs: Iterable[str]) -> tuple[str, ...]:
     """Validate the `kernel=[...]` argument of a drill or an event, and return it as a tuple."""
     names = tuple(needs)
-    if not OF_KERNEL.keys() >= set(names):
-        raise ValueError(f"kernel takes a list of these: {', '.join(OF_KERNEL)}; not {needs!r}")
+    if not set(names).issubset(KERNEL_FEATURES_BY_NEED):
+        known_needs = ", ".join(KERNEL_FEATURES_BY_NEED)
+        raise ValueError(f"kernel takes a list of these: {known_needs}; not {needs!r}")
     return names
 
 
-def features_of(need: str, features: Sequence[Feature]) -> list[Feature]:
+def select_features(need: str, features: Sequence[Feature]) -> list[Feature]:
     """Return the features of a kernel on which a need depends."""
-    return [feature for feature in features if feature.name in OF_KERNEL[need]]
+    return [feature for feature in features if feature.name in KERNEL_FEATURES_BY_NEED[need]]
 
 
-def lacks_of_kernel(features: Sequence[Feature], needs: Iterable[str]) -> list[Lack]:
+def find_kernel_lacks(features: Sequence[Feature], needs: Iterable[str]) -> list[Lack]:
     """Return the needs that a kernel cannot meet. A feature that is unknown does not count."""
     lacks = []
     for need in needs:
-        for feature in features_of(need, features):
+        for feature in select_features(need, features):
             if feature.state == "absent":
                 lacks.append(Lack(need, f"the kernel lacks {feature.name}: {feature.how}"))
                 break
     return lacks
 
 
-def lacks_of_nodes(nodes: Sequence[Node], needs: Iterable[str], *, one_kernel: bool) -> list[Lack]:
+def find_node_lacks(nodes: Sequence[Node], needs: Iterable[str], *, one_kernel: bool) -> list[Lack]:
     """Return the needs that some node cannot meet. A trial that could not be run is ignored.
 
     With `one_kernel`, all nodes share a kernel, so only the first node is tested.
     """
+    tested_nodes = nodes[:1] if one_kernel else nodes
     lacks = []
     for need in needs:
-        for node in nodes[:1] if one_kernel else nodes:
+        for node in tested_nodes:
             lack = try_need(node, need)
             if lack and lack.is_certain:
                 lacks.append(lack)
@@ -125,21 +143,23 @@ def lacks_of_nodes(nodes: Sequence[Node], needs: Iterable[str], *, one_kernel: b
     return lacks
 
 
-def describe(lacks: Iterable[Lack]) -> str:
+def describe_lacks(lacks: Iterable[Lack]) -> str:
     """Return the reasons in one line, each once."""
     return "; ".join(dict.fromkeys(lack.reason for lack in lacks))
 
 
-def lacks_of_plan(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[Lack]:
+def find_plan_lacks(
+    find_node: Callable[[str], Node], needs: Sequence[tuple[str, str]]
+) -> list[Lack]:
     """Return the needs of a fault's plan that are not met, or could not be tested.
 
     Args:
-        find: returns a node by its name.
+        find_node: returns a node by its name.
         needs: pairs of a node's name and a need.
     """
     lacks = []
     for node_name, need in needs:
-        lack = try_need(find(node_name), need)
+        lack = try_need(find_node(node_name), need)
         if lack:
             lacks.append(lack)
     return lacks

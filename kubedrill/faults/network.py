@@ -81,6 +81,13 @@ class Partition(OnNode):
         addresses = sorted({other.address for other in others if other.name != node})
         if not addresses:
             raise ValueError(f"{node} cannot be cut off from itself")
+        chains = self._format_chains(addresses)
+        # The outgoing rules match the next hop, which needs nftables' `rt` expression.
+        need = "nftables" if self.direction == "in" else "nft_rt"
+        return (_plan_nftables_table(node, mark, chains, needs=[need]),)
+
+    def _format_chains(self, addresses: list[str]) -> list[str]:
+        """Return the nftables chains that drop packets from or to these IPv4 addresses."""
         # Always block the nodes' IPv6 addresses, too. In an IPv4 cluster these rules match nothing.
         ipv6_addresses = [ipv6.address(address) for address in addresses]
         incoming_rules = []
@@ -95,9 +102,7 @@ class Partition(OnNode):
             chains.append(_format_chain("arriving", "prerouting priority raw", *incoming_rules))
         if self.direction != "in":
             chains.append(_format_chain("leaving", "postrouting priority raw", *outgoing_rules))
-        # The outgoing rules match the next hop, which needs nftables' `rt` expression.
-        need = "nftables" if self.direction == "in" else "nft_rt"
-        return (_plan_table(node, mark, chains, needs=[need]),)
+        return chains
 
 
 @dataclass(frozen=True)
@@ -133,7 +138,7 @@ class PacketLoss(OnNode):
         # Before routing, so that packets for pods and node ports are lost, too.
         chain = _format_chain("arriving", "prerouting priority raw", rule)
         with_netem = self._plan_netem(node, cluster.node(node).address)
-        with_nftables = _plan_table(
+        with_nftables = _plan_nftables_table(
             node, mark, [chain], needs=["nft_numgen"], means="nftables, on incoming packets"
         )
         return with_netem, with_nftables
@@ -234,7 +239,7 @@ class SilenceConnections(OnNodes):
             _format_chain("leaving", "output priority filter", *spare_loopback, drop_responses),
         ]
         nodes = [node_name(cluster, node) for node in self.nodes]
-        plans = [_plan_table(node, mark, chains, needs=["nft_ct"]) for node in nodes]
+        plans = [_plan_nftables_table(node, mark, chains, needs=["nft_ct"]) for node in nodes]
         return (join_plans(plans),)
 
 
@@ -249,26 +254,28 @@ def join_plans(plans: Sequence[Plan]) -> Plan:
     )
 
 
-def drop_arriving(node: str, mark: str, matches: Sequence[str]) -> Plan:
+def plan_incoming_drop(node: str, mark: str, matches: Sequence[str]) -> Plan:
     """Return a plan that drops a node's incoming packets if they fit one of the nft `matches`."""
     rules = [f"{match} drop" for match in matches]
     chain = _format_chain("arriving", "prerouting priority raw", *rules)
-    return _plan_table(node, mark, [chain], needs=["nftables"])
+    return _plan_nftables_table(node, mark, [chain], needs=["nftables"])
 
 
-def isolation(node: str, mark: str) -> Plan:
+def plan_isolation(node: str, mark: str) -> Plan:
     """Return the plan that drops all packets which a node gets or sends."""
     arriving = _format_chain("arriving", "prerouting priority raw", f"iifname {_INTERFACES} drop")
     leaving = _format_chain("leaving", "postrouting priority raw", f"oifname {_INTERFACES} drop")
-    return _plan_table(node, mark, [arriving, leaving], needs=["nftables"])
+    return _plan_nftables_table(node, mark, [arriving, leaving], needs=["nftables"])
 
 
 def _format_chain(name: str, hook: str, *rules: str) -> str:
+    """Return the text of an nftables chain that accepts whatever its rules do not drop."""
     lines = [f"type filter hook {hook}; policy accept;", *rules]
-    return f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
+    body = "".join(f"    {line}\n" for line in lines)
+    return f"  chain {name} {{\n{body}  }}\n"
 
 
-def _plan_table(
+def _plan_nftables_table(
     node: str, mark: str, chains: Sequence[str], *, needs: Sequence[str], means: str = ""
 ) -> Plan:
     """Return a plan that adds an nftables table in one transaction.

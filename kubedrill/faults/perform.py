@@ -50,7 +50,7 @@ _RETRY_INTERVAL = 1.0
 # The checks that follow an undo are also tried before the injection, for this many seconds.
 _PRECHECK_SECONDS = 30
 # The state of a node after each power action.
-_STATE_AFTER = {
+_STATE_AFTER_POWER_CHANGE = {
     "kill": "stopped",
     "stop": "stopped",
     "start": "running",
@@ -75,7 +75,7 @@ def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str
     if isinstance(action, FaultStep):
         return _perform_step(cluster, action)
     if isinstance(action, Command):
-        _run(cluster, action)
+        _run_command(cluster, action)
     elif isinstance(action, Evictions):
         evict(cluster, action)
     elif isinstance(action, Together):
@@ -102,7 +102,7 @@ def _perform_step(cluster: ClusterNodes, step: FaultStep) -> str:
 def _change_power(cluster: ClusterNodes, action: Power) -> None:
     node = cluster.node(action.node)
     state = node.state()
-    if state == _STATE_AFTER[action.do]:
+    if state == _STATE_AFTER_POWER_CHANGE[action.do]:
         return
     # A paused node may have been stopped since: by `invoke stop`, or with this host.
     if action.do == "resume" and state == "stopped":
@@ -124,7 +124,7 @@ def mend(cluster: ClusterNodes, action: Action) -> str:
     The action is skipped if its node no longer exists, or if the node is stopped and the fault does
     not survive a reboot.
     """
-    if _is_needless(cluster, action):
+    if _can_skip(cluster, action):
         return ""
     return until(
         lambda: perform(cluster, action),
@@ -141,7 +141,7 @@ def verify(cluster: ClusterNodes, check: Check) -> None:
 
     The check is skipped under the same conditions as an action in `mend`.
     """
-    if not _is_needless(cluster, check):
+    if not _can_skip(cluster, check):
         _await_check(cluster, check, _UNDO_TIMEOUT, f"after the undo ({check})")
 
 
@@ -180,7 +180,7 @@ def holds(cluster: ClusterNodes, check: Check) -> CheckResult:
         except NotYet as error:
             return False, f"{check.component} on {check.node}: {error.what}"
         return True, "ok"
-    result = _run(cluster, check, check=False)
+    result = _run_command(cluster, check, check=False)
     end_of_output = " ".join(result.output.split())[-200:]
     return result.status == 0, f"{check}: exit status {result.status} {end_of_output}".strip()
 
@@ -216,7 +216,7 @@ def _run_on_first_working(nodes: Sequence[Node], command: Command, check: bool) 
     )
 
 
-def _run(cluster: ClusterNodes, command: Command, check: bool = True) -> Result:
+def _run_command(cluster: ClusterNodes, command: Command, check: bool = True) -> Result:
     command = replace(command, timeout=speed.limit(command.timeout, cluster.slow))
     if command.node == CONTROL_PLANES:
         results = [_run_on_node(node, command, check) for node in running_control_planes(cluster)]
@@ -234,7 +234,7 @@ def _run_on_node(node: Node, command: Command, check: bool) -> Result:
     )
 
 
-def _is_needless(cluster: ClusterNodes, action: Action | Check) -> bool:
+def _can_skip(cluster: ClusterNodes, action: Action | Check) -> bool:
     """Return whether to skip a step: its node is gone, or stopping the node ended the fault."""
     if action.node in (ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES):
         return False

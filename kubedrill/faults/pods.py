@@ -54,7 +54,7 @@ class RemoveStaticPod(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the result of `plan`, with a first undo step that protects a new manifest."""
-        (plan,) = super().plans(cluster, mark)
+        (plan,) = super().plans(cluster, mark)  # calls `plan` below
         node = cluster.node(self.subject)  # `subject` is the node's name
         # Called only for its exception: it raises SettingsClash if a second file in the directory
         # defines the same pod, which would then keep running.
@@ -205,9 +205,8 @@ class FreezePod(OnNode):
             f"--label io.kubernetes.pod.namespace={self.namespace}"
         )
         find_containers = f"ids=$(crictl ps --quiet {labels})"
-        send = "for id in $ids; do ctr --namespace k8s.io tasks kill --all --signal {} $id; done"
-        freeze = f"set -e; {find_containers}; {send.format('SIGSTOP')}"
-        resume = f"set -e; {find_containers}; {send.format('SIGCONT')}"
+        freeze = f"set -e; {find_containers}; {_signal_containers('SIGSTOP')}"
+        resume = f"set -e; {find_containers}; {_signal_containers('SIGCONT')}"
         has_containers = Command.shell(node, f'{find_containers} && test -n "$ids"')
         return Plan(
             before=(StateIs(node, "running"), has_containers),
@@ -215,3 +214,8 @@ class FreezePod(OnNode):
             undo=(Command.shell(node, resume, until_boot=True),),
             healed=(Command.shell(node, f"{find_containers}; {_NONE_IS_STOPPED}"),),
         )
+
+
+def _signal_containers(signal: str) -> str:
+    """Return the command that sends a signal to all processes of the containers in $ids."""
+    return f"for id in $ids; do ctr --namespace k8s.io tasks kill --all --signal {signal} $id; done"

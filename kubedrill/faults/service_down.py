@@ -8,7 +8,9 @@ revert it (`undo`), and checks that must pass after the undo (`healed`).
 `name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
 `mark` is a random ID of one injection. `until_boot=True` says that a reboot ends the fault, so the
 step is skipped on a stopped node. `needs` lists the capabilities that are tested on a node before
-the injection. EACH_FAMILY opens a shell loop that sets $ipt to iptables, and then to ip6tables.
+the injection.
+
+FOR_EACH_IPTABLES opens a shell loop that sets $ipt to iptables, and then to ip6tables.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 
 from kubedrill.faults import targets
-from kubedrill.faults.delay import EACH_FAMILY, service_matches
+from kubedrill.faults.delay import FOR_EACH_IPTABLES, list_service_matches
 from kubedrill.faults.model import (
     ClusterView,
     Command,
@@ -69,22 +71,13 @@ class ServiceDown(Described):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.nodes]
         chain = f"KUBEDRILL-DOWN-{mark}"
-        inject = [_on_all(nodes, _build_refuse_script(self.at, chain))]
+        inject = [_run_in_parallel(nodes, _build_refuse_script(self.at, chain))]
         # Close open connections only after all nodes refuse new ones, or clients would reconnect.
         # `listeners` are the pod IPs and TCP ports behind the Service.
         if self.at.listeners:
-            inject.append(_on_all(nodes, _build_close_script(self.at)))
-        undo = (
-            f"{EACH_FAMILY} $ipt -w -D OUTPUT -j {chain}; $ipt -w -D FORWARD -j {chain}; "
-            f"{_NAT} -D OUTPUT -j {chain}; {_NAT} -D PREROUTING -j {chain}; "
-            f"{_NAT} -F {chain}; {_NAT} -X {chain}; "
-            f"for c in {chain} {chain}-NO; do $ipt -w -F $c; $ipt -w -X $c; done; "
-            "done 2>/dev/null; true"
-        )
-        chains_are_gone = (
-            f"{EACH_FAMILY} all=$($ipt -w -S && {_NAT} -S) || exit 1; "
-            f"case $all in *{chain}*) exit 1;; esac; done"
-        )
+            inject.append(_run_in_parallel(nodes, _build_close_script(self.at)))
+        undo = _build_undo_script(chain)
+        chains_are_gone = _build_undo_check(chain)
         plan = Plan(
             before=tuple(StateIs(node, "running") for node in nodes),
             inject=tuple(inject),
@@ -96,7 +89,7 @@ class ServiceDown(Described):
         return (plan,)
 
 
-def _on_all(nodes: Sequence[str], script: str) -> Together:
+def _run_in_parallel(nodes: Sequence[str], script: str) -> Together:
     return Together(tuple(Command.shell(node, script) for node in nodes))
 
 
@@ -107,7 +100,7 @@ def _build_refuse_script(service: ServiceAddresses, chain: str) -> str:
     to `chain`-NO, which rejects them. In the table `nat`, `chain` exempts them from DNAT.
     """
     add_chains = (
-        f"{EACH_FAMILY} $ipt -w -N {chain}; $ipt -w -N {chain}-NO\n"
+        f"{FOR_EACH_IPTABLES} $ipt -w -N {chain}; $ipt -w -N {chain}-NO\n"
         f"$ipt -w -A {chain}-NO -p tcp -j REJECT --reject-with tcp-reset; "
         f"$ipt -w -A {chain}-NO -j REJECT\n"
         f"$ipt -w -I OUTPUT -j {chain}; $ipt -w -I FORWARD -j {chain}\n"
@@ -119,7 +112,7 @@ def _build_refuse_script(service: ServiceAddresses, chain: str) -> str:
         'refuse() { ipt=$1; shift; [ "$ipt" = iptables ] || [ -e /proc/net/if_inet6 ] || return 0\n'
         f'$ipt -w -A {chain} "$@" -j {chain}-NO; {_NAT} -A {chain} "$@" -j ACCEPT; }}'
     )
-    matches = service_matches(service.addresses, service.node_ports, service.pods)
+    matches = list_service_matches(service.addresses, service.node_ports, service.pods)
     rules = [f"refuse {match}" for match in matches]
     return "\n".join(["set -e", add_chains, define_refuse, *rules])
 
@@ -136,3 +129,22 @@ def _build_close_script(service: ServiceAddresses) -> str:
     # meanwhile.
     in_pods = f'for pod in /run/netns/*; do nsenter --net="$pod" {close} || [ ! -e "$pod" ]; done'
     return "\n".join(["set -e", close, in_pods])
+
+
+def _build_undo_script(chain: str) -> str:
+    """Return a script that deletes the three chains and the jumps to them, if they exist."""
+    return (
+        f"{FOR_EACH_IPTABLES} $ipt -w -D OUTPUT -j {chain}; $ipt -w -D FORWARD -j {chain}; "
+        f"{_NAT} -D OUTPUT -j {chain}; {_NAT} -D PREROUTING -j {chain}; "
+        f"{_NAT} -F {chain}; {_NAT} -X {chain}; "
+        f"for c in {chain} {chain}-NO; do $ipt -w -F $c; $ipt -w -X $c; done; "
+        "done 2>/dev/null; true"
+    )
+
+
+def _build_undo_check(chain: str) -> str:
+    """Return a script that succeeds if no rule names one of the chains."""
+    return (
+        f"{FOR_EACH_IPTABLES} all=$($ipt -w -S && {_NAT} -S) || exit 1; "
+        f"case $all in *{chain}*) exit 1;; esac; done"
+    )

@@ -20,10 +20,15 @@ from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Target
 from kubedrill.faults.perform import on_a_control_plane, running_members
 from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.components.etcd import ETCDCTL
-from kubedrill.providers.base import ClusterNodes
+from kubedrill.providers.base import ClusterNodes, Node
 
 # HAProxy's statistics page, as seen from the load balancer's own node.
 _HAPROXY_STATISTICS = "http://127.0.0.1:8404/;csv"
+# Columns of that page, counted from 0: https://docs.haproxy.org/2.6/management.html#9.1
+_BACKEND_COLUMN = 0
+_SERVER_COLUMN = 1
+_STATUS_COLUMN = 17
+_WEIGHT_COLUMN = 18
 
 
 class NoTarget(KubedrillError):
@@ -114,7 +119,8 @@ def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
 
 def in_zone(cluster: ClusterNodes, zone: str) -> tuple[Target, ...]:
     """Return the Kubernetes nodes of a zone. Errors are those of `labelled`."""
-    return tuple(Target(node.node, f"is in {zone}") for node in labelled(cluster, f"{ZONE}={zone}"))
+    zone_targets = labelled(cluster, f"{ZONE}={zone}")
+    return tuple(Target(target.node, f"is in {zone}") for target in zone_targets)
 
 
 @dataclass(frozen=True)
@@ -149,10 +155,8 @@ def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
             f"there is no Service {name}",
             todo=["see which there are: kubectl get services --all-namespaces"],
         )
-    spec = services[0]["spec"]
-    ingresses = services[0]["status"].get("loadBalancer", {}).get("ingress", ())
-    addresses = [address for address in spec.get("clusterIPs", ()) if address != "None"]
-    addresses += [ingress["ip"] for ingress in ingresses if "ip" in ingress]
+    service_object = services[0]
+    addresses = _list_service_ips(service_object)
 
     selector = f"--selector=kubernetes.io/service-name={short_name}"
     output = _kubectl(cluster, *get, selector, "endpointslices")
@@ -163,14 +167,27 @@ def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
         if not pods:
             raise NoTarget(f"the Service {name} has neither an address nor pods")
 
-    node_ports = []
-    for port in spec.get("ports", ()):
-        if "nodePort" in port:
-            node_ports.append((port["nodePort"], port["protocol"].lower()))
+    node_ports = _list_node_ports(service_object)
     listeners = []
     for address, tcp_ports in endpoints:
         listeners += [(address, port) for port in tcp_ports]
     return ServiceAddresses(tuple(addresses), tuple(node_ports), tuple(pods), tuple(listeners))
+
+
+def _list_service_ips(service_object: Mapping[str, Any]) -> list[str]:
+    """Return a Service's cluster IPs and load balancer IPs."""
+    cluster_ips = service_object["spec"].get("clusterIPs", ())
+    ingresses = service_object["status"].get("loadBalancer", {}).get("ingress", ())
+    addresses = [address for address in cluster_ips if address != "None"]
+    return addresses + [ingress["ip"] for ingress in ingresses if "ip" in ingress]
+
+
+def _list_node_ports(service_object: Mapping[str, Any]) -> list[tuple[int, str]]:
+    node_ports = []
+    for port in service_object["spec"].get("ports", ()):
+        if "nodePort" in port:
+            node_ports.append((port["nodePort"], port["protocol"].lower()))
+    return node_ports
 
 
 def _list_endpoints(slices: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[int]]]:
@@ -196,19 +213,11 @@ def behind_balancer(cluster: ClusterNodes) -> tuple[Target, ...]:
     balancer = next((node for node in cluster.nodes if node.role == "load-balancer"), None)
     if balancer is None:
         raise NoTarget("this cluster has no load balancer: it has one control plane")
-    request = ["curl", "--silent", "--max-time", "5", _HAPROXY_STATISTICS]
-    try:
-        csv = balancer.run(request, timeout=10, show=False).stdout
-    except (CommandFailed, NotFound) as error:
-        raise NoTarget(
-            "the load balancer does not report its servers", evidence=[str(error)]
-        ) from error
-    statuses = backends(csv)
+    statuses = backends(_read_statistics(balancer))
     in_use = [name for name, status in statuses.items() if status == "UP"]
     if not in_use:
-        # SPARED means up with the weight 0.
-        # If all control planes that are up have the weight 0, the load balancer sends connections
-        # to all of them.
+        # SPARED means up with the weight 0. If all control planes that are up have that weight, the
+        # load balancer sends connections to all of them.
         in_use = [name for name, status in statuses.items() if status == "SPARED"]
     if not in_use:
         raise NoTarget("the load balancer has no healthy control plane", evidence=[str(statuses)])
@@ -218,26 +227,36 @@ def behind_balancer(cluster: ClusterNodes) -> tuple[Target, ...]:
     )
 
 
+def _read_statistics(balancer: Node) -> str:
+    """Return HAProxy's statistics as CSV."""
+    request = ["curl", "--silent", "--max-time", "5", _HAPROXY_STATISTICS]
+    try:
+        return balancer.run(request, timeout=10, show=False).stdout
+    except (CommandFailed, NotFound) as error:
+        raise NoTarget(
+            "the load balancer does not report its servers", evidence=[str(error)]
+        ) from error
+
+
 def backends(csv: str) -> dict[str, str]:
     """Return the first word of each control plane's status in HAProxy's statistics, by name.
 
     The status is SPARED if a control plane is up, but gets no new connections because its weight is
-    0. In the CSV, column 18 is the status and column 19 the weight:
-    https://docs.haproxy.org/2.6/management.html#9.1
+    0.
     """
     statuses = {}
     for line in csv.splitlines():
         row = line.split(",")
-        if len(row) <= 18 or row[0] != "control-planes":
+        if len(row) <= _WEIGHT_COLUMN or row[_BACKEND_COLUMN] != "control-planes":
             continue
-        name = row[1]
+        name = row[_SERVER_COLUMN]
         # Skip the summary row, and each server's second entry, which HAProxy uses only if all first
         # entries have the weight 0.
         if name == "BACKEND" or name.endswith(loadbalancer.ANYWAY):
             continue
-        status_words = row[17].split()
+        status_words = row[_STATUS_COLUMN].split()
         status = status_words[0] if status_words else ""
-        weight = row[18]
+        weight = row[_WEIGHT_COLUMN]
         statuses[name] = "SPARED" if status == "UP" and weight == "0" else status
     return statuses
 

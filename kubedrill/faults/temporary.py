@@ -16,7 +16,7 @@ import re
 from dataclasses import dataclass
 
 from kubedrill.clusters.add_ons import services
-from kubedrill.clusters.container_images import registry as registries
+from kubedrill.clusters.container_images import registry
 from kubedrill.faults.model import (
     ClusterView,
     Command,
@@ -31,10 +31,10 @@ from kubedrill.faults.model import (
 )
 
 # The undo runs `rm -rf`, so only paths of this form are accepted.
-_DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
+_DRILL_DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
 # The part of the grammar of image names that drills need:
 # https://pkg.go.dev/github.com/distribution/reference
-_IMAGE = re.compile(r"[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9._-]*)+:[A-Za-z0-9_][A-Za-z0-9._-]*")
+_IMAGE_NAME = re.compile(r"[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9._-]*)+:[A-Za-z0-9_][A-Za-z0-9._-]*")
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class PutFolder(OnNode):
     files: tuple[tuple[str, str], ...]
 
     def __post_init__(self) -> None:
-        if not _DIRECTORY.fullmatch(self.folder):
+        if not _DRILL_DIRECTORY.fullmatch(self.folder):
             raise ValueError(f"{self.folder!r} is not a directory for drills")
         for name, _ in self.files:
             require_safe_name(name, "file")
@@ -91,7 +91,7 @@ class VisitingImage(OnNodes):
     image: str
 
     def __post_init__(self) -> None:
-        if not _IMAGE.fullmatch(self.image):
+        if not _IMAGE_NAME.fullmatch(self.image):
             raise ValueError(f"{self.image!r} is not a full image name with a tag")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
@@ -150,22 +150,12 @@ class VisitingRegistry(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         server = node_name(cluster, self.node)
         clients = [node_name(cluster, node) for node in self.asking]
-        units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)
-        # `registries` without `self.` is the module that knows a registry's paths on a node.
-        config_files = [f"{registries.FOLDER}/{name}.yml" for name in self.registries]
-        data_directories = [f"{registries.DATA}/{name}" for name in self.registries]
+        config_files = [f"{registry.FOLDER}/{name}.yml" for name in self.registries]
+        data_directories = [f"{registry.DATA}/{name}" for name in self.registries]
         server_paths = " ".join(config_files + data_directories)
-        client_directory = f"{registries.CERTS}/{self.source}"
+        client_directory = f"{registry.CERTS}/{self.source}"
 
-        # All registries share a binary and a unit file, which are removed with the last registry.
-        remove_shared_files = (
-            f"ls {registries.FOLDER}/*.yml >/dev/null 2>&1 || "
-            f"rm -rf {registries.UNIT} {services.PROGRAMS}/registry-*"
-        )
-        remove_registries = (
-            f"systemctl disable --now {units} 2>/dev/null; "
-            f"rm -rf {server_paths} && {{ {remove_shared_files}; }} && systemctl daemon-reload"
-        )
+        remove_registries = self._build_removal(server_paths)
         are_running = [StateIs(node, "running") for node in dict.fromkeys([server, *clients])]
         nothing_exists = (
             Command.shell(server, f"for f in {server_paths}; do test ! -e $f || exit 1; done"),
@@ -181,3 +171,16 @@ class VisitingRegistry(OnNode):
             healed=nothing_exists,
         )
         return (plan,)
+
+    def _build_removal(self, server_paths: str) -> str:
+        """Return the script that stops the registries, and deletes their `server_paths`."""
+        units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)
+        # All registries share a binary and a unit file, which are removed with the last registry.
+        remove_shared_files = (
+            f"ls {registry.FOLDER}/*.yml >/dev/null 2>&1 || "
+            f"rm -rf {registry.UNIT} {services.PROGRAMS}/registry-*"
+        )
+        return (
+            f"systemctl disable --now {units} 2>/dev/null; "
+            f"rm -rf {server_paths} && {{ {remove_shared_files}; }} && systemctl daemon-reload"
+        )

@@ -132,6 +132,7 @@ def stored(cluster: Cluster) -> list[str]:
     descriptions = []
     for node in cluster.nodes:
         for data in node_data.on_disk(cluster.spec, node, survey, OWN):
+            # A claim is named NAMESPACE/NAME.
             claim_namespace = data.volume.claim.partition("/")[0] if data.volume else None
             # `stops` is true for data that is important enough to stop a destructive command.
             if data.stops and claim_namespace not in OWN:
@@ -152,7 +153,8 @@ def require_evictable(cluster: ClusterNodes, node: str, fault: str) -> None:
 
     `fault` describes the fault that would evict them, for the message of FaultRefused.
     """
-    if refusal := find_refusal(cluster, node):
+    refusal = find_refusal(cluster, node)
+    if refusal:
         in_own_drill = "or allow it in a drill of your own: give the fault delete_data=True"
         raise FaultRefused(
             f"this fault would delete data of other pods: {fault}",

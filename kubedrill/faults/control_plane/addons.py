@@ -35,9 +35,30 @@ from kubedrill.faults.undo.steps import KeepObjects
 from kubedrill.kube.network import to_yaml
 
 # Kinds of objects that may have the label by which the manager recognizes its objects.
-_KINDS = (
+_MANAGED_KINDS = (
     "apiservices,deployments,daemonsets,services,configmaps,serviceaccounts,"
     "roles,rolebindings,clusterroles,clusterrolebindings"
+)
+# Shell scripts of the plan. Each check succeeds if its name is true.
+_NOTHING_IS_INSTALLED = (
+    f"test ! -e {manifests.DIRECTORY} && "
+    f"found=$({KUBECTL} get deployment --namespace kube-system {metrics_server.NAME} "
+    '--ignore-not-found --output name) && test -z "$found"'
+)
+_FILES_ARE_GONE = f"test ! -e {manifests.STATIC_POD} && test ! -e {manifests.DIRECTORY}"
+# Reads objects from stdin, creates the missing ones, and replaces the existing ones. Both commands
+# are in one action, so that a retry of the undo repeats both.
+_CREATE_OR_REPLACE_OBJECTS = (
+    f"found=$(cat); printf '%s\\n' \"$found\" | {KUBECTL} create -f - >/dev/null 2>&1; "
+    f"printf '%s\\n' \"$found\" | {KUBECTL} replace -f -"
+)
+_NOTHING_IS_MANAGED = (
+    f"left=$({KUBECTL} get {_MANAGED_KINDS} -A -l {manifests.MODE} --output name) && "
+    'echo "$left" && test -z "$left"'
+)
+_AWAIT_ROLLOUTS = (
+    "kubectl --namespace kube-system rollout status --timeout=90s deployment/coredns && "
+    "kubectl --namespace kube-system rollout status --timeout=90s daemonset/kube-proxy"
 )
 
 
@@ -82,11 +103,11 @@ class ManageAddOns:
         nodes = [node_name(cluster, node) for node in self.control_planes]
         are_running = [StateIs(node, "running") for node in nodes]
         plan = Plan(
-            before=(*are_running, *_on_each(nodes, _NOTHING_IS_INSTALLED)),
+            before=(*are_running, *_run_on_each_node(nodes, _NOTHING_IS_INSTALLED)),
             inject=self._list_install_steps(nodes),
             undo=self._list_undo_steps(nodes),
             healed=(
-                *_on_each(nodes, _FILES_ARE_GONE),
+                *_run_on_each_node(nodes, _FILES_ARE_GONE),
                 Command.shell(ANY_CONTROL_PLANE, _NOTHING_IS_MANAGED),
                 Command.shell(ANY_CONTROL_PLANE, _AWAIT_ROLLOUTS, timeout=100),
             ),
@@ -100,7 +121,7 @@ class ManageAddOns:
                 steps.append(_write_file(node, f"{manifests.DIRECTORY}/{name}", text))
         # CREDENTIALS is a script that creates the manager's kubeconfig. The binding grants that
         # user its permissions.
-        steps.extend(_on_each(nodes, CREDENTIALS))
+        steps.extend(_run_on_each_node(nodes, CREDENTIALS))
         steps.append(_kubectl("apply -f -", to_yaml([manifests.binding()])))
         if self.managed:
             for node in nodes:
@@ -115,47 +136,24 @@ class ManageAddOns:
         created_objects = to_yaml([*metrics_server.objects(), manifests.binding()])
         original_objects = self.found
         return (
-            *_on_each(nodes, f"rm -f {manifests.STATIC_POD}"),
+            *_run_on_each_node(nodes, f"rm -f {manifests.STATIC_POD}"),
             # Wait until the manager has exited (an undo retries each action until it succeeds). A
             # running manager would recreate what the next actions delete.
-            *_on_each(nodes, f"! pgrep -x {manifests.NAME}"),
+            *_run_on_each_node(nodes, f"! pgrep -x {manifests.NAME}"),
             # The APIService goes first: without its Service, it blocks the deletion of namespaces.
             _kubectl(f"{delete} apiservice {metrics_server.API_SERVICE}"),
             _kubectl(f"{delete} -f -", created_objects),
             # Save a copy of each object that was edited since, before it is overwritten.
             KeepObjects(ANY_CONTROL_PLANE, original_objects),
-            Command.shell(ANY_CONTROL_PLANE, _RESTORE, stdin=original_objects),
-            *_on_each(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
+            Command.shell(ANY_CONTROL_PLANE, _CREATE_OR_REPLACE_OBJECTS, stdin=original_objects),
+            *_run_on_each_node(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
         )
 
     # Name of earlier releases.
     ways = OldName("plans")
 
 
-# Shell scripts for the plan above. Each check succeeds if its name is true.
-_NOTHING_IS_INSTALLED = (
-    f"test ! -e {manifests.DIRECTORY} && "
-    f"found=$({KUBECTL} get deployment --namespace kube-system {metrics_server.NAME} "
-    '--ignore-not-found --output name) && test -z "$found"'
-)
-_FILES_ARE_GONE = f"test ! -e {manifests.STATIC_POD} && test ! -e {manifests.DIRECTORY}"
-# Reads objects from stdin, creates the missing ones, and replaces the existing ones. Both commands
-# are in one action, so that a retry of the undo repeats both.
-_RESTORE = (
-    f"found=$(cat); printf '%s\\n' \"$found\" | {KUBECTL} create -f - >/dev/null 2>&1; "
-    f"printf '%s\\n' \"$found\" | {KUBECTL} replace -f -"
-)
-_NOTHING_IS_MANAGED = (
-    f'left=$({KUBECTL} get {_KINDS} -A -l {manifests.MODE} --output name) && echo "$left" && '
-    'test -z "$left"'
-)
-_AWAIT_ROLLOUTS = (
-    "kubectl --namespace kube-system rollout status --timeout=90s deployment/coredns && "
-    "kubectl --namespace kube-system rollout status --timeout=90s daemonset/kube-proxy"
-)
-
-
-def _on_each(nodes: Iterable[str], script: str) -> tuple[Command, ...]:
+def _run_on_each_node(nodes: Iterable[str], script: str) -> tuple[Command, ...]:
     return tuple(Command.shell(node, script) for node in nodes)
 
 

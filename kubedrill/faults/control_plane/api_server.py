@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill.faults.control_plane.config import as_written
 from kubedrill.faults.model import (
     Action,
     ClusterView,
@@ -27,7 +26,7 @@ from kubedrill.faults.model import (
     Together,
     join_names,
 )
-from kubedrill.faults.undo.steps import KeepEdits
+from kubedrill.faults.undo.steps import KeepEdits, RunsAsWritten
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.providers import text_files
@@ -46,7 +45,7 @@ _STOP_OLD_CONTAINERS = "for id in $old; do crictl stop --timeout 0 $id || true; 
 _RESET_BACKOFF = ("systemctl", "restart", "kubelet")
 
 
-def name_directory(purpose: str) -> str:
+def mounted_directory(purpose: str) -> str:
     """Return the path of the directory that `ApiServerFlags` mounts into the API servers."""
     return f"/etc/kubernetes/kubedrill-{purpose}"
 
@@ -74,62 +73,66 @@ class ApiServerFlags(OnNodes):
     exclusive: str = ""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        manifests = []
-        for node_ref in self.nodes:
-            node_name = join_names(node_ref)  # accepts a name or a Target
-            handle = cluster.node(node_name)
-            manifests.append(static_manifest.read(handle, _API_SERVER))
+        manifests = self._read_manifests(cluster)
         for manifest in manifests:
             self._require_no_clash(manifest)
 
         nodes = [manifest.node for manifest in manifests]
-        directory = name_directory(self.purpose)
-        saved_copy = f"{directory}/kube-apiserver.yaml"
-        written_copy = f"{saved_copy}.written"
+        directory = mounted_directory(self.purpose)
         write_file = f"mkdir -p {directory} && cat >{directory}/file"
-        restore_manifest = (
-            f"if test -e {saved_copy}; then {_FIND_OLD_CONTAINERS}; "
-            f"mv {saved_copy} {_MANIFEST}; {_STOP_OLD_CONTAINERS}; fi; rm -f {written_copy}"
-        )
-        rewrites = [
-            self._build_rewrite(manifest, saved_copy, written_copy) for manifest in manifests
-        ]
-
-        undo: list[Action] = []
-        undo += [KeepEdits(node, _MANIFEST, saved_copy, written_copy, mark) for node in nodes]
-        undo += [Command.shell(node, restore_manifest) for node in nodes]
-        for node in nodes:
-            undo += list_restart_steps(node)
-        undo += [Command(node, ("rm", "-rf", directory)) for node in nodes]
-
+        file_writes = [Command.shell(node, write_file, stdin=self.file) for node in nodes]
+        rewrites = [self._build_rewrite(manifest) for manifest in manifests]
+        directories_are_gone = [Command(node, ("test", "!", "-e", directory)) for node in nodes]
+        # Each API server is healthy, and runs with the flags of its restored manifest.
+        servers_are_restored = [RunsAsWritten(node, _API_SERVER) for node in nodes]
         plan = Plan(
             before=tuple(StateIs(node, "running") for node in nodes),
-            inject=(
-                *(Command.shell(node, write_file, stdin=self.file) for node in nodes),
-                Together(tuple(rewrites)),
-            ),
-            undo=tuple(undo),
-            healed=(
-                *(Command(node, ("test", "!", "-e", directory)) for node in nodes),
-                # Each API server is healthy, and runs with the flags of its restored manifest.
-                *(as_written(node, _API_SERVER) for node in nodes),
-            ),
+            inject=(*file_writes, Together(tuple(rewrites))),
+            undo=self._list_undo_steps(nodes, mark),
+            healed=(*directories_are_gone, *servers_are_restored),
         )
         return (plan,)
+
+    @property
+    def _saved_copy(self) -> str:
+        """The path on a node of the original manifest."""
+        return f"{mounted_directory(self.purpose)}/kube-apiserver.yaml"
+
+    @property
+    def _written_copy(self) -> str:
+        """The path on a node of a copy of the manifest with the new flags."""
+        return f"{self._saved_copy}.written"
+
+    def _read_manifests(self, cluster: ClusterView) -> list[Manifest]:
+        manifests = []
+        for node_ref in self.nodes:
+            node_name = join_names(node_ref)  # accepts a name or a Target
+            manifests.append(static_manifest.read(cluster.node(node_name), _API_SERVER))
+        return manifests
+
+    def _list_undo_steps(self, nodes: list[str], mark: str) -> tuple[Action, ...]:
+        saved = self._saved_copy
+        written = self._written_copy
+        restore_manifest = (
+            f"if test -e {saved}; then {_FIND_OLD_CONTAINERS}; "
+            f"mv {saved} {_MANIFEST}; {_STOP_OLD_CONTAINERS}; fi; rm -f {written}"
+        )
+        steps: list[Action] = [KeepEdits(node, _MANIFEST, saved, written, mark) for node in nodes]
+        steps += [Command.shell(node, restore_manifest) for node in nodes]
+        for node in nodes:
+            steps += list_restart_steps(node)
+        steps += [Command(node, ("rm", "-rf", mounted_directory(self.purpose))) for node in nodes]
+        return tuple(steps)
 
     def _require_no_clash(self, manifest: Manifest) -> None:
         """Raise SettingsClash if a flag in the manifest conflicts with the flags to add."""
         new_flags = dict(flag.removeprefix("--").split("=", 1) for flag in self.flags)
         # Check the flags that this fault sets first, so that the error names a direct conflict
         # rather than a flag that only matches `exclusive`.
-        for name, value in sorted(manifest.flags, key=lambda flag: flag[0] not in new_flags):
-            if name in _MAP_FLAGS:
-                clashes = name in new_flags and _disagree(value, new_flags[name])
-            else:
-                clashes = name in new_flags or bool(
-                    self.exclusive and name.startswith(self.exclusive)
-                )
-            if clashes:
+        same_flags = [(name, value) for name, value in manifest.flags if name in new_flags]
+        other_flags = [(name, value) for name, value in manifest.flags if name not in new_flags]
+        for name, value in [*same_flags, *other_flags]:
+            if self._conflicts(name, value, new_flags):
                 needed_flags = " ".join(f"--{new_name}" for new_name in new_flags)
                 raise SettingsClash(
                     f"{manifest} has --{name} already, and kubedrill needs its own "
@@ -137,16 +140,26 @@ class ApiServerFlags(OnNodes):
                     evidence=[f"in {manifest.path}: --{name}={value}"],
                 )
 
-    def _build_rewrite(self, manifest: Manifest, saved: str, written: str) -> Command:
+    def _conflicts(self, name: str, value: str, new_flags: dict[str, str]) -> bool:
+        """Return whether an existing flag conflicts with the flags to add."""
+        if name in _MAP_FLAGS:
+            return name in new_flags and _disagree(value, new_flags[name])
+        is_excluded = bool(self.exclusive) and name.startswith(self.exclusive)
+        return name in new_flags or is_excluded
+
+    def _build_rewrite(self, manifest: Manifest) -> Command:
         """Return the command that saves a manifest, adds the flags, and stops the old server.
 
-        The original is copied to the path `saved`, and the new text to the path `written`. The
-        command fails if the manifest on the node has changed since it was read.
+        The command fails if the manifest on the node has changed since it was read.
         """
-        directory = name_directory(self.purpose)
+        saved = self._saved_copy
+        written = self._written_copy
+        directory = mounted_directory(self.purpose)
         new_text = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
+        is_unchanged = text_files.has_text(_MANIFEST, manifest.text)
+        # Each `write_script` writes its standard input to a path.
         script = f"""set -e
-{text_files.has_text(_MANIFEST, manifest.text)} || {{ echo {_MANIFEST} has just changed; exit 1; }}
+{is_unchanged} || {{ echo {_MANIFEST} has just changed; exit 1; }}
 cp -p {_MANIFEST} {saved}.new
 mv {saved}.new {saved}
 {text_files.write_script(written, new_text)} || exit 1
@@ -176,4 +189,4 @@ def list_restart_steps(node: str) -> tuple[Action, ...]:
 
     The caller must retry each step until it succeeds.
     """
-    return as_written(node, _API_SERVER), Command(node, _RESET_BACKOFF)
+    return RunsAsWritten(node, _API_SERVER), Command(node, _RESET_BACKOFF)

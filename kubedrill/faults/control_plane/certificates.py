@@ -50,7 +50,7 @@ _KUBECONFIGS = "admin.conf super-admin.conf controller-manager.conf scheduler.co
 # A certificate "expires soon" if it has less time left than this, about 28 hours.
 _SOON_SECONDS = 100000
 # Defines the shell function `long`, which succeeds if all certificates are long-lived.
-_DEFINE_LONG = f"""long() {{
+_DEFINE_LONG_LIVED_CHECK = f"""long() {{
     for f in {_KUBE_DIR}/pki/*.crt {_KUBE_DIR}/pki/etcd/*.crt; do
         openssl x509 -checkend {_SOON_SECONDS} -noout -in "$f" >/dev/null || return 1
     done
@@ -104,29 +104,13 @@ class RenewCertificates(OnNode):
         node = node_name(cluster, self.node)
         archive = f"{REMOVED}/certificates.{mark}.tar"
         restore_marker = f"{REMOVED}/certificates.{mark}.back"
-        save_script = (
-            f"umask 077; mkdir -p {REMOVED} && cd {_KUBE_DIR} && "
-            f"tar -cpf {archive}.new pki $(ls {_KUBECONFIGS} 2>/dev/null) && "
-            f"mv {archive}.new {archive}"
-        )
-        # If an undo was interrupted while it restored files, the marker makes the next one
-        # continue, whatever the files look like by then.
-        restore_script = (
-            f"{_DEFINE_LONG}\n"
-            f"{_DEFINE_RESTORE_SHORT}\n"
-            "set -e\n"
-            f"if [ -e {archive} ] && {{ [ -e {restore_marker} ] || ! long; }}; then\n"
-            f"    touch {restore_marker}\n"
-            f"    restore_short {archive}\n"
-            f"    {restart()}\n"
-            "fi\n"
-            f"rm -f {archive} {archive}.new {restore_marker}\n"
-            f"rmdir {REMOVED} 2>/dev/null || true"
-        )
-        none_expires_soon = Command.shell(node, f"{_DEFINE_LONG}\nlong")
+        save_script = _build_save_script(archive)
+        restore_script = _build_restore_script(archive, restore_marker)
+        none_expires_soon = Command.shell(node, f"{_DEFINE_LONG_LIVED_CHECK}\nlong")
         api_serves = Command.shell(node, serving(cluster.node(node).address))
         renew = ("kubeadm", "certs", "renew", "all", "--config", "/dev/stdin")
-        # Both are empty if the cluster has no load balancer.
+        # Steps that take the node out of the load balancer, and put it back. Both are empty if the
+        # cluster has no load balancer.
         drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
 
@@ -149,6 +133,33 @@ class RenewCertificates(OnNode):
 
     # Name of earlier releases.
     entrance = OldName("load_balancer")
+
+
+def _build_save_script(archive: str) -> str:
+    """Return the script that packs a node's certificates and kubeconfigs into a tar archive."""
+    return (
+        f"umask 077; mkdir -p {REMOVED} && cd {_KUBE_DIR} && "
+        f"tar -cpf {archive}.new pki $(ls {_KUBECONFIGS} 2>/dev/null) && "
+        f"mv {archive}.new {archive}"
+    )
+
+
+def _build_restore_script(archive: str, restore_marker: str) -> str:
+    """Return the script that restores certificates which expire soon, and restarts the pods."""
+    # If an undo was interrupted while it restored files, the marker makes the next one
+    # continue, whatever the files look like by then.
+    return (
+        f"{_DEFINE_LONG_LIVED_CHECK}\n"
+        f"{_DEFINE_RESTORE_SHORT}\n"
+        "set -e\n"
+        f"if [ -e {archive} ] && {{ [ -e {restore_marker} ] || ! long; }}; then\n"
+        f"    touch {restore_marker}\n"
+        f"    restore_short {archive}\n"
+        f"    {restart()}\n"
+        "fi\n"
+        f"rm -f {archive} {archive}.new {restore_marker}\n"
+        f"rmdir {REMOVED} 2>/dev/null || true"
+    )
 
 
 @dataclass(frozen=True)

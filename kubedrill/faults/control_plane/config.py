@@ -9,7 +9,8 @@ pass after the undo (`healed`).
 `safe_fields` are validated as plain names, because they become part of shell commands. `mark` is a
 random ID of one injection. `KeepEdits` is an undo step that merges edits made since the injection
 into the saved copy, so that restoring the copy keeps them. `needs_consent` marks a risky fault,
-which a drill may inject into a user's own cluster only if the user allows it.
+which a drill may inject into a user's own cluster only if the user allows it. REMOVED is the
+directory on a node in which faults keep files for their undo.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ from kubedrill.kube.components.static_pods import STATIC_PODS
 _KUBECTL = ("kubectl", "--request-timeout=10s")
 _KUBECTL_LINE = " ".join(_KUBECTL)
 # kubeadm's name for the phase that writes each component's manifest.
-_PHASE = {name: name.removeprefix("kube-") for name in STATIC_PODS if name != "etcd"}
+_KUBEADM_PHASES = {name: name.removeprefix("kube-") for name in STATIC_PODS if name != "etcd"}
 
 
 @dataclass(frozen=True)
@@ -89,13 +90,13 @@ class ChangeConfigMap(Described):
         # value is gone, unless both are equal.
         plan = Plan(
             before=(has_old_value,),
-            inject=(self._patch(self.after),),
+            inject=(self._build_patch(self.after),),
             undo=(undo,),
             healed=(has_old_value if old_digest == new_digest else lacks_new_value,),
         )
         return (plan,)
 
-    def _patch(self, value: str) -> Command:
+    def _build_patch(self, value: str) -> Command:
         patch = json.dumps({"data": {self.key: value}})
         target = ("configmap", "--namespace", self.namespace, self.config_map)
         return Command(
@@ -172,61 +173,74 @@ class Reconfigure(OnNode):
     load_balancer: str = ""
 
     def __post_init__(self) -> None:
-        if self.component not in _PHASE:
-            raise ValueError(f"{self.component!r} is none of {', '.join(_PHASE)}")
+        if self.component not in _KUBEADM_PHASES:
+            raise ValueError(f"{self.component!r} is none of {', '.join(_KUBEADM_PHASES)}")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         manifest = f"{MANIFESTS}/{self.component}.yaml"
         saved_copy = saved_manifest(self.component, mark)
-        written_copy = f"{saved_copy}.written"
-        config_file = f"{REMOVED}/kubeadm.{mark}.yaml"
         # Called only for its exception: it raises SettingsClash if a second file in the directory
         # defines the same pod. The kubelet might run that file and ignore the change.
         static_manifest.find(cluster.node(node), self.component)
 
-        # The copy gets its final name in one step, so the undo never restores half a copy.
-        save_old = (
-            f"mkdir -p {REMOVED} && cp -p {manifest} {saved_copy}.new && "
-            f"mv {saved_copy}.new {saved_copy}"
-        )
-        phase = _PHASE[self.component]
-        rewrite = ("kubeadm", "init", "phase", "control-plane", phase, "--config", config_file)
-        save_new = f"cp -p {manifest} {written_copy}.new && mv {written_copy}.new {written_copy}"
-        restore = (
-            f"if test -e {saved_copy}; then mv {saved_copy} {manifest}; fi; "
-            f"rm -f {config_file} {saved_copy}.new {written_copy}*; "
-            f"rmdir {REMOVED} 2>/dev/null || true"
-        )
+        # Steps that take the node out of the load balancer, and put it back. Both are empty if the
+        # cluster has no load balancer.
         drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
         runs_as_written = as_written(node, self.component)
 
-        undo: list[Action] = [
-            *drain,
-            KeepEdits(node, manifest, saved_copy, written_copy, mark),
-            Command.shell(node, restore),
-        ]
+        undo: list[Action] = [*drain, *self._list_restore_steps(node, manifest, mark)]
         if self.load_balancer:
             # Wait for the component before the load balancer uses this node again. The check can
             # serve as a wait, because an undo retries each action until it succeeds.
             undo += [runs_as_written, *readmit]
         plan = Plan(
             before=(StateIs(node, "running"), Command(node, ("test", "-e", manifest))),
-            inject=(
-                *drain,
-                Command.shell(node, save_old),
-                Command.shell(node, f"umask 077 && cat > {config_file}", stdin=self.config),
-                Command(node, rewrite),
-                Command.shell(node, save_new),
-            ),
+            inject=(*drain, *self._list_rewrite_steps(node, manifest, mark)),
             undo=tuple(undo),
             healed=(Command(node, ("test", "!", "-e", saved_copy)), runs_as_written),
         )
         return (plan,)
 
+    def _list_rewrite_steps(self, node: str, manifest: str, mark: str) -> list[Command]:
+        """Return the steps that save the old manifest, let kubeadm write a new one, and copy it."""
+        saved_copy = saved_manifest(self.component, mark)
+        written_copy = f"{saved_copy}.written"
+        config_file = _kubeadm_config_path(mark)
+        # The copy gets its final name in one step, so the undo never restores half a copy.
+        save_old = (
+            f"mkdir -p {REMOVED} && cp -p {manifest} {saved_copy}.new && "
+            f"mv {saved_copy}.new {saved_copy}"
+        )
+        phase = _KUBEADM_PHASES[self.component]
+        rewrite = ("kubeadm", "init", "phase", "control-plane", phase, "--config", config_file)
+        save_new = f"cp -p {manifest} {written_copy}.new && mv {written_copy}.new {written_copy}"
+        return [
+            Command.shell(node, save_old),
+            Command.shell(node, f"umask 077 && cat > {config_file}", stdin=self.config),
+            Command(node, rewrite),
+            Command.shell(node, save_new),
+        ]
+
+    def _list_restore_steps(self, node: str, manifest: str, mark: str) -> list[Action]:
+        """Return the steps that restore the saved manifest, and delete the fault's files."""
+        saved_copy = saved_manifest(self.component, mark)
+        written_copy = f"{saved_copy}.written"
+        restore = (
+            f"if test -e {saved_copy}; then mv {saved_copy} {manifest}; fi; "
+            f"rm -f {_kubeadm_config_path(mark)} {saved_copy}.new {written_copy}*; "
+            f"rmdir {REMOVED} 2>/dev/null || true"
+        )
+        keep_edits = KeepEdits(node, manifest, saved_copy, written_copy, mark)
+        return [keep_edits, Command.shell(node, restore)]
+
     # Name of earlier releases.
     entrance = OldName("load_balancer")
+
+
+def _kubeadm_config_path(mark: str) -> str:
+    return f"{REMOVED}/kubeadm.{mark}.yaml"
 
 
 @old_parameters(entrance="load_balancer")
@@ -264,17 +278,9 @@ def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
             not give it.
     """
     current = static_manifest.read(node, component)
-    # Let kubeadm write into a tmpfs in a private mount namespace, so the real manifest stays.
-    script = (
-        f"mount -t tmpfs tmpfs {MANIFESTS} && "
-        f"kubeadm init phase control-plane {_PHASE[component]} --config /dev/stdin >&2 && cat "
-        f"{current.path}"
-    )
-    result = node.run(
-        ["unshare", "--mount", "sh", "-c", script], stdin=config, show=False, timeout=120
-    )
+    kubeadm_manifest = _render_with_kubeadm(node, component, config, current.path)
     current_settings = _list_settings(current)
-    kubeadm_settings = _list_settings(Manifest(component, result.stdout))
+    kubeadm_settings = _list_settings(kubeadm_manifest)
     edits = [setting for setting in current_settings if setting not in kubeadm_settings]
     # A flag that the user has removed is an edit, too: kubeadm would add it again.
     for setting in kubeadm_settings:
@@ -286,6 +292,20 @@ def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
             "the ConfigMap kubeadm-config does not say so",
             evidence=[f"and {edit}" for edit in edits[1:]],
         )
+
+
+def _render_with_kubeadm(node: NodeHandle, component: str, config: str, path: str) -> Manifest:
+    """Return the manifest that kubeadm would write to `path` for a configuration."""
+    # Let kubeadm write into a tmpfs in a private mount namespace, so the real manifest stays.
+    script = (
+        f"mount -t tmpfs tmpfs {MANIFESTS} && "
+        f"kubeadm init phase control-plane {_KUBEADM_PHASES[component]} "
+        f"--config /dev/stdin >&2 && cat {path}"
+    )
+    result = node.run(
+        ["unshare", "--mount", "sh", "-c", script], stdin=config, show=False, timeout=120
+    )
+    return Manifest(component, result.stdout)
 
 
 def _list_settings(manifest: Manifest) -> list[str]:

@@ -80,7 +80,7 @@ _START_API_SERVER = (
     "systemctl restart kubelet; }"
 )
 # Arguments of etcdctl that tell whether a member runs. They succeed even without a quorum.
-_STATUS = "endpoint status --command-timeout=3s"
+_STATUS_ARGUMENTS = "endpoint status --command-timeout=3s"
 # Names inside the data directory: a file that exists while a restore is due, and the directory in
 # which the snapshot is unpacked.
 _LOST_MARKER = "kubedrill-lost"
@@ -109,12 +109,16 @@ class EtcdSnapshot(OnNode):
         data = data_of(cluster.node(node))
         file = data.quote(_SNAPSHOT_NAME)
         path_in_container = shlex.quote(f"{data.in_container}/{_SNAPSHOT_NAME}")
-        file_is_absent = _shell(node, f"test ! -e {file}")
+        file_is_absent = _shell_command(node, f"test ! -e {file}")
         return (
             Plan(
-                before=(StateIs(node, "running"), _shell(node, _IS_HEALTHY), file_is_absent),
-                inject=(_shell(node, f"{ETCDCTL} snapshot save {path_in_container}"),),
-                undo=(_shell(node, f"rm -f {file} {file}.part"),),
+                before=(
+                    StateIs(node, "running"),
+                    _shell_command(node, _IS_HEALTHY),
+                    file_is_absent,
+                ),
+                inject=(_shell_command(node, f"{ETCDCTL} snapshot save {path_in_container}"),),
+                undo=(_shell_command(node, f"rm -f {file} {file}.part"),),
                 healed=(file_is_absent,),
             ),
         )
@@ -134,13 +138,13 @@ class LoseMember(OnNode):
         plan = Plan(
             before=(
                 StateIs(node, "running"),
-                _shell(node, _IS_HEALTHY),
-                _shell(node, _QUORUM_WOULD_REMAIN),
+                _shell_command(node, _IS_HEALTHY),
+                _shell_command(node, _QUORUM_WOULD_REMAIN),
             ),
-            inject=(_shell(node, destroy_data),),
+            inject=(_shell_command(node, destroy_data),),
             undo=rejoin(cluster, node),
             healed=(
-                _shell(node, _build_membership_check(cluster, node)),
+                _shell_command(node, _build_membership_check(cluster, node)),
                 Command(node, ("test", "!", "-e", _MOVED_MANIFEST)),
             ),
         )
@@ -179,10 +183,10 @@ class LoseQuorum(Described):
         all_nodes = [survivor, *lost_nodes]
         data = data_of(cluster.node(survivor))
 
-        inject = [_shell(survivor, f"touch {data.quote(_LOST_MARKER)}")]
+        inject = [_shell_command(survivor, f"touch {data.quote(_LOST_MARKER)}")]
         for node in lost_nodes:
             destroy_data = _build_destroy_script(cluster.node(node))
-            inject.append(_shell(node, destroy_data))
+            inject.append(_shell_command(node, destroy_data))
 
         undo: list[Action] = list(restore(cluster, survivor, lost_nodes, bump=self.bump))
         for node in lost_nodes:
@@ -191,16 +195,19 @@ class LoseQuorum(Described):
         plan = Plan(
             before=(
                 *(StateIs(node, "running") for node in all_nodes),
-                *(_shell(node, _IS_HEALTHY) for node in all_nodes),
-                _shell(survivor, f"test -s {data.quote(_SNAPSHOT_NAME)}"),
+                *(_shell_command(node, _IS_HEALTHY) for node in all_nodes),
+                _shell_command(survivor, f"test -s {data.quote(_SNAPSHOT_NAME)}"),
             ),
             inject=tuple(inject),
             undo=tuple(undo),
             healed=(
-                _shell(survivor, _IS_HEALTHY),
-                *(_shell(node, _build_membership_check(cluster, node)) for node in lost_nodes),
+                _shell_command(survivor, _IS_HEALTHY),
+                *(
+                    _shell_command(node, _build_membership_check(cluster, node))
+                    for node in lost_nodes
+                ),
                 *(Command(node, ("test", "!", "-e", _MOVED_MANIFEST)) for node in lost_nodes),
-                _shell(survivor, f"test ! -e {data.quote(_RESTORE_DIRECTORY)}"),
+                _shell_command(survivor, f"test ! -e {data.quote(_RESTORE_DIRECTORY)}"),
             ),
         )
         return (plan,)
@@ -232,7 +239,8 @@ def data_of(node: NodeHandle) -> DataDirectory:
     """
     manifest = static_manifest.read(node, "etcd", moved_to=_MOVED_MANIFEST)
     client_urls = manifest.flag("listen-client-urls").split(",")
-    if not {etcd_client("127.0.0.1"), etcd_client("0.0.0.0")} & set(client_urls):
+    local_urls = {etcd_client("127.0.0.1"), etcd_client("0.0.0.0")}
+    if local_urls.isdisjoint(client_urls):
         raise manifest.clash("listen-client-urls", f"the drill needs {etcd_client('127.0.0.1')}")
     return DataDirectory.of(manifest)
 
@@ -286,6 +294,19 @@ def restore(
     The old etcd process is suspended while its data is replaced, and then killed; the kubelet
     starts a new one. The API server is stopped too, because it caches data that no longer exists.
     """
+    script = _build_restore_script(cluster, survivor, lost, bump=bump)
+    commands = [_shell_command(survivor, script)]
+    # With an external etcd, the API servers to stop run on other nodes than the script above.
+    has_external_etcd = etcd.alone(survivor)
+    if has_external_etcd:
+        commands.append(_shell_command(CONTROL_PLANES, END_API_SERVER))
+    return tuple(commands)
+
+
+def _build_restore_script(
+    cluster: ClusterView, survivor: str, lost: Sequence[str], *, bump: bool
+) -> str:
+    """Return the script that replaces the data of the member on `survivor` with its snapshot."""
     peer = etcd_peer(cluster.node(survivor).address)
     lost_endpoints = " ".join(etcd_client(cluster.node(node).address) for node in lost)
     bump_flags = f" --bump-revision {BUMP} --mark-compacted" if bump else ""
@@ -295,30 +316,35 @@ def restore(
     member = data.quote("member")
     source = data.for_etcdutl(_SNAPSHOT_NAME)
     target = data.for_etcdutl(f"{_RESTORE_DIRECTORY}/new")
-    script = f"""[ -e {marker} ] || {{ rm -rf {restoring}; exit 0; }}
-set -e
-test -n "$(crictl ps --quiet --name '^etcd$')"
+
+    exit_unless_due = f"[ -e {marker} ] || {{ rm -rf {restoring}; exit 0; }}"
+    require_running_etcd = "test -n \"$(crictl ps --quiet --name '^etcd$')\""
+    # The file `ready` shows that an earlier try has unpacked the snapshot completely.
+    unpack_snapshot = f"""\
 if [ ! -e {restoring}/ready ]; then
     for e in {lost_endpoints}; do
-        if {ETCDCTL} --endpoints=$e {_STATUS}; then rm {marker}; exit 0; fi
+        if {ETCDCTL} --endpoints=$e {_STATUS_ARGUMENTS}; then rm {marker}; exit 0; fi
     done
     rm -rf {restoring}
     {ETCDUTL} snapshot restore {source} --data-dir {target} --name {survivor} \
         --initial-cluster {survivor}={peer} --initial-advertise-peer-urls {peer}{bump_flags}
     touch {restoring}/ready
-fi
+fi"""
+    replace_data = f"""\
 pid=$(pgrep -x etcd) && kill -STOP $pid || true
 if [ -e {restoring}/new/member ]; then rm -rf {member}; mv {restoring}/new/member {member}; fi
-[ -z "$pid" ] || kill -KILL $pid
-rm {marker}
-rm -rf {restoring}
-{END_API_SERVER}"""
-    commands = [_shell(survivor, script)]
-    # With an external etcd, the API servers to stop run on other nodes than the script above.
-    has_external_etcd = etcd.alone(survivor)
-    if has_external_etcd:
-        commands.append(_shell(CONTROL_PLANES, END_API_SERVER))
-    return tuple(commands)
+[ -z "$pid" ] || kill -KILL $pid"""
+    clean_up = f"rm {marker}\nrm -rf {restoring}"
+    parts = [
+        exit_unless_due,
+        "set -e",
+        require_running_etcd,
+        unpack_snapshot,
+        replace_data,
+        clean_up,
+        END_API_SERVER,
+    ]
+    return "\n".join(parts)
 
 
 def rejoin(cluster: ClusterView, node: str) -> tuple[Action, ...]:
@@ -334,7 +360,7 @@ def rejoin(cluster: ClusterView, node: str) -> tuple[Action, ...]:
     replace_member = _build_replace_script(node, handle.address)
     clear_data = (
         f"[ -e {_MOVED_MANIFEST} ] || exit 0; "
-        f"if [ -e {_MANIFEST} ] && {ETCDCTL} {_STATUS}; then exit 0; fi; "
+        f"if [ -e {_MANIFEST} ] && {ETCDCTL} {_STATUS_ARGUMENTS}; then exit 0; fi; "
         f"{_build_destroy_script(handle)}"
     )
     peer_urls = tuple(etcd_peer(other.address) for other in _list_other_members(cluster, node))
@@ -344,10 +370,10 @@ def rejoin(cluster: ClusterView, node: str) -> tuple[Action, ...]:
         f"rm -f {_MOVED_MANIFEST} && {{ rmdir {REMOVED} 2>/dev/null || true; }}"
     )
     return (
-        _shell(node, clear_data),
-        _shell(ANY_MEMBER, replace_member),
+        _shell_command(node, clear_data),
+        _shell_command(ANY_MEMBER, replace_member),
         StartMember(node, _MOVED_MANIFEST, peer_urls),
-        _shell(node, finish),
+        _shell_command(node, finish),
     )
 
 
@@ -357,7 +383,7 @@ def _build_replace_script(node: str, address: str) -> str:
     client_url = etcd_client(address)
     print_ids = f"{ETCDCTL} member list | grep -F ' {peer_url},' | cut -d, -f1"
     return (
-        f"if {ETCDCTL} --endpoints={client_url} {_STATUS}; then exit 0; fi\n"
+        f"if {ETCDCTL} --endpoints={client_url} {_STATUS_ARGUMENTS}; then exit 0; fi\n"
         # An interrupted run may have added the member already. If there was one member before, the
         # new one has half of the votes, and there is no quorum until it starts. With
         # --consistency=s any member responds without a quorum, from what it knows itself.
@@ -386,6 +412,7 @@ def renewed(cluster: ClusterView, undo: Sequence[Action]) -> tuple[Action, ...]:
     )
     actions = list(undo)
     for index, action in enumerate(undo):
+        # The last argument of `sh -c SCRIPT` is the script.
         if isinstance(action, Command) and action.argv[-1].startswith(old_beginnings):
             with contextlib.suppress(NotFound):  # a missing node needs no undo
                 # Replace all four steps: two before the recognized one, itself, and one after.
@@ -419,5 +446,5 @@ def _list_other_members(cluster: ClusterView, node: str) -> list[NodeHandle]:
     return members
 
 
-def _shell(node: str, script: str) -> Command:
+def _shell_command(node: str, script: str) -> Command:
     return Command.shell(node, script, timeout=80)

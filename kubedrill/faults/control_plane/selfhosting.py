@@ -156,7 +156,7 @@ class SelfHosted(OnNodes):
     ) -> tuple[Action, ...]:
         steps: list[Action] = [Command.shell(node, _STOP_AGENT) for node in nodes]
         for node in nodes:
-            steps += _list_keep_steps(node, mark)
+            steps += _list_keep_edits_steps(node, mark)
         # One node at a time: three API servers that start at once leave each other no CPU time.
         for node in nodes:
             steps += self._list_drained_steps(cluster, node, _START_STATIC_PODS, _STATIC_PODS_SERVE)
@@ -195,7 +195,7 @@ def _list_save_steps(cluster: ClusterView, nodes: list[str]) -> list[Command]:
     return [*commands, *(Command.shell(node, _SAVE_ORIGINALS) for node in nodes)]
 
 
-def _list_keep_steps(node: str, mark: str) -> list[KeepEdits]:
+def _list_keep_edits_steps(node: str, mark: str) -> list[KeepEdits]:
     """Return the steps that carry later edits over into the saved files of a control plane."""
     saved_kubeconfig = f"{HOME}/as-found/kubelet.conf"
     steps = [KeepEdits(node, KUBELET_KUBECONFIG, saved_kubeconfig, _KUBELET_WRITTEN, mark)]

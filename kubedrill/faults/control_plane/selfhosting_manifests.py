@@ -33,6 +33,7 @@ COMPONENTS: Sequence[str] = tuple(PORTS)
 LABEL = "kubedrill.local/selfhosted"
 # Readiness gate of these pods. The checkpoint script sets it once the pod's own process responds.
 GATE = "kubedrill.local/serves"
+# The flag that lets a second process listen on the same port.
 SHARE = "--permit-port-sharing=true"
 # Further flags by component. A terminating API server waits up to 60 s for open watches, but is
 # killed after 30 s. With this flag it closes the watches and exits in about a second (both measured
@@ -144,34 +145,8 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     pod = yaml.safe_load(manifest)
     component = pod["metadata"]["name"]
     spec = copy.deepcopy(pod["spec"])
-    container = spec["containers"][0]
-    # `words` is the manifest's `command` followed by its `args`.
-    container["command"] = Manifest(component, manifest).words
-    container.pop("args", None)
-    if SHARE not in container["command"]:
-        raise ValueError(f"the flag {SHARE} is missing in the manifest of {component}")
-    # With a host port, the scheduler would not place a second pod beside the first.
-    container.pop("ports", None)
-    for kind in ("livenessProbe", "readinessProbe", "startupProbe"):
-        if "httpGet" in container.get(kind, {}):
-            container[kind] = _adapt_probe(kind, container[kind], component)
-    # All nodes share this template, so the kubelet fills in the address of its own node.
-    container["command"] = [_use_host_ip(word) for word in container["command"]]
-    host_ip = {"name": "HOST_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}
-    container["env"] = [*(container.get("env") or []), host_ip]
-    # The admission plugin Priority computes this value from the priority class.
-    spec.pop("priority", None)
-    spec["nodeSelector"] = {"node-role.kubernetes.io/control-plane": "", node_label(component): ""}
-    spec["tolerations"] = [{"operator": "Exists"}]
-    # An API server ends its watches within 3 s (EXTRA). Any other open connection would keep it for
-    # 30 s.
-    spec["terminationGracePeriodSeconds"] = 5
-    # The components use certificates and kubeconfigs of the node. To get a token, they would need
-    # the API that they themselves provide.
-    spec["automountServiceAccountToken"] = False
-    # On a shared port, the other process may respond to this pod's readiness probe. So readiness
-    # also depends on a gate, which the checkpoint script sets.
-    spec["readinessGates"] = [{"conditionType": GATE}]
+    _adapt_container(spec["containers"][0], Manifest(component, manifest))
+    _adapt_pod_spec(spec, component)
     labels = {LABEL: component, "tier": "control-plane"}
     return {
         "apiVersion": "apps/v1",
@@ -191,6 +166,42 @@ def daemon_set(manifest: str) -> dict[str, Any]:
             "template": {"metadata": {"labels": labels}, "spec": spec},
         },
     }
+
+
+def _adapt_container(container: dict[str, Any], manifest: Manifest) -> None:
+    """Change a static pod's container in place, so that it works on every control plane."""
+    component = manifest.component
+    # `words` is the manifest's `command` followed by its `args`.
+    container["command"] = manifest.words
+    container.pop("args", None)
+    if SHARE not in container["command"]:
+        raise ValueError(f"the flag {SHARE} is missing in the manifest of {component}")
+    # With a host port, the scheduler would not place a second pod beside the first.
+    container.pop("ports", None)
+    for kind in ("livenessProbe", "readinessProbe", "startupProbe"):
+        if "httpGet" in container.get(kind, {}):
+            container[kind] = _adapt_probe(kind, container[kind], component)
+    # All nodes share this template, so the kubelet fills in the address of its own node.
+    container["command"] = [_use_host_ip(word) for word in container["command"]]
+    host_ip = {"name": "HOST_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}
+    container["env"] = [*(container.get("env") or []), host_ip]
+
+
+def _adapt_pod_spec(spec: dict[str, Any], component: str) -> None:
+    """Change a static pod's spec in place, so that it fits a DaemonSet's template."""
+    # The admission plugin Priority computes this value from the priority class.
+    spec.pop("priority", None)
+    spec["nodeSelector"] = {"node-role.kubernetes.io/control-plane": "", node_label(component): ""}
+    spec["tolerations"] = [{"operator": "Exists"}]
+    # An API server ends its watches within 3 s (EXTRA). Any other open connection would keep it for
+    # 30 s.
+    spec["terminationGracePeriodSeconds"] = 5
+    # The components use certificates and kubeconfigs of the node. To get a token, they would need
+    # the API that they themselves provide.
+    spec["automountServiceAccountToken"] = False
+    # On a shared port, the other process may respond to this pod's readiness probe. So readiness
+    # also depends on a gate, which the checkpoint script sets.
+    spec["readinessGates"] = [{"conditionType": GATE}]
 
 
 def _adapt_probe(kind: str, probe: Mapping[str, Any], component: str) -> dict[str, Any]:

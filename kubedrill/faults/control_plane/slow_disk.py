@@ -44,10 +44,8 @@ class SlowDisk(OnNode):
     milliseconds: int
 
     def __post_init__(self) -> None:
-        if (
-            not isinstance(self.milliseconds, int)
-            or not 0 <= self.milliseconds <= _MAX_MILLISECONDS
-        ):
+        is_whole_number = isinstance(self.milliseconds, int)
+        if not is_whole_number or not 0 <= self.milliseconds <= _MAX_MILLISECONDS:
             raise ValueError(
                 f"a delay is from 0 to {_MAX_MILLISECONDS} ms, not {self.milliseconds!r}"
             )

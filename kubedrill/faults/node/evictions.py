@@ -43,24 +43,23 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
     node = evictions.node
     control_planes = running_control_planes(cluster)
     pods, budgets = _read_pods_and_budgets(control_planes, evictions)
-    _require_possible(node, pods, budgets)
+    _require_satisfiable_budgets(node, pods, budgets)
 
     # `speed.limit` lengthens a timeout by the factor by which the cluster's nodes are slow.
     limit = evictions.limit
     if limit is None:
         limit = speed.limit(drain_time.estimate_seconds(pods, budgets), cluster.slow)
     argv = ["kubectl", "drain", node, *evictions.flags, f"--timeout={limit:g}s"]
+    kill_after_seconds = limit + speed.limit(_EXIT_SECONDS, cluster.slow)
     try:
         # Show a "waiting for ..." status line in the terminal meanwhile.
         with live_line.running(f"the pods to leave {node}, for up to {limit:g} s"):
-            _run_drain(
-                control_planes, argv, timeout=limit + speed.limit(_EXIT_SECONDS, cluster.slow)
-            )
+            _run_drain(control_planes, argv, timeout=kill_after_seconds)
     except CommandFailed as error:
         if not _has_timed_out(error):
             raise
         pods, budgets = _read_pods_and_budgets(control_planes, evictions)
-        reasons = _explain_remaining(pods, budgets)
+        reasons = _explain_remaining_pods(pods, budgets)
         if not reasons:  # the application is not the cause
             raise
         message = f"the drain of {node} did not end within {limit:g} s: {reasons[0]}"
@@ -85,7 +84,9 @@ def _read_pods_and_budgets(
     return [], []
 
 
-def _require_possible(node: str, pods: Sequence[Object], budgets: Sequence[Budget]) -> None:
+def _require_satisfiable_budgets(
+    node: str, pods: Sequence[Object], budgets: Sequence[Budget]
+) -> None:
     """Raise DrainFailed if a budget forbids an eviction even when all its pods are ready."""
     blocked_pods = drain.select_blocked_pods(pods, budgets, hopeless=True)
     if blocked_pods:
@@ -117,7 +118,7 @@ def _has_timed_out(error: CommandFailed) -> bool:
     return error.status is None or bool(_TIMED_OUT.search(error.output))
 
 
-def _explain_remaining(pods: Sequence[Object], budgets: Sequence[Budget]) -> list[str]:
+def _explain_remaining_pods(pods: Sequence[Object], budgets: Sequence[Budget]) -> list[str]:
     """Return the reasons why the application keeps these pods on their node.
 
     A pod that outlasts its grace period without a finalizer is not listed, because then the kubelet

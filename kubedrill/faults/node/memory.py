@@ -18,13 +18,13 @@ from kubedrill.faults.model import ClusterView, Command, OnNode, Plan, StateIs, 
 
 # MiB of the node's memory that the fault leaves available. The kubelet evicts below 100 MiB. With
 # much less than this, the kernel's OOM killer would act before the kubelet notices.
-LEFT = 60
+_LEFT_AVAILABLE_MIB = 60
 # MiB that the host must still have available when the node is full.
 _HOST_RESERVE_MIB = 512
 # The shell function `look` sets `available` as the kubelet computes it, in MiB: capacity less the
 # working set of the root cgroup
 # (https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#memory-signals).
-_DEFINE_LOOK = """\
+_DEFINE_LOOK_FUNCTION = """\
 look() {
     cd /sys/fs/cgroup
     if [ -e memory/memory.stat ]; then cd memory; fi
@@ -35,14 +35,14 @@ look() {
         print int(of["MemTotal:"] / 1024 - (used - idle) / 1048576) }' memory.stat /proc/meminfo)
 }
 """
-# Every 0.5 s, allocates the memory that is available beyond LEFT, in chunks of 4 to 512 MiB. Each
-# chunk is the buffer of a dd that blocks forever, because only its first byte is read. That byte
-# shows that the buffer is full, and SIGUSR1 then ends the `wait`.
-_FILL = f"""{_DEFINE_LOOK}\
+# Every 0.5 s, allocates the available memory beyond _LEFT_AVAILABLE_MIB, in chunks of 4 to 512 MiB.
+# Each chunk is the buffer of a dd that blocks forever, because only its first byte is read. That
+# byte shows that the buffer is full, and SIGUSR1 then ends the `wait`.
+_FILL_MEMORY = f"""{_DEFINE_LOOK_FUNCTION}\
 trap : USR1
 while sleep 0.5; do
     look
-    more=$((available - {LEFT}))
+    more=$((available - {_LEFT_AVAILABLE_MIB}))
     [ "$more" -le 512 ] || more=512
     if [ "$more" -ge 4 ]; then
         dd if=/dev/zero bs="$more"M count=1 iflag=fullblock |
@@ -55,7 +55,7 @@ done
 # with a memory limit, which has /run/kubedrill-meminfo. There, /proc/meminfo shows the limit, and a
 # newly mounted /proc shows the host's memory. A container without a limit is refused by the plan's
 # `needs`.
-_HOST_HAS_ROOM = f"""{_DEFINE_LOOK}\
+_HOST_HAS_ROOM = f"""{_DEFINE_LOOK_FUNCTION}\
 [ -e /run/kubedrill-meminfo ] || exit 0
 look
 host=$(unshare --mount-proc awk '/^MemAvailable:/ {{ print int($2 / 1024) }}' /proc/meminfo)
@@ -96,7 +96,7 @@ class FillMemory(OnNode):
             Plan(
                 needs=((node, "memory_size"),),
                 before=(StateIs(node, "running"), Command(node, ("sh",), stdin=_HOST_HAS_ROOM)),
-                inject=(Command.shell(node, start, stdin=_FILL),),
+                inject=(Command.shell(node, start, stdin=_FILL_MEMORY),),
                 undo=(Command.shell(node, stop, until_boot=True),),
                 healed=(Command.shell(node, f"! {is_active}", until_boot=True),),
                 evicts=node,  # refuse the fault if evictions would delete a user's data

@@ -33,7 +33,7 @@ from kubedrill.faults.model import (
     node_name,
 )
 from kubedrill.faults.needs import OWN_MACHINE
-from kubedrill.faults.network import isolation
+from kubedrill.faults.network import plan_isolation
 
 # Starts the shutdown of a container node through logind, so that the kubelet's graceful node
 # shutdown runs. Docker's stop signal would bypass logind. On a VM the script does nothing.
@@ -100,8 +100,9 @@ class PauseNode(OnNode):
         """
         node = node_name(cluster, self.node)
         pause = self.plan(node)
-        isolate = isolation(node, mark)
+        isolate = plan_isolation(node, mark)
         vm_plan = replace(pause, needs=((node, OWN_MACHINE),))  # possible only on a VM
+        # Start from the plan that drops packets, and add the pause to its steps.
         container_plan = replace(
             isolate,
             inject=isolate.inject + pause.inject,
@@ -154,7 +155,7 @@ class PowerOff:
 
 @dataclass(frozen=True)
 class StopDocker(OnNodes):
-    """Cover a drill that stops the Docker daemon, and with it all nodes.
+    """Provide the undo for a drill that stops the Docker daemon, and with it all nodes.
 
     This fault injects nothing: the drill stops and starts Docker itself, because no command on a
     node can. The fault only provides the undo, which starts any node that Docker did not start
@@ -183,7 +184,7 @@ def outage(
     )
 
 
-def nodes_of(fault: OnNode | OnNodes | PowerOff) -> list[str]:
+def list_affected_nodes(fault: OnNode | OnNodes | PowerOff) -> list[str]:
     """Return the nodes that a fault affects, by the names that the drill gave."""
     if isinstance(fault, OnNode):
         return [join_names(fault.node)]

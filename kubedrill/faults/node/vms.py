@@ -29,17 +29,17 @@ from kubedrill.faults.needs import OWN_MACHINE
 from kubedrill.faults.node.nodes import outage
 
 # The hardware clock. The hypervisor keeps it right, whatever the VM's own clock says.
-_RTC = "/sys/class/rtc/rtc0/since_epoch"
+_HARDWARE_CLOCK = "/sys/class/rtc/rtc0/since_epoch"
 # A shell check that succeeds if the VM's clock is within 5 s of the hardware clock.
-RIGHT = (
-    f'off=$(($(date +%s) - $(cat {_RTC}))); echo "off by $off s"; '
+CLOCK_IS_CORRECT = (
+    f'off=$(($(date +%s) - $(cat {_HARDWARE_CLOCK}))); echo "off by $off s"; '
     '[ "$off" -ge -5 ] && [ "$off" -le 5 ]'
 )
 # A shell command that sets the VM's clock from the hardware clock.
-SET_RIGHT = f'date --utc --set "@$(cat {_RTC})"'
+CORRECT_THE_CLOCK = f'date --utc --set "@$(cat {_HARDWARE_CLOCK})"'
 # Grows {file} until the disk is full, in steps of 1 GiB, 64 MiB, 1 MiB and 4 KiB. It also takes the
 # blocks reserved for root, because etcd runs as root.
-_FILL = (
+_FILL_DISK = (
     "at=0; for step in 1073741824 67108864 1048576 4096; do "
     'while fallocate --offset "$at" --length "$step" {file} 2>/dev/null; do at=$((at + step)); '
     "done; done; "
@@ -65,13 +65,13 @@ class SkewClock(OnNode):
         return f"set the clock of {self.node} {abs(self.seconds)} s {direction}"
 
     def plan(self, node: str) -> Plan:
-        clock_is_correct = Command.shell(node, RIGHT, until_boot=True)
+        clock_is_correct = Command.shell(node, CLOCK_IS_CORRECT, until_boot=True)
         jump = f'date --utc --set "@$(($(date +%s) + {self.seconds}))"'
         return Plan(
             needs=((node, OWN_MACHINE),),
             before=(StateIs(node, "running"), clock_is_correct),
             inject=(Command.shell(node, jump),),
-            undo=(Command.shell(node, SET_RIGHT, until_boot=True),),
+            undo=(Command.shell(node, CORRECT_THE_CLOCK, until_boot=True),),
             healed=(clock_is_correct,),
         )
 
@@ -102,7 +102,7 @@ class FillDisk(OnNode):
             Plan(
                 needs=((node, OWN_MACHINE),),
                 before=(StateIs(node, "running"), has_free_space),
-                inject=(Command.shell(node, _FILL.format(file=file), timeout=120),),
+                inject=(Command.shell(node, _FILL_DISK.format(file=file), timeout=120),),
                 undo=(Command(node, ("rm", "-f", file)),),
                 healed=(Command(node, ("test", "!", "-e", file)), has_free_space),
             ),
@@ -150,5 +150,7 @@ class KernelPanic(OnNode):
         )
 
 
-# Name of earlier releases.
+# Names of earlier releases.
 OWN = OWN_MACHINE
+RIGHT = CLOCK_IS_CORRECT
+SET_RIGHT = CORRECT_THE_CLOCK

@@ -121,7 +121,8 @@ class Journal:
 
         Its number follows the highest one in the journal.
         """
-        number = 1 + max((_parse_number(path) for path in self._list_files()), default=0)
+        numbers = [_parse_number(path) for path in self._list_files()]
+        number = max(numbers, default=0) + 1
         return Entry(number, mark, fault, means, undo, healed, self.owner, time.time(), whole)
 
     def write(self, entry: Entry) -> None:
@@ -133,23 +134,23 @@ class Journal:
                 stream.write(entry.to_json())
                 stream.flush()
                 os.fsync(stream.fileno())
-            temporary_file.rename(self.folder / f"{entry.id}{_SUFFIX}")
+            temporary_file.rename(self._path_of(entry))
         finally:
             temporary_file.unlink(missing_ok=True)
         # A directory stores the names of its files, and its parent directory stores the directory's
         # name. Both must reach the disk.
         for directory in (self.folder, self.folder.parent):
-            _sync(directory)
+            _sync_directory(directory)
 
     def has(self, entry: Entry) -> bool:
         """Return whether an entry was written and not removed yet."""
-        return (self.folder / f"{entry.id}{_SUFFIX}").exists()
+        return self._path_of(entry).exists()
 
     def remove(self, entry: Entry) -> None:
         """Remove the entry of a fault that was undone. Nothing happens if the entry is missing."""
-        (self.folder / f"{entry.id}{_SUFFIX}").unlink(missing_ok=True)
+        self._path_of(entry).unlink(missing_ok=True)
         if self.folder.exists():
-            _sync(self.folder)
+            _sync_directory(self.folder)
 
     def ids(self) -> list[str]:
         """Return the ids of all entries, readable or not, the oldest first."""
@@ -160,7 +161,7 @@ class Journal:
         for path in self._list_files():
             if path.stem == entry_id:
                 path.unlink()
-                _sync(self.folder)
+                _sync_directory(self.folder)
 
     def read(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
         """Return all entries, the oldest first, and a sentence for each unreadable file."""
@@ -194,10 +195,13 @@ class Journal:
                 raise Busy(
                     "another kubedrill process has injected a fault into this cluster: "
                     f"{entry.fault}",
-                    evidence=[f"process {entry.owner.pid}, {self.folder / entry.id}{_SUFFIX}"],
+                    evidence=[f"process {entry.owner.pid}, {self._path_of(entry)}"],
                     todo=["wait until that process ends: it undoes its own faults"],
                 )
         return entries, unreadable_files
+
+    def _path_of(self, entry: Entry) -> Path:
+        return self.folder / f"{entry.id}{_SUFFIX}"
 
     def _list_files(self) -> Sequence[Path]:
         return fault_journals.list_entry_files(self.folder)
@@ -208,7 +212,7 @@ def _parse_number(path: Path) -> int:
     return int(number) if number.isdecimal() else 0
 
 
-def _sync(directory: Path) -> None:
+def _sync_directory(directory: Path) -> None:
     """Flush a directory to disk, so that added and removed files survive a power cut."""
     handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:

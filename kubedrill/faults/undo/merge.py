@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import contextlib
 from difflib import SequenceMatcher
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
@@ -21,15 +21,21 @@ from kubedrill.kube import yaml_text
 
 # Stands for a key that a version does not have. None cannot, because it is a valid YAML value.
 _MISSING: Any = object()
-# (start, end, replacement): a slice of line numbers, and the lines that replace it.
-_Hunk = tuple[int, int, tuple[str, ...]]
+
+
+class _Hunk(NamedTuple):
+    """A slice of line numbers, and the lines that replace it."""
+
+    start: int
+    end: int
+    replacement: tuple[str, ...]
 
 
 class Overlap(Exception):
     """The later edits cannot be told apart from the fault's change."""
 
 
-def take_back(before: str, written: str, current: str) -> str:
+def revert_change(before: str, written: str, current: str) -> str:
     """Return the current text without the fault's change.
 
     YAML is compared by its data, so another tool may have rewritten it. Other text is compared by
@@ -48,7 +54,7 @@ def take_back(before: str, written: str, current: str) -> str:
     current_data = _load_mapping(current)
     if current_data is None:  # the later edits have broken the YAML
         raise Overlap
-    merged_data = _merge(before_data, written_data, current_data)
+    merged_data = _merge_values(before_data, written_data, current_data)
     # Write the merged data into the current text, keeping its formatting. None means impossible.
     merged_text = yaml_text.edit(current, merged_data)
     if merged_text is None:
@@ -89,7 +95,7 @@ def _load_mapping(text: str) -> dict[Any, Any] | None:
     return None
 
 
-def _merge(before: Any, written: Any, current: Any) -> Any:
+def _merge_values(before: Any, written: Any, current: Any) -> Any:
     """Return the current value without the fault's change. A value may be _MISSING."""
     if before == written:  # the fault did not change this value
         return current
@@ -107,14 +113,14 @@ def _merge(before: Any, written: Any, current: Any) -> Any:
         return _merge_lists(*lists)
     # A multi-line string is a file within the file, such as a value of a ConfigMap.
     if all(isinstance(version, str) for version in versions) and "\n" in before:
-        return take_back(before, written, current)
+        return revert_change(before, written, current)
     return current  # somebody has replaced the fault's value, so the newer value stays
 
 
 def _merge_mappings(before: Any, written: Any, current: Any) -> dict[Any, Any]:
     merged = {}
     for key in {**current, **before}:
-        value = _merge(
+        value = _merge_values(
             before.get(key, _MISSING), written.get(key, _MISSING), current.get(key, _MISSING)
         )
         if value is not _MISSING:
@@ -143,9 +149,9 @@ def _merge_by_value(before: list[Any], written: list[Any], current: list[Any]) -
     A removed flag is not restored if somebody has set it again since.
     """
     merged = [item for item in current if item in before or item not in written]
-    flags_set_since = {_name_flag(item) for item in current if item not in written}
+    flags_set_since = {_flag_name(item) for item in current if item not in written}
     for index, item in enumerate(before):
-        if item in written or _name_flag(item) in flags_set_since:
+        if item in written or _flag_name(item) in flags_set_since:
             continue
         # Insert the item after the nearest of its original predecessors that is still present.
         predecessors = [other for other in before[:index] if other in merged]
@@ -160,7 +166,7 @@ def _index_by_name(items: list[Any]) -> dict[str, Any] | None:
     return named if len(named) == len(items) else None
 
 
-def _name_flag(item: Any) -> str:
+def _flag_name(item: Any) -> str:
     """Return '--v' for '--v=2'. An item that is no flag is its own name."""
     is_flag = isinstance(item, str) and item.startswith("-")
     return item.partition("=")[0] if is_flag else repr(item)
@@ -192,7 +198,7 @@ def _find_hunks(lines: list[str], text: str) -> list[_Hunk]:
     new_lines = text.splitlines(keepends=True)
     opcodes = SequenceMatcher(None, lines, new_lines, autojunk=False).get_opcodes()
     return [
-        (start, end, tuple(new_lines[new_start:new_end]))
+        _Hunk(start, end, tuple(new_lines[new_start:new_end]))
         for kind, start, end, new_start, new_end in opcodes
         if kind != "equal"
     ]

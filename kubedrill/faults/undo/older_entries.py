@@ -20,18 +20,19 @@ from kubedrill.faults.model import Action, Check, ClusterView, Command
 from kubedrill.faults.undo.steps import KeepEdits, RunsAsWritten
 from kubedrill.kube.components import static_manifest
 
-# Matches an old check of a component's flags, which always failed if a flag had quotes. The group
-# is the component.
-_OLD_FLAG_CHECK = re.compile(r"wanted=\$\(sed -n .*? /etc/kubernetes/manifests/([a-z-]+)\.yaml \|")
+# Matches an old check of a component's flags, which always failed if a flag had quotes.
+_OLD_FLAG_CHECK = re.compile(
+    r"wanted=\$\(sed -n .*? /etc/kubernetes/manifests/(?P<component>[a-z-]+)\.yaml \|"
+)
 # Matches an old action that restored a manifest and overwrote later edits. The groups are the path
 # of the saved copy, and the component.
 _OLD_RESTORE = re.compile(
     r"if test -e (\S+); then .*?mv \1 /etc/kubernetes/manifests/([a-z-]+)\.yaml"
 )
-_Item = TypeVar("_Item", Action, Check)
+_Step = TypeVar("_Step", Action, Check)
 
 
-def renew_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[Action]:
+def update_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[Action]:
     """Return the actions of a stored undo, with outdated ones replaced or made safe.
 
     `mark` is the ID of the fault's injection, which becomes part of the names of saved files.
@@ -40,7 +41,7 @@ def renew_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[
     lacks_keep_edits = not any(isinstance(action, KeepEdits) for action in undo)
     # `etcd.renewed` replaces outdated steps that add a member to etcd.
     for action in etcd.renewed(cluster, undo):
-        old_restore = _OLD_RESTORE.match(action.argv[-1]) if isinstance(action, Command) else None
+        old_restore = _match_script(_OLD_RESTORE, action)
         if old_restore and lacks_keep_edits:
             # The old entry has no copy of what the fault wrote, so later edits cannot be merged.
             # Instead, set the current file aside if it differs from the saved copy.
@@ -49,13 +50,21 @@ def renew_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[
             actions.append(
                 KeepEdits(action.node, path, saved_copy, written="", mark=mark, merges=False)
             )
-        actions.append(renew_check(action))
+        actions.append(update_check(action))
     return actions
 
 
-def renew_check(item: _Item) -> _Item | RunsAsWritten:
+def update_check(step: _Step) -> _Step | RunsAsWritten:
     """Replace the outdated check of a component's flags. Return any other step unchanged."""
-    old_check = _OLD_FLAG_CHECK.match(item.argv[-1]) if isinstance(item, Command) else None
+    old_check = _match_script(_OLD_FLAG_CHECK, step)
     if old_check:
-        return RunsAsWritten(item.node, component=old_check[1])
-    return item
+        return RunsAsWritten(step.node, component=old_check["component"])
+    return step
+
+
+def _match_script(pattern: re.Pattern[str], step: Action | Check) -> re.Match[str] | None:
+    """Match the start of a command's script. Other kinds of steps never match."""
+    if not isinstance(step, Command):
+        return None
+    script = step.argv[-1]
+    return pattern.match(script)

@@ -29,13 +29,13 @@ from kubedrill.providers.text_files import Runs
 from kubedrill.system import paths
 
 # The directory on a node that receives a version of a file which an undo has to displace.
-KEPT = "/etc/kubernetes/kubedrill-kept"
+KEPT_DIRECTORY = "/etc/kubernetes/kubedrill-kept"
 _KUBECTL = ("kubectl", "--request-timeout=10s")
 _TIMEOUT = 120
 
 
 class NotYet(KubedrillError):
-    """Step that has not worked, and may work later."""
+    """A step has failed, but may succeed if it is tried again."""
 
 
 @dataclass(frozen=True)
@@ -80,14 +80,14 @@ class KeepEdits(FaultStep):
     """Merge edits that were made since the fault into the saved copy of a file.
 
     The next undo step restores the saved copy, and so reverts only the fault's own change. If the
-    edits cannot be merged, the edited version is stored in KEPT instead.
+    edits cannot be merged, the edited version is stored in KEPT_DIRECTORY instead.
 
     Args:
         path: the file that the fault changed, or the name of an object if `read` is given.
         saved: path of the copy from before the fault. It does not exist if the fault created the
             file.
         written: path of a copy of what the fault wrote; '' if the fault removed the file.
-        mark: ID of the injection, which is appended to the file's name in KEPT.
+        mark: ID of the injection, which is appended to the file's name in KEPT_DIRECTORY.
         read: for a Kubernetes object, a script that prints its current version.
         own_mark: text that identifies a version as written by kubedrill, and so not as an edit.
         merges: False never merges, so that the original is restored exactly. Course exercises use
@@ -107,7 +107,7 @@ class KeepEdits(FaultStep):
 
     @property
     def _kept_path(self) -> str:
-        return f"{KEPT}/{self.path.rpartition('/')[2]}.{self.mark}"
+        return f"{KEPT_DIRECTORY}/{self.path.rpartition('/')[2]}.{self.mark}"
 
     def perform(self, node: Runs) -> str:
         """Adjust the saved copy. Return where another version is kept, if there is one."""
@@ -120,51 +120,59 @@ class KeepEdits(FaultStep):
         is_kept = self._kept_path in files  # by an earlier try of this step
         # Without either copy, the fault was never injected or is undone already.
         if before is not None or written is not None:
-            current = self._run(node, self.read).encode() if self.read else files.get(self.path)
-            if current and current not in (before, written) and not self._is_own(current):
-                is_kept |= self._carry_over(node, before, written, current)
-        if not is_kept:
-            return ""
+            current = files.get(self.path)
+            if self.read:
+                current = self._run_script(node, self.read).encode()
+            is_edited = current not in (before, written)
+            if current and is_edited and not self._is_written_by_kubedrill(current):
+                is_kept |= self._carry_edits_over(node, before, written, current)
+        return self._describe_kept_version(node) if is_kept else ""
+
+    def _describe_kept_version(self, node: Runs) -> str:
         location = f"{self.path} on {node.name}"
         if self.merges and not self.written:
             return f"your new {location} stays; the old one is in {self._kept_path}"
         return f"{location} is as before; your edited version is in {self._kept_path}"
 
-    def _is_own(self, content: bytes) -> bool:
+    def _is_written_by_kubedrill(self, content: bytes) -> bool:
         """Return whether kubedrill itself wrote this version."""
         return bool(self.own_mark) and self.own_mark.encode() in content
 
-    def _carry_over(
+    def _carry_edits_over(
         self, node: Runs, before: bytes | None, written: bytes | None, current: bytes
     ) -> bool:
-        """Carry the edits over into the saved copy. Return whether a version went to KEPT."""
+        """Merge the edits into the saved copy. Return whether a version had to be set aside."""
         print_command = self.read or f"cat {shlex.quote(self.path)}"
         saved = shlex.quote(self.saved)
         if self.merges and not self.written:
             # The fault removed the file, and somebody has written a new one. The new one stays.
-            self._keep(node, f"cat {saved}")
-            self._run(node, f"cp -p {shlex.quote(self.path)} {saved}.new; mv {saved}.new {saved}")
+            self._store_in_kept_directory(node, f"cat {saved}")
+            self._run_script(
+                node, f"cp -p {shlex.quote(self.path)} {saved}.new; mv {saved}.new {saved}"
+            )
             return True
         if self.merges and before is not None and written is not None:
             with contextlib.suppress(merge.Overlap, UnicodeDecodeError):
-                merged = merge.take_back(before.decode(), written.decode(), current.decode())
+                merged = merge.revert_change(before.decode(), written.decode(), current.decode())
                 text_files.write(node, self.saved, merged)
                 # Record the current text as handled, so that a retry does not merge again.
                 text_files.write(node, self.written, current.decode())
                 return False
-        self._keep(node, print_command)
+        self._store_in_kept_directory(node, print_command)
         return True
 
-    def _keep(self, node: Runs, print_command: str) -> None:
-        """Store the output of a command in KEPT."""
+    def _store_in_kept_directory(self, node: Runs, print_command: str) -> None:
+        """Store the output of a command in KEPT_DIRECTORY."""
         kept = shlex.quote(self._kept_path)
         # A version that an earlier try has kept gets a number.
         move = (
             f"cmp -s {kept}.new {kept} && rm {kept}.new || mv --backup=numbered {kept}.new {kept}"
         )
-        self._run(node, f"umask 077; mkdir -p {KEPT}; {print_command} >{kept}.new; {move}")
+        self._run_script(
+            node, f"umask 077; mkdir -p {KEPT_DIRECTORY}; {print_command} >{kept}.new; {move}"
+        )
 
-    def _run(self, node: Runs, script: str) -> str:
+    def _run_script(self, node: Runs, script: str) -> str:
         return node.run(["sh", "-c", f"set -e; {script}"], show=False, timeout=_TIMEOUT).stdout
 
 
@@ -194,7 +202,7 @@ class TakeBackKey(FaultStep):
         current = data.get(self.key, self.written)
         note = ""
         try:
-            value = merge.take_back(self.before, self.written, current)
+            value = merge.revert_change(self.before, self.written, current)
         except merge.Overlap:
             kept = _keep_on_host(f"{self.config_map}-{self.key}", current)
             value = self.before
@@ -264,19 +272,7 @@ class StartMember(FaultStep):
         own_url = old_manifest.flag("initial-advertise-peer-urls")
         members = self._read_members(node, own_url)
         members[own_url] = old_manifest.flag("name")
-        listed_urls = {
-            pair.partition("=")[2] for pair in old_manifest.flag("initial-cluster").split(",")
-        }
-        new_manifest = old_manifest
-        if (
-            listed_urls != members.keys()
-            or old_manifest.flag("initial-cluster-state") != "existing"
-        ):
-            pairs = ",".join(f"{name}={url}" for url, name in members.items())
-            flags = [f"--initial-cluster={pairs}", "--initial-cluster-state=existing"]
-            new_manifest = old_manifest.with_flags(
-                flags, without=("initial-cluster", "initial-cluster-state")
-            )
+        new_manifest = _set_initial_cluster(old_manifest, members)
         # Also stop the node's API server, if it has one; the kubelet starts it again.
         script = f"{text_files.write_script(path, new_manifest.text)} && {etcd.END_API_SERVER}"
         node.run(["sh", "-c", script], stdin=new_manifest.text, timeout=_TIMEOUT)
@@ -302,6 +298,19 @@ class StartMember(FaultStep):
                         for url, member in members.items()
                     }
         raise NotYet(f"no other member knows of a new one on {node.name}")
+
+
+def _set_initial_cluster(
+    manifest: static_manifest.Manifest, names_by_url: dict[str, str]
+) -> static_manifest.Manifest:
+    """Return etcd's manifest with flags to join these members; the same object if it has them."""
+    # The flag's value is NAME=URL,NAME=URL,...
+    listed_urls = {pair.partition("=")[2] for pair in manifest.flag("initial-cluster").split(",")}
+    if listed_urls == names_by_url.keys() and manifest.flag("initial-cluster-state") == "existing":
+        return manifest
+    pairs = ",".join(f"{name}={url}" for url, name in names_by_url.items())
+    flags = [f"--initial-cluster={pairs}", "--initial-cluster-state=existing"]
+    return manifest.with_flags(flags, without=("initial-cluster", "initial-cluster-state"))
 
 
 # All step classes, for reading stored undos back from JSON.

@@ -97,7 +97,10 @@ def shrink(
         # balancer can only be removed together with that control plane, so this adds the control
         # plane first.
         attached = scaling.add(platform, attached, console, control_plane=True)
-    while surplus_node := surplus(attached.spec, control_planes, workers):
+    while True:
+        surplus_node = surplus(attached.spec, control_planes, workers)
+        if not surplus_node:
+            return
         attached = scaling.remove(platform.provider, attached, surplus_node, console)
 
 
