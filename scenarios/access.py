@@ -56,7 +56,7 @@ AUDIT_POLICY = f"{AUDIT_DIRECTORY}/policy.yaml"
 # Name of the reader's pod, of its ServiceAccount, and of the `app` label of all test pods.
 READER = "reader"
 # The directory in a pod that has its ServiceAccount's token and the cluster's CA.
-ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
+TOKEN_DIRECTORY = "/var/run/secrets/kubernetes.io/serviceaccount"
 # Seconds, as measured by the drill configuration-change: the grace period of the old API server,
 # the kubelet's next check, and the start of the new API server.
 API_RESTART_SECONDS = 41
@@ -66,16 +66,19 @@ API_RESTART_SECONDS = 41
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
 CONTROLLERS_RESTART_SECONDS = 40 + 20
 # API path of the Secrets in the drill's namespace.
-SECRETS = f"/api/v1/namespaces/{workload.NAMESPACE}/secrets"
+SECRETS_PATH = f"/api/v1/namespaces/{workload.NAMESPACE}/secrets"
 # Options of curl that identify the client: the token in the reader's pod, no credentials on a node,
 # the certificate of a kubelet, and a token that nobody signed.
-AS_READER = f'--cacert {ACCOUNT}/ca.crt --header "Authorization: Bearer $(cat {ACCOUNT}/token)"'
+AS_READER = (
+    f"--cacert {TOKEN_DIRECTORY}/ca.crt "
+    f'--header "Authorization: Bearer $(cat {TOKEN_DIRECTORY}/token)"'
+)
 AS_ANONYMOUS = "--cacert /etc/kubernetes/pki/ca.crt"
 AS_KUBELET = f"{AS_ANONYMOUS} --cert /var/lib/kubelet/pki/kubelet-client-current.pem"
-AS_STRANGER = f"{AS_ANONYMOUS} --header 'Authorization: Bearer no.such.token'"
+AS_INVALID_TOKEN = f"{AS_ANONYMOUS} --header 'Authorization: Bearer no.such.token'"
 # Options of curl for a merge patch. The patch itself follows them.
-PATCH = "--request PATCH --header 'Content-Type: application/merge-patch+json' --data"
-RBAC = "rbac.authorization.k8s.io"
+PATCH_OPTIONS = "--request PATCH --header 'Content-Type: application/merge-patch+json' --data"
+RBAC_GROUP = "rbac.authorization.k8s.io"
 
 
 @dataclass(frozen=True)
@@ -117,7 +120,7 @@ class ApiResponse:
     """A response's HTTP status, its ID in the audit log, and the message of a refusal."""
 
     status: int
-    audit: str
+    audit_id: str
     message: str
 
 
@@ -138,7 +141,7 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
     plane = lab.control_planes()[0]
     worker, other_worker = lab.workers()[:2]
     cluster_configuration = _read_cluster_configuration(lab)
-    _require_no_clash(plane, cluster_configuration)
+    _require_default_api_server(plane, cluster_configuration)
     run_pods(lab, (worker.name, other_worker.name), guarded=guarded)
     lab.baseline(seconds=5)
 
@@ -165,7 +168,7 @@ def run_pods(lab: Lab, workers: Sequence[str], *, guarded: bool) -> None:
     lab.apply(
         workload.deployment("hello", replicas=1), workload.service("hello", workload.NODE_PORT)
     )
-    objects = reader_and_secrets(workers)
+    objects = build_reader_and_secrets(workers)
     if not guarded:
         objects.append(bind_all_nodes_to_secrets())
     lab.apply(*objects)
@@ -189,7 +192,7 @@ def audit_log_switched_on(lab: Lab, plane: Node, cluster_configuration: str) -> 
     balancer = "load-balancer" if _has_load_balancer(lab) else ""
     audited_configuration = add_audit_log(cluster_configuration)
     config = kubeadm_config.phase_config(audited_configuration, plane.name, plane.address)
-    policy_file = ("policy.yaml", to_yaml([audit_policy()]))
+    policy_file = ("policy.yaml", to_yaml([build_audit_policy()]))
     # `Reconfigure` lets kubeadm rewrite the API server's manifest. Both changes are undone.
     with (
         lab.fault(PutFolder(plane.name, AUDIT_DIRECTORY, (policy_file,))),
@@ -209,10 +212,10 @@ def await_audited_api_server(lab: Lab, plane: Node, worker: Node) -> None:
         within=120,
         predicted=API_RESTART_SECONDS,
     )
-    read_livez = _curl(plane, READER_POD, "/livez")
+    read_livez = _build_curl_command(plane, READER_POD, "/livez")
     lab.expect(
         "the reader's pod reaches the API server again",
-        lambda: _send(lab, worker, READER_POD, read_livez),
+        lambda: _send_request(lab, worker, READER_POD, read_livez),
         lambda response: (response.status == 200, str(response)),
         within=60,
     )
@@ -223,21 +226,27 @@ def require_response_and_audit_entry(
 ) -> None:
     """Send a request, and find it in the audit log by the ID in the response."""
     client = check.client
-    command = _curl(plane, client, check.path, check.options)
+    command = _build_curl_command(plane, client, check.path, check.options)
     place = f"the pod {READER}" if client.is_in_pod else worker.name
     lab.command(f"{command}     (in {place})")
-    response = lab.read(lambda: _send(lab, worker, client, command))
+    response = lab.read(lambda: _send_request(lab, worker, client, command))
     lab.require(
         f"{check.title}: {check.status}",
         response.status == check.status,
         f"{response.status} {response.message[:150]}".strip(),
     )
 
+    _require_audit_entry(lab, plane, check, response)
+
+
+def _require_audit_entry(lab: Lab, plane: Node, check: AccessCheck, response: ApiResponse) -> None:
+    """Require that the audit log has the request, with the expected user and decision."""
+    client = check.client
     lab.from_now()
     entry = lab.expect(
         "the audit log has the request",
-        lambda: _find_audit_entry(plane, response.audit),
-        lambda entry: (bool(entry), f"no entry {response.audit}"),
+        lambda: _find_audit_entry(plane, response.audit_id),
+        lambda entry: (bool(entry), f"no entry {response.audit_id}"),
         within=10,
         predicted=0.5,
     )
@@ -255,14 +264,14 @@ def grant_and_revoke_secrets(lab: Lab, plane: Node, worker: Node) -> None:
     account = f"--serviceaccount={workload.NAMESPACE}:{READER}"
     grant = ["create", *binding, "--role=secrets", account]
     revoke = ["delete", *binding]
-    list_secrets = _curl(plane, READER_POD, SECRETS)
+    list_secrets = _build_curl_command(plane, READER_POD, SECRETS_PATH)
     for arguments, expected_status in ((grant, 200), (revoke, 403)):
         lab.command(f"kubectl {' '.join(arguments)}")
         lab.kubectl(*arguments)
         lab.from_now()
         lab.expect(
             f"the token's request for Secrets gets {expected_status}",
-            lambda: _send(lab, worker, READER_POD, list_secrets),
+            lambda: _send_request(lab, worker, READER_POD, list_secrets),
             partial(_has_status, expected_status),
             within=15,
             predicted=0.5,
@@ -305,7 +314,7 @@ def list_checks(node: str, other_node: str) -> list[AccessCheck]:
     return [
         *_list_token_checks(),
         *_list_kubelet_checks(node, other_node),
-        *_list_stranger_checks(),
+        *_list_unauthenticated_checks(),
     ]
 
 
@@ -319,7 +328,11 @@ def _list_token_checks() -> list[AccessCheck]:
             decision="allow",
         ),
         AccessCheck(
-            "the token may not read Secrets", READER_POD, SECRETS, status=403, decision="forbid"
+            "the token may not read Secrets",
+            READER_POD,
+            SECRETS_PATH,
+            status=403,
+            decision="forbid",
         ),
         AccessCheck(
             "the token may not list pods in another namespace",
@@ -331,7 +344,7 @@ def _list_token_checks() -> list[AccessCheck]:
         AccessCheck(
             "the token may not grant itself more permissions",
             READER_POD,
-            f"/apis/{RBAC}/v1/namespaces/{workload.NAMESPACE}/rolebindings",
+            f"/apis/{RBAC_GROUP}/v1/namespaces/{workload.NAMESPACE}/rolebindings",
             status=403,
             decision="forbid",
             options="--request POST --header 'Content-Type: application/json' --data '{}'",
@@ -346,19 +359,19 @@ def _list_kubelet_checks(node: str, other_node: str) -> list[AccessCheck]:
         AccessCheck(
             "a kubelet may read the Secret of a pod on its node",
             kubelet,
-            f"{SECRETS}/of-{node}",
+            f"{SECRETS_PATH}/of-{node}",
             status=200,
             decision="allow",
         ),
         AccessCheck(
             "a kubelet may not read the Secret of a pod on another node",
             kubelet,
-            f"{SECRETS}/of-{other_node}",
+            f"{SECRETS_PATH}/of-{other_node}",
             status=403,
             decision="forbid",
         ),
         AccessCheck(
-            "a kubelet may not list Secrets", kubelet, SECRETS, status=403, decision="forbid"
+            "a kubelet may not list Secrets", kubelet, SECRETS_PATH, status=403, decision="forbid"
         ),
         # The authorizers allow the next two requests, and admission refuses them.
         AccessCheck(
@@ -367,7 +380,7 @@ def _list_kubelet_checks(node: str, other_node: str) -> list[AccessCheck]:
             f"/api/v1/nodes/{other_node}/status",
             status=403,
             decision="allow",
-            options=f"{PATCH} '{{}}'",
+            options=f"{PATCH_OPTIONS} '{{}}'",
         ),
         AccessCheck(
             "a kubelet may not label its node as a control plane",
@@ -375,12 +388,12 @@ def _list_kubelet_checks(node: str, other_node: str) -> list[AccessCheck]:
             f"/api/v1/nodes/{node}",
             status=403,
             decision="allow",
-            options=f"{PATCH} '{role_label}'",
+            options=f"{PATCH_OPTIONS} '{role_label}'",
         ),
     ]
 
 
-def _list_stranger_checks() -> list[AccessCheck]:
+def _list_unauthenticated_checks() -> list[AccessCheck]:
     anonymous = Requester(AS_ANONYMOUS, "system:anonymous")
     return [
         AccessCheck(
@@ -389,13 +402,13 @@ def _list_stranger_checks() -> list[AccessCheck]:
         AccessCheck(
             "an anonymous client may not read Secrets",
             anonymous,
-            SECRETS,
+            SECRETS_PATH,
             status=403,
             decision="forbid",
         ),
         AccessCheck(
             "a token without a valid signature is refused, even for /livez",
-            Requester(AS_STRANGER, user=""),
+            Requester(AS_INVALID_TOKEN, user=""),
             "/livez",
             status=401,
             decision="",
@@ -414,16 +427,17 @@ def _has_status(expected_status: int, response: ApiResponse) -> CheckResult:
 def _shorten_reason(result: CheckResult) -> CheckResult:
     """Drop the failed command from the reason of a check, and keep its status and output."""
     holds, reason = result
-    return holds, reason.rpartition("exit status ")[2]
+    _, _, status_and_output = reason.rpartition("exit status ")
+    return holds, status_and_output
 
 
-def _curl(plane: Node, client: Requester, path: str, options: str = "") -> str:
+def _build_curl_command(plane: Node, client: Requester, path: str, options: str = "") -> str:
     """Return the command that sends a request directly to the API server of one control plane."""
     all_options = f"{client.credentials} {options}" if options else client.credentials
     return f"curl --include --silent {all_options} https://{plane.address}:{API_PORT}{path}"
 
 
-def _send(lab: Lab, worker: Node, client: Requester, curl_command: str) -> ApiResponse:
+def _send_request(lab: Lab, worker: Node, client: Requester, curl_command: str) -> ApiResponse:
     """Run a curl command where the client is: in the reader's pod, or on the worker."""
     command = curl_command.replace("curl ", "curl --max-time 5 ", 1)
     if client.is_in_pod:
@@ -444,7 +458,7 @@ def parse_response(text: str) -> ApiResponse:
     except ValueError:
         content = None
     message = content.get("message", "") if isinstance(content, dict) else ""
-    words = status_line.split()
+    words = status_line.split()  # such as: HTTP/2 403
     status = int(words[1]) if len(words) > 1 else 0
     return ApiResponse(status, headers.get("audit-id", ""), str(message))
 
@@ -467,7 +481,7 @@ def parse_audit_entry(entry: Mapping[str, Any]) -> tuple[str, str, int]:
     return user, decision, status
 
 
-def audit_policy() -> dict[str, Any]:
+def build_audit_policy() -> dict[str, Any]:
     """Return an audit policy that logs who requested what, and the response.
 
     It leaves out the permanent requests of the cluster's own components.
@@ -496,7 +510,7 @@ def _read_cluster_configuration(lab: Lab) -> str:
     return lab.kubectl("get", *config_map, "-o", "jsonpath={.data.ClusterConfiguration}").stdout
 
 
-def _require_no_clash(plane: Node, cluster_configuration: str) -> None:
+def _require_default_api_server(plane: Node, cluster_configuration: str) -> None:
     """Raise if the API server has audit flags already, or manual edits that kubeadm would drop."""
     manifest = static_manifest.read(plane, COMPONENT)
     for name, _ in manifest.flags:
@@ -527,23 +541,25 @@ def add_audit_log(cluster_configuration: str) -> str:
     return to_yaml([document])
 
 
-def reader_and_secrets(nodes: Sequence[str]) -> list[dict[str, Any]]:
+def build_reader_and_secrets(nodes: Sequence[str]) -> list[dict[str, Any]]:
     """Return the reader's account, roles and pod, and for each node a pod with its own Secret."""
-    pods = [_pod(READER, nodes[0], {"serviceAccountName": READER})]
+    pods = [_build_pod(READER, nodes[0], {"serviceAccountName": READER})]
     secrets = []
     for node in nodes:
         name = f"of-{node}"
-        secret = _object("v1", "Secret", name)
+        secret = _build_object("v1", "Secret", name)
         secret["stringData"] = {"word": "none of your business"}
         secrets.append(secret)
         volumes = [{"name": "secret", "secret": {"secretName": name}}]
-        pods.append(_pod(name, node, {"volumes": volumes, "automountServiceAccountToken": False}))
+        pods.append(
+            _build_pod(name, node, {"volumes": volumes, "automountServiceAccountToken": False})
+        )
     reader = {"kind": "ServiceAccount", "name": READER, "namespace": workload.NAMESPACE}
     return [
-        _object("v1", "ServiceAccount", READER),
-        _role("pods", "pods", ["get", "list"]),
-        _role("secrets", "secrets", ["get", "list"]),
-        _binding("pods", "pods", reader),
+        _build_object("v1", "ServiceAccount", READER),
+        _build_role("pods", "pods", ["get", "list"]),
+        _build_role("secrets", "secrets", ["get", "list"]),
+        _build_binding("pods", "pods", reader),
         *secrets,
         *pods,
     ]
@@ -554,18 +570,18 @@ def bind_all_nodes_to_secrets() -> dict[str, Any]:
 
     That defeats node authorization.
     """
-    group = {"kind": "Group", "name": "system:nodes", "apiGroup": RBAC}
-    return _binding("loose", "secrets", group)
+    group = {"kind": "Group", "name": "system:nodes", "apiGroup": RBAC_GROUP}
+    return _build_binding("loose", "secrets", group)
 
 
-def _pod(name: str, node: str, extra_spec: Mapping[str, Any]) -> dict[str, Any]:
+def _build_pod(name: str, node: str, extra_spec: Mapping[str, Any]) -> dict[str, Any]:
     container = {
         "name": "hello",
         "image": HELLO_IMAGE,
         "imagePullPolicy": "IfNotPresent",
         "resources": {"requests": workload.REQUESTS},
     }
-    pod = _object("v1", "Pod", name)
+    pod = _build_object("v1", "Pod", name)
     pod["metadata"]["labels"] = {"app": READER}
     pod["spec"] = {
         "nodeName": node,
@@ -576,19 +592,19 @@ def _pod(name: str, node: str, extra_spec: Mapping[str, Any]) -> dict[str, Any]:
     return pod
 
 
-def _role(name: str, resource: str, verbs: Sequence[str]) -> dict[str, Any]:
+def _build_role(name: str, resource: str, verbs: Sequence[str]) -> dict[str, Any]:
     rules = [{"apiGroups": [""], "resources": [resource], "verbs": list(verbs)}]
-    return {**_object(f"{RBAC}/v1", "Role", name), "rules": rules}
+    return {**_build_object(f"{RBAC_GROUP}/v1", "Role", name), "rules": rules}
 
 
-def _binding(name: str, role: str, subject: Mapping[str, str]) -> dict[str, Any]:
-    binding = _object(f"{RBAC}/v1", "RoleBinding", name)
-    binding["roleRef"] = {"apiGroup": RBAC, "kind": "Role", "name": role}
+def _build_binding(name: str, role: str, subject: Mapping[str, str]) -> dict[str, Any]:
+    binding = _build_object(f"{RBAC_GROUP}/v1", "RoleBinding", name)
+    binding["roleRef"] = {"apiGroup": RBAC_GROUP, "kind": "Role", "name": role}
     binding["subjects"] = [dict(subject)]
     return binding
 
 
-def _object(version: str, kind: str, name: str) -> dict[str, Any]:
+def _build_object(version: str, kind: str, name: str) -> dict[str, Any]:
     return {
         "apiVersion": version,
         "kind": kind,

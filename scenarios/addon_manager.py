@@ -48,11 +48,11 @@ from kubedrill.api import addon_manager as manager
 # more second. On average, a restore takes half of this time.
 RESTORE_SECONDS = addon_manifests.PERIOD + 1
 # Seconds. A manager that takes ten times as long is not slow: it does not work.
-RESTORE_LIMIT = 10 * RESTORE_SECONDS
+RESTORE_LIMIT_SECONDS = 10 * RESTORE_SECONDS
 # Seconds. metrics-server starts, and needs two samples of each kubelet.
 FIRST_METRICS_SECONDS = 10 + 2 * metrics_server.RESOLUTION
 # The line that the drill adds to the Corefile, as a user's edit.
-COMMENT = "# written by kubedrill's drill\n"
+COREFILE_COMMENT = "# written by kubedrill's drill\n"
 UNLABELLED_MANIFEST = (
     "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
 )
@@ -71,24 +71,25 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
     """
     # The manager deletes every object that has its label but is in none of its manifests. So the
     # user must have no such objects.
-    lab.assume_true("no object has the manager's label yet", *_has_no_managed_objects(lab))
+    has_none, detail = _has_no_managed_objects(lab)
+    lab.assume_true("no object has the manager's label yet", has_none, detail)
     workload.run_hello(lab, replicas=2, spread=False)
     lab.change("load the image of metrics-server on nodes without it")
     manager.bring_image(lab.cluster, say=lambda _: None)
     # `manager.change` changes nothing yet. It returns the fault that installs the manager.
-    manage_add_ons = manager.change(lab.cluster, managed=managed)
+    manager_fault = manager.change(lab.cluster, managed=managed)
     lab.baseline(seconds=5)
 
-    with lab.fault(manage_add_ons, role="the add-ons"), _show_log_on_failure(lab):
+    with lab.fault(manager_fault, role="the add-ons"), _show_log_on_failure(lab):
         await_metrics(lab)
         delete_coredns(lab)
         patch_managed_fields(lab)
-        edit_and_delete_corefile(lab, manage_add_ons)
+        edit_and_delete_corefile(lab, manager_fault)
         add_and_remove_manifests(lab)
         leader_node = _find_leader_node(lab)
         require_logged_actions(lab)
         delete_manager_pod(lab, leader_node)
-    await_original_add_ons(lab, manage_add_ons)
+    await_original_add_ons(lab, manager_fault)
     lab.hold(seconds=3)
 
     lab.verify()
@@ -111,7 +112,7 @@ def await_metrics(lab: Lab) -> None:
 
 def delete_coredns(lab: Lab) -> None:
     """Delete the Deployment of CoreDNS, and measure how soon the manager restores it."""
-    old_uid = _uid(_get_object(lab, "deployment", "coredns"))
+    old_uid = _read_uid(_get_object(lab, "deployment", "coredns"))
     lab.change("delete the Deployment of CoreDNS")
     lab.kubectl(*IN_KUBE_SYSTEM, "delete", "deployment", "coredns")
     deleted_at = lab.now()
@@ -119,7 +120,7 @@ def delete_coredns(lab: Lab) -> None:
         "the Deployment of CoreDNS is restored",
         partial(_get_object, lab, "deployment", "coredns"),
         partial(_is_recreated, old_uid),
-        within=RESTORE_LIMIT,
+        within=RESTORE_LIMIT_SECONDS,
         predicted=RESTORE_SECONDS,
     )
     restored_at = lab.now()
@@ -140,7 +141,7 @@ def patch_managed_fields(lab: Lab) -> None:
     Neither change creates a new pod of kube-proxy.
     """
     max_unavailable = ("spec", "updateStrategy", "rollingUpdate", "maxUnavailable")
-    old_max_unavailable = _field(_get_object(lab, "daemonset", "kube-proxy"), max_unavailable)
+    old_max_unavailable = _read_field(_get_object(lab, "daemonset", "kube-proxy"), max_unavailable)
     _patch_and_await_restore(
         lab,
         "deployment",
@@ -170,19 +171,19 @@ def _patch_and_await_restore(
         f"{'.'.join(path)} of {name} is {old_value} again",
         partial(_get_object, lab, kind, name),
         partial(_has_value, path, old_value),
-        within=RESTORE_LIMIT,
+        within=RESTORE_LIMIT_SECONDS,
         predicted=RESTORE_SECONDS,
     )
     lab.fact(f"{kind} {name} put back after", f"{lab.now() - patched_at:.1f} s")
 
 
-def edit_and_delete_corefile(lab: Lab, manage_add_ons: ManageAddOns) -> None:
+def edit_and_delete_corefile(lab: Lab, manager_fault: ManageAddOns) -> None:
     """Check that the manager creates a missing ConfigMap, but never changes an existing one."""
     path = ("data", "Corefile")
-    documents = yaml.safe_load_all(dict(manage_add_ons.files)["coredns.yaml"])
+    documents = yaml.safe_load_all(dict(manager_fault.files)["coredns.yaml"])
     config_map = next(document for document in documents if document["kind"] == "ConfigMap")
-    original_corefile = _field(config_map, path)
-    edited_corefile = COMMENT + original_corefile
+    original_corefile = _read_field(config_map, path)
+    edited_corefile = COREFILE_COMMENT + original_corefile
 
     lab.change("write a comment into CoreDNS's ConfigMap, and wait for three checks")
     patch = json.dumps({"data": {"Corefile": edited_corefile}})
@@ -197,7 +198,7 @@ def edit_and_delete_corefile(lab: Lab, manage_add_ons: ManageAddOns) -> None:
         "the manager creates the ConfigMap again from its file",
         partial(_get_object, lab, "configmap", "coredns"),
         partial(_has_value, path, original_corefile),
-        within=RESTORE_LIMIT,
+        within=RESTORE_LIMIT_SECONDS,
         predicted=RESTORE_SECONDS,
     )
 
@@ -209,6 +210,17 @@ def add_and_remove_manifests(lab: Lab) -> None:
     for node in lab.control_planes():
         node.run(["sh", "-c", f"cat >{directory}/unlabelled.yaml"], stdin=UNLABELLED_MANIFEST)
         node.run(["rm", f"{directory}/{metrics_server.FILE}"])
+    _await_pruned_metrics_server(lab)
+    is_refused = _get_object(lab, "configmap", "unlabelled") is None
+    lab.require(
+        "a manifest without the label is not applied",
+        is_refused,
+        "no ConfigMap" if is_refused else "the ConfigMap exists",
+    )
+
+
+def _await_pruned_metrics_server(lab: Lab) -> None:
+    """Wait until the objects of metrics-server are deleted, and `kubectl top` fails."""
     for kind, name in (
         ("deployment", metrics_server.NAME),
         ("apiservice", metrics_server.API_SERVICE),
@@ -216,22 +228,16 @@ def add_and_remove_manifests(lab: Lab) -> None:
         lab.expect(
             f"the {kind} {name} is pruned",
             partial(_get_object, lab, kind, name),
-            lambda resource: (resource is None, _uid(resource) or "gone"),
-            within=RESTORE_LIMIT,
+            lambda resource: (resource is None, _read_uid(resource) or "gone"),
+            within=RESTORE_LIMIT_SECONDS,
             predicted=RESTORE_SECONDS,
         )
     lab.expect(
         "kubectl top no longer responds",
         partial(_kubectl_top, lab, "nodes"),
         lambda output: (not output, output or "nothing"),
-        within=RESTORE_LIMIT,
+        within=RESTORE_LIMIT_SECONDS,
         predicted=RESTORE_SECONDS,
-    )
-    is_refused = _get_object(lab, "configmap", "unlabelled") is None
-    lab.require(
-        "a manifest without the label is not applied",
-        is_refused,
-        "no ConfigMap" if is_refused else "the ConfigMap exists",
     )
 
 
@@ -256,11 +262,11 @@ def delete_manager_pod(lab: Lab, node: str) -> None:
     The manager is a static pod, so kubectl deletes only its mirror pod.
     """
     name = f"{addon_manifests.NAME}-{node}"
-    old_uid = _uid(_get_object(lab, "pod", name))
+    old_uid = _read_uid(_get_object(lab, "pod", name))
 
     def is_new_and_running(pod: MaybeObject) -> CheckResult:
-        is_new = _uid(pod) not in ("", old_uid)
-        return is_new and _field(pod, ("status", "phase")) == "Running", _uid(pod)
+        is_new = _read_uid(pod) not in ("", old_uid)
+        return is_new and _read_field(pod, ("status", "phase")) == "Running", _read_uid(pod)
 
     lab.change(f"delete the pod {name}")
     lab.kubectl(*IN_KUBE_SYSTEM, "delete", "pod", name, "--wait=false")
@@ -274,11 +280,11 @@ def delete_manager_pod(lab: Lab, node: str) -> None:
     )
 
 
-def await_original_add_ons(lab: Lab, manage_add_ons: ManageAddOns) -> None:
+def await_original_add_ons(lab: Lab, manager_fault: ManageAddOns) -> None:
     """Wait until the undo has restored the add-ons, and require that no label is left."""
     # `found` is the YAML of CoreDNS and kube-proxy at the time when a fault was built. So building
     # a new fault reads their current state.
-    original_objects = manage_add_ons.found
+    original_objects = manager_fault.found
 
     def is_original(objects: str) -> CheckResult:
         is_same = objects == original_objects
@@ -291,7 +297,8 @@ def await_original_add_ons(lab: Lab, manage_add_ons: ManageAddOns) -> None:
         within=60,
         predicted=1,
     )
-    lab.require("no object carries the manager's label", *_has_no_managed_objects(lab))
+    has_none, detail = _has_no_managed_objects(lab)
+    lab.require("no object carries the manager's label", has_none, detail)
 
 
 def _find_leader_node(lab: Lab) -> str:
@@ -350,7 +357,7 @@ def _get_object(lab: Lab, kind: str, name: str) -> MaybeObject:
 
 
 def _is_recreated(old_uid: str, resource: MaybeObject) -> CheckResult:
-    uid = _uid(resource)
+    uid = _read_uid(resource)
     return uid not in ("", old_uid), f"uid {uid or 'none'}"
 
 
@@ -371,11 +378,11 @@ def _is_serving(coredns: WorkloadSnapshot | None) -> CheckResult:
     )
 
 
-def _uid(resource: MaybeObject) -> str:
+def _read_uid(resource: MaybeObject) -> str:
     return str(resource["metadata"]["uid"]) if resource else ""
 
 
-def _field(resource: MaybeObject, path: tuple[str, ...]) -> Any:
+def _read_field(resource: MaybeObject, path: tuple[str, ...]) -> Any:
     """Return a nested field of an object; None if it is missing."""
     parent: Any = resource or {}
     for key in path[:-1]:
@@ -384,6 +391,6 @@ def _field(resource: MaybeObject, path: tuple[str, ...]) -> Any:
 
 
 def _has_value(path: tuple[str, ...], expected: object, resource: MaybeObject) -> CheckResult:
-    value = _field(resource, path)
+    value = _read_field(resource, path)
     first_line = str(value).splitlines()[0]
     return value == expected, f"{'.'.join(path)} is {first_line}"

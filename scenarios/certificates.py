@@ -60,7 +60,7 @@ BALANCER = "load-balancer"
 # them expire in real time.
 VALID_SECONDS = 45
 KUBELET_VALID_SECONDS = 40
-DAY = 86400  # seconds
+SECONDS_PER_DAY = 86400  # seconds
 # Seconds until the kubelet has its next certificate. A kubelet requests it after 70 to 90 % of the
 # old certificate's lifetime (jitteryDuration in client-go's util/certificate). kubeadm backdates
 # certificates by five minutes, so that point has usually passed when the kubelet starts. In one run
@@ -77,7 +77,7 @@ RESTART_SECONDS = {
     "kube-controller-manager": 12,
     "kube-scheduler": 12,
 }
-PKI = "/etc/kubernetes/pki"
+PKI_DIRECTORY = "/etc/kubernetes/pki"
 # Turns a public key on stdin into the hash that `kubeadm join` uses to pin a CA.
 HASH_PUBLIC_KEY = "openssl pkey -pubin -outform der | openssl dgst -sha256 -r | cut -d' ' -f1"
 # Prints everything that a join would change: checksums of files, and the kubelet's process ID. It
@@ -128,7 +128,7 @@ def join_with_false_and_true_ca(lab: Lab, worker: Node) -> None:
     """Try to join with the hash of another CA of the same name, then with the right hash."""
     server = _read_admin_server(lab)
     true_hash = _run_script(
-        worker, f"openssl x509 -pubkey -noout -in {PKI}/ca.crt | {HASH_PUBLIC_KEY}"
+        worker, f"openssl x509 -pubkey -noout -in {PKI_DIRECTORY}/ca.crt | {HASH_PUBLIC_KEY}"
     )
     false_hash = _run_script(
         worker,
@@ -155,14 +155,14 @@ def let_certificates_expire(
     """
     expires_at = lab.now() + VALID_SECONDS
     lab.command("kubeadm certs check-expiration")
-    _check_expiration(lab, plane, configuration)
+    _report_seconds_left(lab, plane, configuration)
     lab.say(
         f"{plane.name} gets certificates that expire in {VALID_SECONDS} s "
         f"(certificateValidityPeriod: {VALID_SECONDS}s in the ClusterConfiguration, v1beta4); "
         "its API server loads the new file without a restart"
     )
     lab.command(f"kubeadm certs renew all --config FILE     (on {plane.name})")
-    short_config = _kubeadm_config(plane, configuration, VALID_SECONDS)
+    short_config = _render_kubeadm_config(plane, configuration, VALID_SECONDS)
     balancer = BALANCER if _has_load_balancer(lab) else ""
     with lab.fault(RenewCertificates(plane.name, short_config, balancer), role="a control plane"):
         _await_expiry(lab, plane, expires_at)
@@ -181,10 +181,10 @@ def renew_in_time(lab: Lab, plane: Node, configuration: str) -> None:
         f"renew the certificates of {plane.name} before they expire, "
         "while the load balancer leaves it out"
     )
-    # `set_state` returns an argv list, whose last item is the shell command.
-    lab.command(f"{loadbalancer.set_state(plane.name, 'drain')[-1]}     (on {BALANCER})")
+    *_, drain_script = loadbalancer.set_state(plane.name, "drain")  # sh -c SCRIPT
+    lab.command(f"{drain_script}     (on {BALANCER})")
     lab.command(f"kubeadm certs renew all --config FILE     (on {plane.name})")
-    config = _kubeadm_config(plane, configuration)
+    config = _render_kubeadm_config(plane, configuration)
     with lab.fault(RenewCertificates(plane.name, config, BALANCER)):
         _restart_static_pods(lab, plane)
         _await_trusted_api_server(lab, plane)
@@ -218,11 +218,11 @@ def rotate_kubelet_certificate(lab: Lab, worker: Node) -> None:
 
 def require_valid_for_a_year(lab: Lab, plane: Node, configuration: str) -> None:
     """Require that no certificate of a control plane expires within 360 days."""
-    seconds_left = min(_check_expiration(lab, plane, configuration).values())
+    seconds_left = min(_report_seconds_left(lab, plane, configuration).values())
     lab.require(
         f"{plane.name}: every certificate is valid for a year",
-        seconds_left > 360 * DAY,
-        f"the first expires in {seconds_left / DAY:.0f} days",
+        seconds_left > 360 * SECONDS_PER_DAY,
+        f"the first expires in {seconds_left / SECONDS_PER_DAY:.0f} days",
     )
 
 
@@ -253,6 +253,18 @@ def _require_refused_join(lab: Lab, worker: Node, server: str, token: str, ca_ha
     result = worker.run(
         ["kubeadm", "join", "--config", certificate_faults.JOIN], check=False, timeout=120
     )
+    _require_pinning_error(lab, result, token)
+    new_state = _run_script(worker, PRINT_NODE_STATE)
+    is_unchanged = new_state == old_state and list_nodes_and_csrs() == old_objects
+    lab.require(
+        "the refused join changed no file, process, Node or certificate request",
+        is_unchanged,
+        "all as before" if is_unchanged else "something differs",
+    )
+
+
+def _require_pinning_error(lab: Lab, result: Result, token: str) -> None:
+    """Require that `kubeadm join` failed because of the CA. The report does not show the token."""
     lines = result.output.replace(token, "...").strip().splitlines()
     last_line = lines[-1] if lines else "nothing"
     # kubeadm's error says that no public key of the CA is "pinned".
@@ -261,13 +273,6 @@ def _require_refused_join(lab: Lab, worker: Node, server: str, token: str, ca_ha
         "kubeadm join refuses a CA with another hash",
         result.status != 0 and "pinned" in reason,
         reason[-160:],
-    )
-    new_state = _run_script(worker, PRINT_NODE_STATE)
-    is_unchanged = new_state == old_state and list_nodes_and_csrs() == old_objects
-    lab.require(
-        "the refused join changed no file, process, Node or certificate request",
-        is_unchanged,
-        "all as before" if is_unchanged else "something differs",
     )
 
 
@@ -296,7 +301,7 @@ def _await_expiry(lab: Lab, plane: Node, expires_at: float) -> None:
     """Wait until curl rejects the API server's certificate. `expires_at` is in drill time."""
     lab.from_now()
     lab.command(
-        f"curl --cacert {PKI}/ca.crt https://{plane.address}:{API_PORT}/readyz"
+        f"curl --cacert {PKI_DIRECTORY}/ca.crt https://{plane.address}:{API_PORT}/readyz"
         f"     (on {plane.name})"
     )
     lab.expect(
@@ -310,7 +315,7 @@ def _await_expiry(lab: Lab, plane: Node, expires_at: float) -> None:
 
 def _require_all_expired(lab: Lab, plane: Node, configuration: str) -> None:
     lab.command("kubeadm certs check-expiration")
-    seconds_left = _check_expiration(lab, plane, configuration)
+    seconds_left = _report_seconds_left(lab, plane, configuration)
     expired_names = [name for name, seconds in seconds_left.items() if seconds <= 0]
     lab.require(
         "kubeadm reports every certificate as expired",
@@ -324,7 +329,7 @@ def _renew_for_a_year(lab: Lab, plane: Node, configuration: str) -> None:
     lab.command(f"kubeadm certs renew all --config FILE     (on {plane.name})")
     plane.run(
         ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
-        stdin=_kubeadm_config(plane, configuration),
+        stdin=_render_kubeadm_config(plane, configuration),
         timeout=60,
     )
     _restart_static_pods(lab, plane)
@@ -334,10 +339,9 @@ def _require_rotation(lab: Lab, worker: Node) -> None:
     """Require that the kubelet gets a new certificate, and stays Ready when the old one expires."""
     # Prints whether the current certificate lasts another day, and then the path of its file.
     describe_current = (
-        f"openssl x509 -noout -checkend {DAY} -in {CURRENT_KUBELET_CERT} || true; "
+        f"openssl x509 -noout -checkend {SECONDS_PER_DAY} -in {CURRENT_KUBELET_CERT} || true; "
         f"readlink -f {CURRENT_KUBELET_CERT}"
     )
-    check_old = ["openssl", "x509", "-checkend", "0", "-noout", "-in", SHORT_KUBELET_CERT]
     lab.from_now()
     lab.command(f"ls -l {CURRENT_KUBELET_CERT}; kubectl get csr")
     description = lab.expect(
@@ -347,13 +351,7 @@ def _require_rotation(lab: Lab, worker: Node) -> None:
         within=KUBELET_VALID_SECONDS + 30,
         predicted=ROTATION_SECONDS,
     )
-    lab.expect(
-        "the old certificate has expired",
-        lambda: worker.run(check_old, check=False, show=False).status,
-        lambda status: (status == 1, "still waiting"),
-        within=KUBELET_VALID_SECONDS + 20,
-        predicted=KUBELET_VALID_SECONDS,
-    )
+    _await_expired_kubelet_certificate(lab, worker)
     lab.expect(
         f"{worker.name} is Ready",
         lab.api.nodes,
@@ -364,6 +362,18 @@ def _require_rotation(lab: Lab, worker: Node) -> None:
     is_rotated = "kubelet-client-20" in description
     path = PurePosixPath(description.split("\n")[-1])
     lab.require("the kubelet rotated its certificate", is_rotated, path.name)
+
+
+def _await_expired_kubelet_certificate(lab: Lab, worker: Node) -> None:
+    # openssl exits with 1 if the certificate has expired.
+    check_expiry = ["openssl", "x509", "-checkend", "0", "-noout", "-in", SHORT_KUBELET_CERT]
+    lab.expect(
+        "the old certificate has expired",
+        lambda: worker.run(check_expiry, check=False, show=False).status,
+        lambda status: (status == 1, "still waiting"),
+        within=KUBELET_VALID_SECONDS + 20,
+        predicted=KUBELET_VALID_SECONDS,
+    )
 
 
 def _is_long_lived(description: str) -> CheckResult:
@@ -418,14 +428,14 @@ def _await_trusted_api_server(lab: Lab, node: Node) -> None:
         recovery.await_balancer(lab, within=30)
 
 
-def _check_expiration(lab: Lab, node: Node, configuration: str) -> Mapping[str, float]:
+def _report_seconds_left(lab: Lab, node: Node, configuration: str) -> Mapping[str, float]:
     """Print which certificate of a control plane expires first. Return {name: seconds left}."""
     text = node.run(
         ["kubeadm", "certs", "check-expiration", "--config", "/dev/stdin", "-o", "json"],
-        stdin=_kubeadm_config(node, configuration),
+        stdin=_render_kubeadm_config(node, configuration),
         show=False,
     ).stdout
-    seconds_left = residuals(text)
+    seconds_left = parse_seconds_left(text)
     first_name = min(seconds_left, key=lambda name: seconds_left[name])
     lab.say(
         f"{node.name}: {len(seconds_left)} certificates, the first to expire is {first_name}: "
@@ -434,7 +444,7 @@ def _check_expiration(lab: Lab, node: Node, configuration: str) -> Mapping[str, 
     return seconds_left
 
 
-def residuals(text: str) -> dict[str, float]:
+def parse_seconds_left(text: str) -> dict[str, float]:
     """Return the seconds that each certificate has left. CAs are not included.
 
     Args:
@@ -447,7 +457,7 @@ def residuals(text: str) -> dict[str, float]:
     }
 
 
-def join_file(node: str, server: str, token: str, ca_hash: str) -> str:
+def render_join_configuration(node: str, server: str, token: str, ca_hash: str) -> str:
     """Return a JoinConfiguration that pins the CA by its hash.
 
     The node has joined already, so preflight checks are off.
@@ -471,11 +481,11 @@ def join_file(node: str, server: str, token: str, ca_hash: str) -> str:
 
 
 def _write_join_file(worker: Node, server: str, token: str, ca_hash: str) -> None:
-    text = join_file(worker.name, server, token, ca_hash)
+    text = render_join_configuration(worker.name, server, token, ca_hash)
     worker.write([File(certificate_faults.JOIN, text, 0o600)])
 
 
-def _kubeadm_config(node: Node, configuration: str, valid_seconds: int | None = None) -> str:
+def _render_kubeadm_config(node: Node, configuration: str, valid_seconds: int | None = None) -> str:
     """Return kubeadm's configuration file for a node, from the cluster's ClusterConfiguration."""
     document = yaml.safe_load(configuration)
     if valid_seconds is not None:

@@ -48,13 +48,13 @@ from kubedrill.api import (
 )
 
 CONFIG_MAP = "cold-restart"
-KEY = "word"
+WORD_KEY = "word"
 # Seconds within which the API must be back after the nodes start, however they were switched off.
 # On two slow cores it takes 19 s, because all pods start at the same time.
-API_LIMIT = 25
+API_LIMIT_SECONDS = 25
 # A script that prints the checksums of all certificates by which nodes recognize each other. Which
 # of these files exist depends on the node's role. A load balancer has none.
-CERTIFICATES = (
+PRINT_CERTIFICATE_CHECKSUMS = (
     "cd / && for file in etc/kubernetes/pki/*.crt etc/kubernetes/pki/etcd/*.crt "
     "var/lib/kubelet/pki/*.pem; do "
     'if [ -e "$file" ]; then sha256sum "$file" || exit 1; fi; done'
@@ -104,11 +104,11 @@ def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
         _assume_docker_may_stop(lab)
     word = secrets.token_hex(8)
     hello = workload.deployment("hello", replicas=2, spread=False)
-    lab.apply(hello, workload.service("hello", workload.NODE_PORT), _config_map(word))
+    lab.apply(hello, workload.service("hello", workload.NODE_PORT), _build_config_map(word))
     old_pods = workload.await_hello(lab, replicas=2)
     old_identities = _read_identities(lab)
     old_config_map = _read_config_map(lab)
-    _assume_all_read(lab, old_identities)
+    _assume_readable_identities(lab, old_identities)
     lab.baseline(seconds=5)
 
     shut_down_and_start(lab, are_kubelets_enabled=enabled)
@@ -126,17 +126,17 @@ def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
 
 def shut_down_and_start(lab: Lab, *, are_kubelets_enabled: bool) -> None:
     """Shut the nodes down cleanly, one role after another, and start them again."""
-    tiers = []
+    node_groups = []
     # The order is: workers, control planes, external etcd nodes, load balancer.
     for role in lifecycle.DOWNWARDS:
-        tier = tuple(node.name for node in lab.cluster.nodes if node.role == role)
-        if tier:
-            tiers.append(tier)
+        group = tuple(node.name for node in lab.cluster.nodes if node.role == role)
+        if group:
+            node_groups.append(group)
     with contextlib.ExitStack() as stack:
         if not are_kubelets_enabled:
             faults = [DisableUnit(plane, "kubelet") for plane in names(lab.control_planes())]
             stack.enter_context(lab.fault(*faults, role="control plane"))
-        _switch_off_and_on(lab, "orderly shutdown", PowerOff(tuple(tiers)))
+        _switch_off_and_on(lab, "orderly shutdown", PowerOff(tuple(node_groups)))
 
 
 def cut_the_power_and_start(lab: Lab) -> None:
@@ -211,7 +211,7 @@ def _switch_off_and_on(lab: Lab, event: str, fault: PowerOff) -> None:
         _await_cluster(lab, event, started_at, start_timestamp)
 
 
-def _assume_all_read(lab: Lab, identities: Mapping[str, str]) -> None:
+def _assume_readable_identities(lab: Lab, identities: Mapping[str, str]) -> None:
     """End the drill as inconclusive if an address or a certificate checksum is empty."""
     unread_keys = sorted(key for key, value in identities.items() if not value)
     lab.assume_true(
@@ -266,17 +266,7 @@ def _await_cluster(lab: Lab, event: str, started_at: float, start_timestamp: flo
     recovery.await_answer(
         lab, "a write is acknowledged", ["api-write"], within=60, predicted=prediction.api + 1
     )
-    nodes = names([*lab.control_planes(), *lab.workers()])
-    has_flannel = lab.cluster.spec.has_flannel
-    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all nodes (first list)
-    # are Ready, and that the restarted ones (second list) have reported since the start.
-    lab.expect(
-        "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
-        lambda: lifecycle.look(lab.api),
-        lambda state: lifecycle.is_whole(state, nodes, nodes, start_timestamp, flannel=has_flannel),
-        within=120,
-        predicted=prediction.cluster,
-    )
+    _await_system_pods(lab, start_timestamp, predicted=prediction.cluster)
     lab.expect(
         "hello runs again",
         lambda: lab.pods("hello"),
@@ -288,16 +278,32 @@ def _await_cluster(lab: Lab, event: str, started_at: float, start_timestamp: flo
         lab, "hello responds from outside", ["service"], within=60, predicted=prediction.cluster
     )
     recovery.await_apis(lab, within=60, predicted=prediction.cluster)
-    lab.require_within(f"{event}: the API is back", started_at, api_back_at, API_LIMIT)
+    lab.require_within(f"{event}: the API is back", started_at, api_back_at, API_LIMIT_SECONDS)
+
+
+def _await_system_pods(lab: Lab, start_timestamp: float, *, predicted: float) -> None:
+    """Wait until all nodes and system pods have reported since `start_timestamp`."""
+    nodes = names([*lab.control_planes(), *lab.workers()])
+    has_flannel = lab.cluster.spec.has_flannel
+    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all nodes (first list)
+    # are Ready, and that the restarted ones (second list) have reported since the start.
+    lab.expect(
+        "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
+        lambda: lifecycle.look(lab.api),
+        lambda state: lifecycle.is_whole(state, nodes, nodes, start_timestamp, flannel=has_flannel),
+        within=120,
+        predicted=predicted,
+    )
 
 
 def _read_identities(lab: Lab) -> dict[str, str]:
     """Return the addresses and certificates' checksums by which nodes recognize each other."""
     server = lab.cluster.server
     node_addresses = {node.address for node in lab.cluster.nodes}
-    identities = {
-        f"address of {node.name} at {server}": node.address for node in lab.read(lab.api.nodes)
-    }
+    identities = {}
+    # First the addresses that the API has, and then what each node itself has.
+    for api_node in lab.read(lab.api.nodes):
+        identities[f"address of {api_node.name} at {server}"] = api_node.address
     for node in lab.cluster.nodes:
         show_addresses = partial(node.run, ["ip", "-o", "-4", "addr", "show"], show=False)
         all_addresses = re.findall(r" inet ([\d.]+)/", lab.read(show_addresses).stdout)
@@ -305,23 +311,25 @@ def _read_identities(lab: Lab) -> dict[str, str]:
         addresses = sorted(node_addresses.intersection(all_addresses))
         identities[f"address of {node.name}"] = " ".join(addresses)
         if node.role != "load-balancer":
-            show_checksums = partial(node.run, ["sh", "-c", CERTIFICATES], show=False)
+            show_checksums = partial(
+                node.run, ["sh", "-c", PRINT_CERTIFICATE_CHECKSUMS], show=False
+            )
             identities[f"certificates of {node.name}"] = lab.read(show_checksums).stdout
     return identities
 
 
-def _config_map(word: str) -> dict[str, Any]:
+def _build_config_map(word: str) -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": CONFIG_MAP, "namespace": workload.NAMESPACE},
-        "data": {KEY: word},
+        "data": {WORD_KEY: word},
     }
 
 
 def _read_config_map(lab: Lab) -> list[str]:
     """Return the uid of the ConfigMap, and the word in it."""
-    path = f"jsonpath={{.metadata.uid}} {{.data.{KEY}}}"
+    path = f"jsonpath={{.metadata.uid}} {{.data.{WORD_KEY}}}"
     arguments = ("get", "configmap", CONFIG_MAP, "--namespace", workload.NAMESPACE, "-o", path)
     return lab.read(lambda: lab.kubectl(*arguments)).stdout.split()
 

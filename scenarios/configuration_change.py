@@ -53,30 +53,31 @@ COMPONENT = "kube-apiserver"
 BALANCER = "load-balancer"
 NAMESPACE = "kube-system"
 CONFIG_MAP = "kubeadm-config"
-KEY = "ClusterConfiguration"
+CONFIG_KEY = "ClusterConfiguration"
 # Feature gates that are harmless to enable: only the API server reads them, users do not notice
 # them, and they are off in Kubernetes 1.36 and 1.37. The drill uses the first gate that is off on
 # every control plane; the others are fallbacks for later versions. (KMSv1 allows an old kind of
 # encryption, which nobody configures here.)
-GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
+HARMLESS_GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
 NEW_FLAGS = {"event-ttl": "2h0m0s"}
 UNKNOWN_FLAGS = {"no-such-flag": "true"}
+NO_FLAGZ = "no /flagz"
 # Seconds. An API server that is told to terminate stops listening at once, but runs for its whole
 # grace period (30 s, terminationGracePeriodSeconds) while clients watch through it. The kubelet
 # checks every 10 to 15 s whether the next one may start (allowPodStart in
 # pkg/kubelet/pod_workers.go). The new one then needs some 5 s until it is ready.
-GRACE_PERIOD = 30
-KUBELET_INTERVAL = 12.5
+GRACE_SECONDS = 30
+KUBELET_CHECK_SECONDS = 12.5
 START_SECONDS = 5
-OLD_SERVER_GONE = GRACE_PERIOD + KUBELET_INTERVAL / 2
-RESTART_SECONDS = OLD_SERVER_GONE + START_SECONDS
+OLD_SERVER_EXIT_SECONDS = GRACE_SECONDS + KUBELET_CHECK_SECONDS / 2
+RESTART_SECONDS = OLD_SERVER_EXIT_SECONDS + START_SECONDS
 # Seconds to wait for one control plane. Its kubelet reports to its own API server, so the node
 # becomes NotReady after 50 s without it (--node-monitor-grace-period). A rollout that takes longer
 # than that indicates a slow machine.
-ROLLOUT_LIMIT = 90
+ROLLOUT_LIMIT_SECONDS = 90
 # Seconds between two checks inside a node. Each check runs a command there, and five checks per
 # second would take half a core from the component that is starting.
-CHECK_INTERVAL = 1.0
+CHECK_INTERVAL_SECONDS = 1.0
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
@@ -87,7 +88,7 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     Its negative control changes all control planes at once instead of one after another.
     """
     planes = lab.control_planes()
-    _require_no_clash(lab)
+    _require_no_conflicting_settings(lab)
     workload.run_hello(lab, replicas=1)
     gate = choose_disabled_gate(lab)
     old_configuration = read_configuration(lab)
@@ -127,14 +128,16 @@ def change_config_map(
         "so that later joins and upgrades keep the flags (apiServer.extraArgs)"
     )
     lab.command(f"kubectl edit configmap --namespace {NAMESPACE} {CONFIG_MAP}")
-    change = ChangeConfigMap(NAMESPACE, CONFIG_MAP, KEY, old_configuration, new_configuration)
+    change = ChangeConfigMap(
+        NAMESPACE, CONFIG_MAP, CONFIG_KEY, old_configuration, new_configuration
+    )
     return lab.fault(change)
 
 
 def roll_out_at_once(lab: Lab, rollout: contextlib.ExitStack, configuration: str) -> None:
     """Reconfigure all API servers together. Closing `rollout` restores their old flags."""
     planes = lab.control_planes()
-    faults = [_reconfigure(plane, configuration) for plane in planes]
+    faults = [_build_reconfigure_fault(plane, configuration) for plane in planes]
     rollout.enter_context(lab.fault(*faults))
     _await_healthy(lab, planes)
 
@@ -145,7 +148,7 @@ def roll_out_in_turn(
     """Reconfigure one API server after another. Closing `rollout` restores their old flags."""
     for plane in lab.control_planes():
         _explain_change(lab, plane)
-        rollout.enter_context(lab.fault(_reconfigure(plane, configuration)))
+        rollout.enter_context(lab.fault(_build_reconfigure_fault(plane, configuration)))
         _await_healthy(lab, [plane])
         _require_only_requested_changes(lab, plane, gate)
 
@@ -155,10 +158,10 @@ def require_flags_in_force(lab: Lab, gate: str) -> None:
     for node in lab.control_planes():
         gate_state = _read_gates(lab, node).get(gate)
         flagz = _get_directly(lab, node, "/flagz").splitlines()
-        flag_line = next((line for line in flagz if line.startswith("event-ttl")), "no /flagz")
+        flag_line = next((line for line in flagz if line.startswith("event-ttl")), NO_FLAGZ)
         # An API server without the /flagz page cannot show its flags, which does not count as a
         # failure.
-        has_flag = flag_line == "no /flagz" or NEW_FLAGS["event-ttl"] in flag_line
+        has_flag = flag_line == NO_FLAGZ or NEW_FLAGS["event-ttl"] in flag_line
         lab.require(
             f"{node.name}: the gate {gate} is on, and the flag is in force",
             gate_state == 1 and has_flag,
@@ -177,10 +180,12 @@ def try_an_unknown_flag(lab: Lab, good_configuration: str) -> None:
     )
     other_checksums = _read_checksums(other_planes)
     began_at = lab.now()
-    change = ChangeConfigMap(NAMESPACE, CONFIG_MAP, KEY, good_configuration, bad_configuration)
+    change = ChangeConfigMap(
+        NAMESPACE, CONFIG_MAP, CONFIG_KEY, good_configuration, bad_configuration
+    )
     with lab.fault(change):
         _explain_change(lab, first_plane)
-        with lab.fault(_reconfigure(first_plane, bad_configuration)):
+        with lab.fault(_build_reconfigure_fault(first_plane, bad_configuration)):
             _require_refused_flag(lab, first_plane)
             _require_others_serve(lab, other_planes)
             lab.require(
@@ -226,7 +231,7 @@ def require_unnoticed_restarts(lab: Lab) -> None:
     lab.require_no_failure("service")
 
 
-def _require_no_clash(lab: Lab) -> None:
+def _require_no_conflicting_settings(lab: Lab) -> None:
     """Stop before the first change if the rollout would drop or overrule a user's setting."""
     configuration = read_configuration(lab)
     for node in lab.control_planes():
@@ -238,7 +243,7 @@ def _require_no_clash(lab: Lab) -> None:
             manifest.require_flag(flag, "", "the drill sets that flag itself")
 
 
-def _reconfigure(node: Node, configuration: str) -> Reconfigure:
+def _build_reconfigure_fault(node: Node, configuration: str) -> Reconfigure:
     config = kubeadm_config.phase_config(configuration, node.name, node.address)
     return Reconfigure(node.name, COMPONENT, config, load_balancer=BALANCER)
 
@@ -249,8 +254,8 @@ def _explain_change(lab: Lab, node: Node) -> None:
         f"take {node.name} out of the load balancer first, "
         "so that its API server gets no new connections"
     )
-    # `set_state` returns an argv list, whose last item is the shell command.
-    lab.command(f"{loadbalancer.set_state(node.name, 'drain')[-1]}     (on {BALANCER})")
+    *_, drain_script = loadbalancer.set_state(node.name, "drain")  # sh -c SCRIPT
+    lab.command(f"{drain_script}     (on {BALANCER})")
     lab.command(
         f"cp {MANIFESTS}/{COMPONENT}.yaml /root/     (on {node.name}; "
         "the kubelet starts all files in its directory)"
@@ -269,19 +274,21 @@ def _await_healthy(lab: Lab, changed_planes: Sequence[Node]) -> None:
         Unmet: the cluster is not healthy in time, so the rollout stops here.
     """
     for node in changed_planes:
+        # A check that the API server is healthy, and runs with the flags of its manifest.
+        runs_as_written = config_faults.as_written(node.name, COMPONENT)
         lab.expect(
             f"the API server of {node.name} runs with the flags of its manifest, "
             "and its /readyz says ok",
-            partial(perform.holds, lab.cluster, config_faults.as_written(node.name, COMPONENT)),
+            partial(perform.holds, lab.cluster, runs_as_written),
             _shorten_reason,
-            within=ROLLOUT_LIMIT,
+            within=ROLLOUT_LIMIT_SECONDS,
             predicted=RESTART_SECONDS,
-            every=CHECK_INTERVAL,
+            every=CHECK_INTERVAL_SECONDS,
         )
         lab.node(BALANCER).run(loadbalancer.set_state(node.name, "ready"))
     recovery.await_members(lab, within=30)
     recovery.await_balancer(lab, within=30, predicted=RESTART_SECONDS + 1)
-    recovery.await_nodes(lab, within=ROLLOUT_LIMIT)
+    recovery.await_nodes(lab, within=ROLLOUT_LIMIT_SECONDS)
 
 
 def _require_only_requested_changes(lab: Lab, node: Node, gate: str) -> None:
@@ -292,7 +299,8 @@ def _require_only_requested_changes(lab: Lab, node: Node, gate: str) -> None:
     backup = node.run(["sh", "-c", print_oldest_backup], show=False).stdout
     old_manifest = static_manifest.Manifest(COMPONENT, backup)
     new_manifest = static_manifest.read(node, COMPONENT)
-    changed_flags = {name for name, _ in set(old_manifest.flags) ^ set(new_manifest.flags)}
+    differences = set(old_manifest.flags).symmetric_difference(new_manifest.flags)
+    changed_flags = {name for name, _ in differences}
     has_gate = f"{gate}=true" in new_manifest.flag("feature-gates")
     lab.require(
         f"{node.name}: kubeadm changed these flags, and no others",
@@ -308,9 +316,9 @@ def _require_refused_flag(lab: Lab, plane: Node) -> None:
         f"the API server of {plane.name} does not start, and its log says why",
         lambda: _read_crash_log(plane),
         lambda log: ("unknown flag" in log, log[-160:] or "it has not exited"),
-        within=ROLLOUT_LIMIT,
-        predicted=OLD_SERVER_GONE + 1,
-        every=CHECK_INTERVAL,
+        within=ROLLOUT_LIMIT_SECONDS,
+        predicted=OLD_SERVER_EXIT_SECONDS + 1,
+        every=CHECK_INTERVAL_SECONDS,
     )
     last_line = log.strip().splitlines()[-1]
     lab.require("the log names the flag", "--no-such-flag" in log, last_line[:160])
@@ -342,29 +350,31 @@ def _require_others_serve(lab: Lab, other_planes: Sequence[Node]) -> None:
 def read_configuration(lab: Lab) -> str:
     """Return the ClusterConfiguration that kubeadm keeps in the cluster."""
     get_config_map = ("get", "configmap", "--namespace", NAMESPACE, CONFIG_MAP)
-    return lab.kubectl(*get_config_map, "-o", f"jsonpath={{.data.{KEY}}}").stdout
+    return lab.kubectl(*get_config_map, "-o", f"jsonpath={{.data.{CONFIG_KEY}}}").stdout
 
 
 def choose_disabled_gate(lab: Lab) -> str:
-    """Return the first of GATES that is off on every control plane."""
+    """Return the first of HARMLESS_GATES that is off on every control plane."""
     lab.command("kubectl get --raw /metrics | grep kubernetes_feature_enabled")
     gates_by_plane = [_read_gates(lab, node) for node in lab.control_planes()]
 
     def is_off_everywhere(name: str) -> bool:
         return all(gates.get(name) == 0 for gates in gates_by_plane)
 
-    gate = next(filter(is_off_everywhere, GATES), "")
+    gate = next(filter(is_off_everywhere, HARMLESS_GATES), "")
     lab.assume_true(
-        "a feature gate that is off on every control plane", bool(gate), gate or f"none of {GATES}"
+        "a feature gate that is off on every control plane",
+        bool(gate),
+        gate or f"none of {HARMLESS_GATES}",
     )
     return gate
 
 
 def _read_gates(lab: Lab, node: Node) -> dict[str, int]:
-    return feature_gates(_get_directly(lab, node, "/metrics"))
+    return parse_feature_gates(_get_directly(lab, node, "/metrics"))
 
 
-def feature_gates(metrics: str) -> dict[str, int]:
+def parse_feature_gates(metrics: str) -> dict[str, int]:
     """Return the feature gates in a component's metrics: {name: 1 if it is on, else 0}."""
     gates = {}
     for line in metrics.splitlines():
@@ -399,14 +409,15 @@ def _read_crash_log(node: Node) -> str:
 
 def _read_checksums(planes: Sequence[Node]) -> dict[str, str]:
     """Return the checksum of the API server's manifest on each control plane."""
-    return {plane.name: _manifest_checksum(plane) for plane in planes}
+    return {plane.name: _read_manifest_checksum(plane) for plane in planes}
 
 
-def _manifest_checksum(node: Node) -> str:
+def _read_manifest_checksum(node: Node) -> str:
     return node.run(["sha256sum", f"{MANIFESTS}/{COMPONENT}.yaml"], show=False).stdout.split()[0]
 
 
 def _shorten_reason(result: CheckResult) -> CheckResult:
     """Drop the failed command from the reason of a check, and keep its status and output."""
     holds, reason = result
-    return holds, reason.rpartition("exit status ")[2]
+    _, _, status_and_output = reason.rpartition("exit status ")
+    return holds, status_and_output

@@ -84,7 +84,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
 
 def run_the_database(lab: Lab, *, has_volume: bool) -> PodSnapshot:
     """Start the database, let it write a file, and return its pod."""
-    lab.apply(_stateful_set(has_volume), workload.service("hello", workload.NODE_PORT))
+    lab.apply(_build_stateful_set(has_volume), workload.service("hello", workload.NODE_PORT))
     (pod,) = workload.await_hello(lab, 1, "the database runs, and its volume is bound")
     lab.in_pod(pod.name, f"echo acknowledged >{DATA_FILE}")
     return pod
@@ -102,7 +102,7 @@ def await_eviction(lab: Lab, node: str, timers: Timers) -> None:
     lab.expect(
         "the database is marked for deletion, but nobody can confirm its end",
         lambda: lab.pods("hello"),
-        lambda pods: (all(pod.deleting for pod in pods), _describe(pods)),
+        lambda pods: (all(pod.deleting for pod in pods), _describe_pods(pods)),
         within=TOLERATION_SECONDS + 40,
         predicted=timers.not_ready + TOLERATION_SECONDS,
     )
@@ -123,7 +123,7 @@ def await_pending_pod(lab: Lab) -> None:
     lab.expect(
         "a new pod waits for the node that has the volume",
         lambda: lab.pods("hello"),
-        lambda pods: (any("PersistentVolume" in pod.why for pod in pods), _describe(pods)),
+        lambda pods: (any("PersistentVolume" in pod.why for pod in pods), _describe_pods(pods)),
         within=30,
         predicted=1,
     )
@@ -142,8 +142,9 @@ def await_the_database(lab: Lab, node: str) -> PodSnapshot:
     return pod
 
 
-def _stateful_set(has_volume: bool) -> dict[str, Any]:
+def _build_stateful_set(has_volume: bool) -> dict[str, Any]:
     """Return a StatefulSet of one pod, with its data in a default volume or in the pod itself."""
+    # Start from a Deployment of hello, whose spec also fits a StatefulSet.
     manifest = workload.deployment("hello", replicas=1, tolerate=TOLERATION_SECONDS, spread=False)
     pod_spec = manifest["spec"]["template"]["spec"]
     pod_spec["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
@@ -164,7 +165,7 @@ def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
     return not is_ready, "still Ready" if is_ready else "NotReady"
 
 
-def _describe(pods: Sequence[PodSnapshot]) -> str:
+def _describe_pods(pods: Sequence[PodSnapshot]) -> str:
     descriptions = []
     for pod in pods:
         suffix = ", terminating" if pod.deleting else ""

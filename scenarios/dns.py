@@ -43,12 +43,12 @@ from kubedrill.api import (
 
 NAMESPACE = "kube-system"
 DEPLOYMENT = "coredns"  # its ConfigMap has the same name
-KEY = "Corefile"
+COREFILE_KEY = "Corefile"
 SELECTOR = "k8s-app=kube-dns"
 WRONG_DOMAIN = "cluster.drill"
-WRONG_ZONE = f"kubernetes {WRONG_DOMAIN} "
+WRONG_ZONE_SETTING = f"kubernetes {WRONG_DOMAIN} "
 # Seconds for which a terminating pod still responds (`lameduck` in kubeadm's Corefile).
-LAMEDUCK = 5
+LAMEDUCK_SECONDS = 5
 # Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy
 # follows within a second.
 READY_SECONDS = 3
@@ -58,7 +58,7 @@ PROXY_SECONDS = 1
 NOTICE_SECONDS = 1
 # Seconds that the kubelet waits before it restarts a container that has died twice.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
-BACK_OFF = 10
+BACK_OFF_SECONDS = 10
 
 # Start and end of a part of the run, in seconds.
 Window = tuple[float, float]
@@ -73,10 +73,10 @@ class Interval(NamedTuple):
 
 # The kubelet updates the files of a pod's ConfigMaps when it syncs the pod, 60 to 90 s after the
 # last time (syncFrequency 1 min, and up to half as much jitter).
-SYNC = Interval(60, 90)
+KUBELET_SYNC = Interval(60, 90)
 # CoreDNS reads its file every 30 s (https://coredns.io/plugins/reload/). Its jitter of 15 s means
 # up to 7.5 s less or more (setup.go of that plugin).
-RELOAD = Interval(22.5, 37.5)
+COREDNS_RELOAD = Interval(22.5, 37.5)
 
 
 @scenario(control_planes=1, workers=2, shared=True)
@@ -97,7 +97,7 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
         run_harmless_acts(lab)
         return
     corefile = read_corefile(lab)
-    replicas = len(list_servers(lab))
+    replicas = len(list_coredns_pods(lab))
     assume_kubeadm_defaults(lab, corefile, replicas)
     lab.baseline(seconds=5)
     if alone:  # a negative control
@@ -106,7 +106,11 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
     if not mended:  # a negative control
         serve_the_wrong_zone(lab, client_pod, corefile, repair=False)
         return
+    run_all_acts(lab, client_pod, corefile, replicas)
 
+
+def run_all_acts(lab: Lab, client_pod: str, corefile: str, replicas: int) -> None:
+    """Scale, kill and misconfigure CoreDNS in turn, and judge each part by its `Window`."""
     scaling = scale_up_and_down(lab, replicas)
     deletion = delete_one_pod(lab)
     one_pod_dead = kill_one_pod_twice(lab)
@@ -116,7 +120,7 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
     _await_pod_count(lab, replicas, predicted=READY_SECONDS)
     lab.hold(seconds=3)
     has_old_corefile = read_corefile(lab) == corefile
-    has_old_replicas = len(list_servers(lab)) == replicas
+    has_old_replicas = len(list_coredns_pods(lab)) == replicas
 
     lab.verify()
     lab.require_downtime("pod-dns", at_most=0, between=scaling, when="scaling")
@@ -135,7 +139,7 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
 def assume_kubeadm_defaults(lab: Lab, corefile: str, replicas: int) -> None:
     """End the drill as inconclusive unless CoreDNS is as kubeadm installs it."""
     lab.assume_true("CoreDNS has two pods, kubeadm's default", replicas == 2, f"{replicas} pods")
-    is_default = _zone(lab) in corefile and "reload" in corefile
+    is_default = _format_zone_setting(lab) in corefile and "reload" in corefile
     lab.assume_true("the Corefile is kubeadm's", is_default, f"{len(corefile)} characters")
 
 
@@ -145,7 +149,7 @@ def run_harmless_acts(lab: Lab) -> None:
     A short outage is allowed here. A single query may be lost, because the client's node keeps
     sending queries from the same source port to the same pod for a while (conntrack).
     """
-    replicas = len(list_servers(lab))
+    replicas = len(list_coredns_pods(lab))
     lab.assume_true("CoreDNS has several pods", replicas > 1, f"{replicas} pods")
     lab.baseline(seconds=5)
     scaling = scale_up_and_down(lab, replicas)
@@ -159,7 +163,7 @@ def run_harmless_acts(lab: Lab) -> None:
 def kill_the_only_pod(lab: Lab, replicas: int) -> None:
     """Run a negative control: with a single pod of CoreDNS, no other can take over."""
     with lab.fault(Scale(NAMESPACE, DEPLOYMENT, before=replicas, after=1)):
-        _await_pod_count(lab, count=1, predicted=LAMEDUCK + 2)
+        _await_pod_count(lab, count=1, predicted=LAMEDUCK_SECONDS + 2)
         pod_dead = kill_one_pod_twice(lab)
     lab.verify()
     require_quick_takeover(lab, pod_dead)
@@ -179,19 +183,19 @@ def scale_up_and_down(lab: Lab, replicas: int) -> Window:
         lab.hold(PROXY_SECONDS + 1)
         lab.command(f"{scale_command} --replicas={replicas}")
     lab.say(
-        f"prediction: the removed pod responds for another {LAMEDUCK} s (lameduck), "
+        f"prediction: the removed pod responds for another {LAMEDUCK_SECONDS} s (lameduck), "
         f"and gets no queries after {PROXY_SECONDS} s"
     )
-    _await_pod_count(lab, replicas, predicted=LAMEDUCK + 1)
+    _await_pod_count(lab, replicas, predicted=LAMEDUCK_SECONDS + 1)
     return began_at, lab.now()
 
 
 def delete_one_pod(lab: Lab) -> Window:
     """Delete a pod of CoreDNS, and wait for its replacement."""
     began_at = lab.now()
-    replicas = len(list_servers(lab))
-    _delete_pod(lab, list_servers(lab)[0].name)
-    _await_pod_count(lab, replicas, predicted=max(READY_SECONDS, LAMEDUCK + 1))
+    replicas = len(list_coredns_pods(lab))
+    _delete_pod(lab, list_coredns_pods(lab)[0].name)
+    _await_pod_count(lab, replicas, predicted=max(READY_SECONDS, LAMEDUCK_SECONDS + 1))
     return began_at, lab.now()
 
 
@@ -201,18 +205,19 @@ def kill_one_pod_twice(lab: Lab) -> Window:
     Until the kubelet notices and kube-proxy knows, the dead pod still gets its share of the
     queries.
     """
-    pod = list_servers(lab)[0]
+    pod = list_coredns_pods(lab)[0]
     began_at = lab.now()
     lab.say(
         f"prediction: the queries to {pod.name} are lost for up to "
         f"{NOTICE_SECONDS + PROXY_SECONDS} s. The kubelet restarts its container at once; "
-        f"after a second death within ten minutes it waits {BACK_OFF} s (back-off)"
+        f"after a second death within ten minutes it waits {BACK_OFF_SECONDS} s (back-off)"
     )
-    for earlier_kills, back_off in enumerate((0, BACK_OFF)):
-        with lab.fault(_kill(pod), role="runs CoreDNS"):
+    back_off_by_earlier_kills = {0: 0, 1: BACK_OFF_SECONDS}
+    for earlier_kills, back_off in back_off_by_earlier_kills.items():
+        with lab.fault(_build_kill_fault(pod), role="runs CoreDNS"):
             lab.expect(
                 f"{pod.name} is ready again",
-                lambda: list_servers(lab),
+                lambda: list_coredns_pods(lab),
                 partial(_have_restarted, old_restarts={pod.name: pod.restarts + earlier_kills}),
                 within=90,
                 predicted=back_off + NOTICE_SECONDS + READY_SECONDS,
@@ -223,25 +228,25 @@ def kill_one_pod_twice(lab: Lab) -> Window:
 
 def kill_all_pods(lab: Lab) -> Window:
     """Kill all pods of CoreDNS at once, and wait for their restarts."""
-    pods = list_servers(lab)
+    pods = list_coredns_pods(lab)
     began_at = lab.now()
-    with lab.fault(*(_kill(pod) for pod in pods), role="run CoreDNS"):
+    with lab.fault(*(_build_kill_fault(pod) for pod in pods), role="run CoreDNS"):
         old_restarts = {pod.name: pod.restarts for pod in pods}
         # The pod that was not killed before has no back-off, so it returns first.
         fresh_pod = min(pods, key=lambda pod: pod.restarts)
         lab.expect(
             f"{fresh_pod.name}, which had not died before, is ready again",
-            lambda: list_servers(lab),
+            lambda: list_coredns_pods(lab),
             partial(_have_restarted, old_restarts={fresh_pod.name: fresh_pod.restarts}),
             within=90,
             predicted=NOTICE_SECONDS + READY_SECONDS,
         )
         lab.expect(
             "all pods of CoreDNS are ready again: the third death of a pod doubles its back-off",
-            lambda: list_servers(lab),
+            lambda: list_coredns_pods(lab),
             partial(_have_restarted, old_restarts=old_restarts),
             within=120,
-            predicted=2 * BACK_OFF + NOTICE_SECONDS + READY_SECONDS,
+            predicted=2 * BACK_OFF_SECONDS + NOTICE_SECONDS + READY_SECONDS,
         )
     return began_at, lab.now()
 
@@ -249,16 +254,18 @@ def kill_all_pods(lab: Lab) -> Window:
 def break_the_syntax(lab: Lab, client_pod: str, corefile: str) -> Window:
     """Write an invalid Corefile: running pods keep their old one, and new pods cannot start."""
     began_at = lab.now()
-    pods = list_servers(lab)
+    pods = list_coredns_pods(lab)
     lab.command(
         f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}"
         "     (a mistake: the last brace is missing)"
     )
     invalid_corefile = corefile.rstrip().removesuffix("}")
-    with lab.fault(ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, corefile, invalid_corefile)):
+    with lab.fault(
+        ChangeConfigMap(NAMESPACE, DEPLOYMENT, COREFILE_KEY, corefile, invalid_corefile)
+    ):
         _refresh_corefile(lab)
         _await_parse_errors(lab, pods, since=began_at)
-        addresses = [_resolve(lab, client_pod, pod.ip) for pod in pods]
+        addresses = [_resolve_hello(lab, client_pod, pod.ip) for pod in pods]
         lab.require(
             "all pods go on with their old Corefile",
             bool(addresses) and all(addresses),
@@ -277,49 +284,35 @@ def serve_the_wrong_zone(
 ) -> Window:
     """Write a valid Corefile with the wrong zone: all pods stay Ready, but no name is found."""
     began_at = lab.now()
-    pods = list_servers(lab)
+    pods = list_coredns_pods(lab)
     # First the slowest kubelet must update the file, and then that pod must reload it.
-    predicted_seconds = _predict_slowest(SYNC, len(pods)) + _predict_slowest(RELOAD, 1)
-    longest_seconds = SYNC.longest + RELOAD.longest
+    predicted_seconds = _predict_slowest(KUBELET_SYNC, len(pods)) + _predict_slowest(
+        COREDNS_RELOAD, 1
+    )
+    longest_seconds = KUBELET_SYNC.longest + COREDNS_RELOAD.longest
     lab.say(
-        f"prediction: the kubelet updates the file within {SYNC.longest} s, "
-        f"and CoreDNS reads it within another {RELOAD.longest:g} s: "
+        f"prediction: the kubelet updates the file within {KUBELET_SYNC.longest} s, "
+        f"and CoreDNS reads it within another {COREDNS_RELOAD.longest:g} s: "
         f"about {predicted_seconds:.0f} s in all, at most {longest_seconds:.0f} s"
     )
-    wrong_corefile = corefile.replace(_zone(lab), WRONG_ZONE)
+    wrong_corefile = corefile.replace(_format_zone_setting(lab), WRONG_ZONE_SETTING)
     lab.command(
         f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}"
-        f"     ({_zone(lab)}-> {WRONG_ZONE.strip()})"
+        f"     ({_format_zone_setting(lab)}-> {WRONG_ZONE_SETTING.strip()})"
     )
-    change: Fault = ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, corefile, wrong_corefile)
+    change: Fault = ChangeConfigMap(NAMESPACE, DEPLOYMENT, COREFILE_KEY, corefile, wrong_corefile)
     with lab.fault(change if repair else NotUndone(change)):
         lab.expect(
             f"every pod of CoreDNS resolves the name below {WRONG_DOMAIN}",
-            lambda: _resolve_at_each(lab, client_pod, pods, WRONG_DOMAIN),
-            _do_all_resolve,
+            lambda: _resolve_hello_at_each_pod(lab, client_pod, pods, WRONG_DOMAIN),
+            _do_all_pods_resolve,
             within=longest_seconds + 20,
             predicted=predicted_seconds,
             every=1,
         )
-        addresses = _resolve_at_each(lab, client_pod, pods)
-        lab.require(
-            f"none resolves the name below {lab.cluster.spec.domain}, where clients look for it",
-            bool(addresses) and not any(addresses.values()),
-            _describe_addresses(addresses),
-        )
-        are_ready, detail = checks.pods_running(list_servers(lab), len(pods))
-        lab.require("Kubernetes does not notice: all pods of CoreDNS are Ready", are_ready, detail)
+        _require_unnoticed_failure(lab, client_pod, pods)
         lab.hold(seconds=5)
-    _refresh_corefile(lab)
-    lab.from_now()
-    lab.expect(
-        "every pod of CoreDNS resolves the name again",
-        lambda: _resolve_at_each(lab, client_pod, pods),
-        _do_all_resolve,
-        within=RELOAD.longest + 40,
-        predicted=_predict_slowest(RELOAD, len(pods)) + 2,
-        every=1,
-    )
+    _await_repaired_corefile(lab, client_pod, pods)
     return began_at, lab.now()
 
 
@@ -351,6 +344,32 @@ def require_failed_lookups(lab: Lab, wrong_zone: Window) -> None:
     lab.fact("DNS down while the zone was wrong", f"{outage:.1f} s")
 
 
+def _require_unnoticed_failure(lab: Lab, client_pod: str, pods: Sequence[PodSnapshot]) -> None:
+    """Require that no pod of CoreDNS resolves hello's usual name, although all are Ready."""
+    addresses = _resolve_hello_at_each_pod(lab, client_pod, pods)
+    lab.require(
+        f"none resolves the name below {lab.cluster.spec.domain}, where clients look for it",
+        bool(addresses) and not any(addresses.values()),
+        _describe_addresses(addresses),
+    )
+    are_ready, detail = checks.pods_running(list_coredns_pods(lab), len(pods))
+    lab.require("Kubernetes does not notice: all pods of CoreDNS are Ready", are_ready, detail)
+
+
+def _await_repaired_corefile(lab: Lab, client_pod: str, pods: Sequence[PodSnapshot]) -> None:
+    """Wait until every pod of CoreDNS has read the original Corefile again."""
+    _refresh_corefile(lab)
+    lab.from_now()
+    lab.expect(
+        "every pod of CoreDNS resolves the name again",
+        lambda: _resolve_hello_at_each_pod(lab, client_pod, pods),
+        _do_all_pods_resolve,
+        within=COREDNS_RELOAD.longest + 40,
+        predicted=_predict_slowest(COREDNS_RELOAD, len(pods)) + 2,
+        every=1,
+    )
+
+
 def _await_parse_errors(lab: Lab, pods: Sequence[PodSnapshot], *, since: float) -> None:
     """Wait until each pod has logged, after the time `since`, that its Corefile is invalid."""
 
@@ -362,8 +381,8 @@ def _await_parse_errors(lab: Lab, pods: Sequence[PodSnapshot], *, since: float) 
         "every pod of CoreDNS logs that it cannot parse the Corefile",
         read_errors,
         lambda errors: (bool(errors) and all(errors), "; ".join(errors)),
-        within=RELOAD.longest + 30,
-        predicted=_predict_slowest(RELOAD, len(pods)) + 2,
+        within=COREDNS_RELOAD.longest + 30,
+        predicted=_predict_slowest(COREDNS_RELOAD, len(pods)) + 2,
         every=1,
     )
     error = _find_log_line(lab, pods[0].name, "parse failed", since)
@@ -374,7 +393,7 @@ def _await_crashing_pod(lab: Lab, *, old_names: set[str]) -> str:
     """Wait until a new pod of CoreDNS has crashed, and return its name."""
     pods = lab.expect(
         "the new pod crashes again and again",
-        lambda: _list_all_pods(lab),
+        lambda: _list_pods_with_terminating(lab),
         lambda pods: _has_new_pod_crashed(pods, old_names),
         within=60,
         predicted=NOTICE_SECONDS + 2,
@@ -425,7 +444,7 @@ def _longest_outage(lab: Lab, window: Window) -> float:
 def _await_pod_count(lab: Lab, count: int, predicted: float) -> None:
     lab.expect(
         f"CoreDNS has {count} pods, all ready, and none is terminating",
-        lambda: _list_all_pods(lab),
+        lambda: _list_pods_with_terminating(lab),
         lambda pods: checks.pods_running(pods, count),
         within=90,
         predicted=predicted,
@@ -435,19 +454,19 @@ def _await_pod_count(lab: Lab, count: int, predicted: float) -> None:
 def read_corefile(lab: Lab) -> str:
     """Return CoreDNS's configuration from its ConfigMap."""
     get_config_map = ("get", "configmap", "--namespace", NAMESPACE, DEPLOYMENT)
-    return lab.kubectl(*get_config_map, "-o", f"jsonpath={{.data.{KEY}}}").stdout
+    return lab.kubectl(*get_config_map, "-o", f"jsonpath={{.data.{COREFILE_KEY}}}").stdout
 
 
-def list_servers(lab: Lab) -> tuple[PodSnapshot, ...]:
+def list_coredns_pods(lab: Lab) -> tuple[PodSnapshot, ...]:
     """Return the pods of CoreDNS, without those that are terminating."""
-    return tuple(pod for pod in _list_all_pods(lab) if not pod.deleting)
+    return tuple(pod for pod in _list_pods_with_terminating(lab) if not pod.deleting)
 
 
-def _list_all_pods(lab: Lab) -> tuple[PodSnapshot, ...]:
+def _list_pods_with_terminating(lab: Lab) -> tuple[PodSnapshot, ...]:
     return tuple(lab.read(lambda: lab.api.pods(NAMESPACE, SELECTOR)))
 
 
-def _kill(pod: PodSnapshot) -> KillPod:
+def _build_kill_fault(pod: PodSnapshot) -> KillPod:
     return KillPod(pod.node, NAMESPACE, pod.name, "coredns")
 
 
@@ -472,25 +491,25 @@ def _find_corefile_error(lab: Lab, pod: str) -> str:
     return ""
 
 
-def _zone(lab: Lab) -> str:
+def _format_zone_setting(lab: Lab) -> str:
     """Return the words of the Corefile that name the cluster's zone."""
     return f"kubernetes {lab.cluster.spec.domain} "
 
 
-def _resolve(lab: Lab, client_pod: str, server: str, domain: str = "") -> str:
+def _resolve_hello(lab: Lab, client_pod: str, server: str, domain: str = "") -> str:
     """Return the address that one DNS server gives for hello's Service; empty if it gives none."""
     name = f"hello.{lab.namespace}.svc.{domain or lab.cluster.spec.domain}"
     result = lab.in_pod(client_pod, f"dig +short +time=1 +tries=1 @{server} {name}", check=False)
     return "" if result.status else result.stdout.strip()
 
 
-def _resolve_at_each(
+def _resolve_hello_at_each_pod(
     lab: Lab, client_pod: str, pods: Sequence[PodSnapshot], domain: str = ""
 ) -> dict[str, str]:
-    return {pod.name: _resolve(lab, client_pod, pod.ip, domain) for pod in pods}
+    return {pod.name: _resolve_hello(lab, client_pod, pod.ip, domain) for pod in pods}
 
 
-def _do_all_resolve(addresses: Mapping[str, str]) -> CheckResult:
+def _do_all_pods_resolve(addresses: Mapping[str, str]) -> CheckResult:
     return bool(addresses) and all(addresses.values()), _describe_addresses(addresses)
 
 

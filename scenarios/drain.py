@@ -56,7 +56,8 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
     tests_budget_and_taints = not watched_services
     victim = run_pods(lab, replicas, at_least, linger)
     # Run the probe pod on a control plane if possible, so that it is not on the drained node.
-    lab.baseline(seconds=5, inside=(lab.control_planes() or lab.workers())[-1].name)
+    probe_candidates = lab.control_planes() or lab.workers()
+    lab.baseline(seconds=5, inside=probe_candidates[-1].name)
     drain_the_node(lab, victim, replicas, has_budget=at_least > 0 and tests_budget_and_taints)
     lab.verify()
     require_no_lost_request(lab)
@@ -108,7 +109,7 @@ def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool)
         lambda nodes: _is_schedulable(nodes, node),
         within=30,
     )
-    lab.await_watched()
+    lab.await_watched()  # the pods of the watched Services
 
 
 def require_no_lost_request(lab: Lab) -> None:
@@ -148,7 +149,8 @@ def _choose_worker(lab: Lab) -> Target | None:
     deletes no data, and a worker with only data that the user allows to be deleted.
     """
     workers = [worker.name for worker in lab.workers()]
-    if watched_worker := lab.aim(workers):
+    watched_worker = lab.aim(workers)
+    if watched_worker:
         bystanders.assume_drainable(lab, watched_worker.node)
         return watched_worker
     safe_workers = [worker for worker in workers if not bystanders.lost_by_drain(lab, worker)]
@@ -194,14 +196,15 @@ def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
 def _expect_eviction_by_taint(lab: Lab, node: str) -> None:
     """Check that the taint NoExecute evicts running pods, unless it would hit pods of others."""
     # Unlike a drain, this taint evicts pods of DaemonSets, too, and respects no disruption budget.
-    if other_pods := bystanders.tainted_off(lab, node, key="drill"):
+    other_pods = bystanders.tainted_off(lab, node, key="drill")  # the pods that it would evict
+    if other_pods:
         lab.note(f"the taint NoExecute is left out: it would evict {', '.join(other_pods)}")
         return
     with lab.fault(Taint(node, "drill=yes:NoExecute")):
         lab.expect(
             "NoExecute evicts running pods",
             lambda: lab.pods("tainted"),
-            lambda pods: (all(pod.node != node for pod in pods), _locate(pods)),
+            lambda pods: (all(pod.node != node for pod in pods), _describe_placement(pods)),
             within=40,
             predicted=1,
         )
@@ -211,12 +214,13 @@ def _require_pod_avoids_taint(lab: Lab, node: str) -> None:
     """Require that a new pod goes to another node than the one with the taint PreferNoSchedule."""
     with lab.fault(Taint(node, "drill=yes:PreferNoSchedule")):
         lab.apply(workload.deployment("preferred", replicas=1, spread=False, grace=1, linger="0s"))
-        new_pod = lab.expect(
+        pods = lab.expect(
             "a pod is placed under PreferNoSchedule",
             lambda: lab.pods("preferred"),
             lambda pods: checks.pods_running(pods, 1),
             within=40,
-        )[0]
+        )
+        new_pod = pods[0]
     lab.require(
         "PreferNoSchedule places a pod on another node if possible",
         new_pod.node != node,
@@ -242,5 +246,5 @@ def _is_schedulable(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
     )
 
 
-def _locate(pods: Sequence[PodSnapshot]) -> str:
+def _describe_placement(pods: Sequence[PodSnapshot]) -> str:
     return ", ".join(f"{pod.name} on {pod.node or 'no node'}" for pod in pods)

@@ -24,7 +24,7 @@ from kubedrill.api import FailoverCheck, Harm, KubedrillError, Lab, scenario, wo
 
 # Seconds within which clients must recover. After this long without the API, a controller gives up
 # its Lease (--leader-elect-renew-deadline).
-RECOVERY_LIMIT = 10
+RECOVERY_LIMIT_SECONDS = 10
 
 
 @scenario(control_planes=3, workers=1, endpoint=True)
@@ -36,7 +36,7 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
     """
     workload.run_hello(lab, replicas=1)
     lab.baseline(seconds=5, inside=None)
-    check = FailoverCheck(lab, within=RECOVERY_LIMIT)
+    check = FailoverCheck(lab, within=RECOVERY_LIMIT_SECONDS)
     if lab.endpoint.layout.is_local:
         lab.note("each worker's proxy is a single point of failure for that worker")
     elif not lab.endpoint.floats:
@@ -61,7 +61,8 @@ def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None
                 "the active node loses its power", Harm.POWER, active_node, is_limited=has_standby
             )
         # Also kill a control plane, unless the active node was one.
-        if active_node not in [lab.node(server).name for server in layout.control_planes]:
+        control_planes = [lab.node(short_name).name for short_name in layout.control_planes]
+        if active_node not in control_planes:
             check.play("a control plane loses its power", Harm.POWER, check.active_server())
     if Harm.API_STOPS in harms:
         check.play("an API server stops", Harm.API_STOPS, check.active_server())

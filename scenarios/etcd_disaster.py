@@ -56,15 +56,15 @@ from kubedrill.api import (
 )
 
 # A restore raises etcd's revision by this much, beyond every revision that clients have seen.
-BUMP = etcd_faults.BUMP
-MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
+REVISION_BUMP = etcd_faults.BUMP
+ETCD_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
 # Seconds for which the repair waits for a response from a member before it replaces that member.
-MEMBER_TIMEOUT = 3
+MEMBER_TIMEOUT_SECONDS = 3
 # Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it
 # sees the manifest. The time includes an election: the second member of two counts as soon as it is
 # added, so the first one has no quorum and stops leading until the second is running (etcd's
 # CheckQuorum).
-JOIN_SECONDS = MEMBER_TIMEOUT + 10
+JOIN_SECONDS = MEMBER_TIMEOUT_SECONDS + 10
 # Seconds until the API server is ready, which restarts to read the restored store.
 API_SERVER_SECONDS = 8
 # Seconds until the load balancer drops an API server without etcd: 2 s to its next check, and two
@@ -123,23 +123,10 @@ def lose_and_replace_a_member(lab: Lab, victim: Node) -> float:
     """Destroy a member and replace it. Return when its replacement began."""
     lab.say(f"the data of etcd on {victim.name} is lost; the other two members go on")
     with lab.fault(LoseMember(victim.name), role="one of three members"):
-        lab.expect(
-            "two members are healthy, and writes succeed",
-            lambda: (len(etcd.healthy(lab.cluster)), lab.monitor.silent_for("api-write")),
-            lambda state: _do_two_members_serve(*state),
-            within=60,
-        )
+        _await_writes_with_two_members(lab)
         lab.hold(BALANCER_SECONDS)
         recovery.await_requests(lab)
-        lab.say(
-            "a member without its data cannot return under its old ID: "
-            "remove it, and add a new member"
-        )
-        lab.command(
-            f"etcdctl member remove ID; etcdctl member add {victim.name} "
-            f"--peer-urls={network.etcd_peer(victim.address)}"
-        )
-        lab.command(_start_command(victim))
+        _explain_replacement(lab, victim)
         repair_began_at = lab.from_now()
         for action in etcd_faults.rejoin(lab.cluster, victim.name):
             perform.mend(lab.cluster, action)
@@ -184,9 +171,11 @@ def require_reported_loss(lab: Lab, restored: Restored) -> None:
 
     acknowledged_times = [write.end for write in writes if write.outcome == "ok"]
     last_write_at = max((time for time in acknowledged_times if time < restored.at), default=0.0)
-    # A write without a known revision counts as not in the snapshot: BUMP is larger than any
-    # revision before the restore.
-    saved_times = [write.end for write in writes if (write.revision or BUMP) <= restored.revision]
+    # A write without a known revision counts as not in the snapshot: REVISION_BUMP is larger than
+    # any revision before the restore.
+    saved_times = [
+        write.end for write in writes if (write.revision or REVISION_BUMP) <= restored.revision
+    ]
     last_saved_at = max(saved_times, default=last_write_at)
     resumed_at = min((time for time in acknowledged_times if time > restored.at), default=lab.now())
 
@@ -213,11 +202,11 @@ def require_quick_failover(
 ) -> None:
     """Require that the API survived the loss of one member, and recovered before the repair."""
     when = "one member lost"
-    lost_at = one_member_lost[0]
+    lost_at, _ = one_member_lost
     until_repair = (lost_at, repair_began_at)
     for probe, limit in (("api-read", 3), ("api-write", 6)):
         lab.require_downtime(probe, limit, between=one_member_lost, when=when)
-        recovery_limit = MEMBER_TIMEOUT + BALANCER_SECONDS + limit
+        recovery_limit = MEMBER_TIMEOUT_SECONDS + BALANCER_SECONDS + limit
         lab.require_recovery(probe, recovery_limit, between=until_repair, when=when)
 
 
@@ -248,12 +237,24 @@ def _explain_restore(lab: Lab, survivor: Node, snapshot: str, data_directory: st
         f"etcdutl snapshot restore {snapshot} --data-dir {data_directory}/new "
         f"--name {survivor.name} "
         f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} "
-        f"--bump-revision {BUMP} --mark-compacted"
+        f"--bump-revision {REVISION_BUMP} --mark-compacted"
     )
     lab.command(
         f"mv {data_directory}/new/member {data_directory}/"
         f"     (on {survivor.name}, with etcd stopped)"
     )
+
+
+def _explain_replacement(lab: Lab, victim: Node) -> None:
+    """Print the commands with which a person would replace a lost member."""
+    lab.say(
+        "a member without its data cannot return under its old ID: remove it, and add a new member"
+    )
+    lab.command(
+        f"etcdctl member remove ID; etcdctl member add {victim.name} "
+        f"--peer-urls={network.etcd_peer(victim.address)}"
+    )
+    lab.command(_format_start_command(victim))
 
 
 def _restore_snapshot(lab: Lab, survivor: Node, lost_members: Sequence[Node]) -> None:
@@ -264,13 +265,13 @@ def _restore_snapshot(lab: Lab, survivor: Node, lost_members: Sequence[Node]) ->
         f"writes succeed: {survivor.name} is a cluster with one member",
         ["api-write"],
         within=90,
-        predicted=len(lost_members) * MEMBER_TIMEOUT + API_SERVER_SECONDS + 2,
+        predicted=len(lost_members) * MEMBER_TIMEOUT_SECONDS + API_SERVER_SECONDS + 2,
     )
 
 
 def _add_member(lab: Lab, node: Node) -> None:
     lab.command(f"etcdctl member add {node.name} --peer-urls={network.etcd_peer(node.address)}")
-    lab.command(_start_command(node))
+    lab.command(_format_start_command(node))
     lab.from_now()
     for action in etcd_faults.rejoin(lab.cluster, node.name):
         perform.mend(lab.cluster, action)
@@ -289,10 +290,10 @@ def _await_healthy_cluster(lab: Lab, predicted: float) -> None:
     recovery.await_nodes(lab, within=120)
 
 
-def _start_command(node: Node) -> str:
+def _format_start_command(node: Node) -> str:
     """Return the command that starts a new member, as the event log shows it."""
     return (
-        f"mv /root/etcd.yaml {MANIFEST}     (on {node.name}, with an empty data directory; "
+        f"mv /root/etcd.yaml {ETCD_MANIFEST}     (on {node.name}, with an empty data directory; "
         "the manifest has the current members in --initial-cluster, "
         "and --initial-cluster-state=existing)"
     )
@@ -318,6 +319,15 @@ def _is_among_healthy(endpoint: str, healthy_endpoints: list[str]) -> CheckResul
     return endpoint in healthy_endpoints, f"healthy: {', '.join(healthy_endpoints) or 'none'}"
 
 
-def _do_two_members_serve(healthy_count: int, seconds_without_write: float) -> CheckResult:
-    detail = f"{healthy_count} healthy, silent for {seconds_without_write:.1f} s"
-    return healthy_count == 2 and seconds_without_write < 1, detail
+def _await_writes_with_two_members(lab: Lab) -> None:
+    def read_state() -> tuple[int, float]:
+        return len(etcd.healthy(lab.cluster)), lab.monitor.silent_for("api-write")
+
+    def do_two_members_serve(state: tuple[int, float]) -> CheckResult:
+        healthy_count, seconds_without_write = state
+        detail = f"{healthy_count} healthy, silent for {seconds_without_write:.1f} s"
+        return healthy_count == 2 and seconds_without_write < 1, detail
+
+    lab.expect(
+        "two members are healthy, and writes succeed", read_state, do_two_members_serve, within=60
+    )

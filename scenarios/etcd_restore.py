@@ -20,6 +20,8 @@ report:
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from kubedrill.api import (
     CheckResult,
     EtcdSnapshot,
@@ -66,18 +68,15 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
         lab.hold(seconds=10)
         controllers.built_in.add_service(NEWER_SERVICE)
         lab.assume(
-            "a Service that is newer than the snapshot resolves", resolve_service, _do_all_resolve
+            "a Service that is newer than the snapshot resolves",
+            resolve_service,
+            _do_all_pods_resolve,
         )
 
         restored_at = restore_the_snapshot(lab, member, restore, bump=bump)
         recovery.await_api(lab, within=120, predicted=10)
 
-        # A `Reaction` is a title, a function that triggers a change, and a check for its effect.
-        dns_forgets = Reaction(
-            "a Service that the snapshot lacks stops resolving",
-            lambda _: None,  # the restore was the trigger
-            lambda _: _does_none_resolve(resolve_service()),
-        )
+        dns_forgets = expect_forgotten_service(resolve_service)
         interruption = Interruption(since=restored_at, zero=lab.now(), restored=revision)
         controllers.await_recovery(interruption, more=[dns_forgets])
         controllers.require_recovery()
@@ -94,10 +93,20 @@ def restore_the_snapshot(lab: Lab, member: Node, restore: RestoreSnapshot, *, bu
         return lab.now()
 
 
-def _do_all_resolve(addresses: dict[str, str]) -> CheckResult:
+def expect_forgotten_service(resolve_service: Callable[[], dict[str, str]]) -> Reaction:
+    """Return the check that no pod of CoreDNS resolves the newer Service any more."""
+    # A `Reaction` is a title, a function that triggers a change, and a check for its effect.
+    return Reaction(
+        "a Service that the snapshot lacks stops resolving",
+        lambda _: None,  # the restore was the trigger
+        lambda _: _does_no_pod_resolve(resolve_service()),
+    )
+
+
+def _do_all_pods_resolve(addresses: dict[str, str]) -> CheckResult:
     return bool(addresses) and all(addresses.values()), str(addresses)
 
 
-def _does_none_resolve(addresses: dict[str, str]) -> CheckResult:
+def _does_no_pod_resolve(addresses: dict[str, str]) -> CheckResult:
     stale_pods = [pod for pod, address in addresses.items() if address]
     return bool(addresses) and not stale_pods, f"{', '.join(stale_pods)} still resolves it"

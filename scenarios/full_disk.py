@@ -38,7 +38,7 @@ from kubedrill.api import (
 
 # A script that allocates all blocks of the sparse file $1. etcd's database is sparse, and etcd
 # exits if it writes into a hole while the disk is full.
-ALLOCATE = 'fallocate --length "$(stat --format %s "$1")" "$1"'
+ALLOCATE_ALL_BLOCKS = 'fallocate --length "$(stat --format %s "$1")" "$1"'
 
 
 @scenario(workers=0, provider="vagrant")
@@ -79,7 +79,7 @@ def allocate_etcd_file(plane: Node) -> None:
     manifest = static_manifest.find(plane, "etcd")
     if manifest:
         file = f"{etcd.DataDirectory.of(manifest).on_node}/member/snap/db"
-        plane.run(["sh", "-c", ALLOCATE, "sh", file], timeout=60)
+        plane.run(["sh", "-c", ALLOCATE_ALL_BLOCKS, "sh", file], timeout=60)
 
 
 def require_full_disk(lab: Lab, plane: Node) -> None:
@@ -99,7 +99,7 @@ def require_no_new_pod(lab: Lab) -> None:
     lab.hold(seconds=3)
     pods = lab.read(lambda: lab.pods("late"))
     has_started = any(pod.ready for pod in pods)
-    lab.require("no new pod starts while the disk is full", not has_started, _describe(pods))
+    lab.require("no new pod starts while the disk is full", not has_started, _describe_pods(pods))
 
 
 def require_recovery(lab: Lab) -> None:
@@ -122,5 +122,5 @@ def _is_one_running(pods: Sequence[PodSnapshot]) -> CheckResult:
     return checks.pods_running(pods, 1)
 
 
-def _describe(pods: Sequence[PodSnapshot]) -> str:
+def _describe_pods(pods: Sequence[PodSnapshot]) -> str:
     return ", ".join(f"{pod.name} {pod.phase}" for pod in pods) or "no pod yet"

@@ -54,25 +54,27 @@ BALANCER_SECONDS = 1.5
 # etcd. Their client uses the members in turn, and drops a connection only after this long without
 # an acknowledgement. No flag changes that (keepaliveTimeout in
 # k8s.io/apiserver/pkg/storage/storagebackend/factory).
-GIVE_UP_SECONDS = 10
+DEAD_MEMBER_SECONDS = 10
 # Seconds that a recovery may take beyond an outage: the kill itself, and a request that waits for
 # its timeout.
 KILL_SECONDS = 2
-# The controller manager comes first: etcd's leadership is moved to the node that holds its lease.
-COMPONENTS = ("kube-controller-manager", "kube-scheduler")
+# The longest outage of each probe that is allowed with a stacked etcd.
+OUTAGE_LIMIT_SECONDS = {"api-read": 3, "api-write": 6}
+CONTROLLER_MANAGER = "kube-controller-manager"
+LEASE_COMPONENTS = (CONTROLLER_MANAGER, "kube-scheduler")
 # How the report names the period for which the downtime limits apply. They do not apply without a
 # quorum, because then the API must be down.
-ONE_DOWN = "while one etcd member is down"
+WHILE_ONE_MEMBER_IS_DOWN = "while one etcd member is down"
 # Explanations for the report: why pods saw a longer outage, and why an external etcd is slower.
-DEAD_SERVER = (
+DEAD_SERVER_EXPLANATION = (
     "nothing closes their connections to a dead node: "
     "client-go pings after 30 s of silence, and gives up 15 s later"
 )
-DEAD_MEMBER = (
-    f"for {GIVE_UP_SECONDS} s, API servers send every third request to the dead etcd member"
+DEAD_MEMBER_EXPLANATION = (
+    f"for {DEAD_MEMBER_SECONDS} s, API servers send every third request to the dead etcd member"
 )
 # How the report names the first victims if etcd is external.
-BOTH_NODES = "etcd's leader and a control-plane node"
+EXTERNAL_ETCD_VICTIMS = "etcd's leader and a control-plane node"
 
 
 Window = tuple[float, float]
@@ -84,7 +86,7 @@ class FailoverSetup:
 
     Args:
         members: the names of the nodes that run etcd.
-        lease_holders: for each of COMPONENTS, the node on which it is the leader.
+        lease_holders: for each of LEASE_COMPONENTS, the node on which it is the leader.
         leader: the node of etcd's leader.
         control_plane: the control-plane node that dies first. With a stacked etcd, it is `leader`.
     """
@@ -112,9 +114,9 @@ class FailoverSetup:
         return 2 * self.timers.etcd_timeout
 
     @property
-    def give_up_seconds(self) -> float:
+    def dead_member_seconds(self) -> float:
         """For how long API servers go on using a dead member of etcd."""
-        return GIVE_UP_SECONDS if self.has_external_etcd else 0
+        return DEAD_MEMBER_SECONDS if self.has_external_etcd else 0
 
 
 @scenario(control_planes=3, workers=2, endpoint=True)
@@ -143,19 +145,14 @@ def prepare(lab: Lab) -> FailoverSetup:
     """Run the drill's pods, choose the node to kill first, and measure the healthy cluster."""
     workload.run_hello(lab, replicas=2)
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
-    has_external_etcd = etcd.alone(members[0])
+    has_external_etcd = etcd.alone(members[0])  # whether the node runs only etcd
     # `folded("")` hides the block's log lines unless the user passes --verbose.
     with lab.folded(""):
-        lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
+        lease_holders = {
+            component: _find_lease_holder(lab, component) for component in LEASE_COMPONENTS
+        }
     agents = AgentsCheck(lab)
-    if agents.only_server:
-        lab.say(
-            f"all agents of the network plugin reach the API at {agents.only_server}, "
-            "so that node will die"
-        )
-    # Choose the control plane whose death hurts most: the only one that the agents use, the one
-    # that the API endpoint depends on, or else that of the active controller manager.
-    node = agents.only_server or lab.endpoint.aim(lease_holders[COMPONENTS[0]].node)
+    node = _choose_control_plane(lab, agents, lease_holders[CONTROLLER_MANAGER].node)
     if has_external_etcd:
         leader = lab.target(_find_etcd_leader(lab))
         control_plane = lab.target(Target(node, "control-plane node to kill"))
@@ -189,8 +186,10 @@ def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
         # detect a dead connection.
         setup.controllers.await_resumed(predicted=setup.controllers.NOTICED)
         recovery.await_requests(lab)
-    # Each killed node has its own (start, end). Take that of the first, which is etcd's leader.
-    one_member_down = lab.windows()[-len(setup.first_victims)]
+    # `lab.windows` has a (start, end) for each node that was killed so far. Of the latest victims,
+    # take the first, which is etcd's leader.
+    victim_count = len(setup.first_victims)
+    one_member_down = lab.windows()[-victim_count]
     await_healthy_control_plane(lab, setup.timers)
     return one_member_down
 
@@ -199,7 +198,7 @@ def kill_first_nodes(lab: Lab, setup: FailoverSetup) -> AbstractContextManager[N
     """Keep etcd's leader and a control plane dead for a block."""
     role = setup.leader.role
     if setup.has_external_etcd:
-        role = f"{BOTH_NODES} die together"
+        role = f"{EXTERNAL_ETCD_VICTIMS} die together"
         lab.say(f"etcd has nodes of its own, so {role}")
     return lab.fault(*map(KillNode, setup.first_victims), role=role)
 
@@ -237,22 +236,24 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
 def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: Window) -> None:
     """Limit the outages while one member of etcd was down, and write the drill's summary."""
     api_recovery = 0.0
-    for probe, seconds in (("api-read", 3), ("api-write", 6)):
-        limit = setup.give_up_seconds + seconds
+    for probe, seconds in OUTAGE_LIMIT_SECONDS.items():
+        limit = setup.dead_member_seconds + seconds
         recovery_limit = limit + KILL_SECONDS
-        probe_recovery = lab.require_recovery(probe, recovery_limit, between=during, when=ONE_DOWN)
+        probe_recovery = lab.require_recovery(
+            probe, recovery_limit, between=during, when=WHILE_ONE_MEMBER_IS_DOWN
+        )
         api_recovery = max(api_recovery, probe_recovery)
-        lab.require_downtime(probe, limit, between=during, when=ONE_DOWN)
-    lab.require_downtime("service", 2, between=during, when=ONE_DOWN)
+        lab.require_downtime(probe, limit, between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
+    lab.require_downtime("service", 2, between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
 
     controllers = setup.controllers
-    pod_recovery = controllers.require_connections(between=during, when=ONE_DOWN)
-    controllers.require_resumed(between=during, when=ONE_DOWN)
-    lab.summary = _sum_up(api_recovery, pod_recovery, setup)
+    pod_recovery = controllers.require_connections(between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
+    controllers.require_resumed(between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
+    lab.summary = _format_summary(api_recovery, pod_recovery, setup)
     controllers.require_ready_workers()
-    controllers.explain(DEAD_SERVER)
+    controllers.explain(DEAD_SERVER_EXPLANATION)
     if setup.has_external_etcd:
-        lab.note(DEAD_MEMBER)
+        lab.note(DEAD_MEMBER_EXPLANATION)
 
 
 def require_consistent_writes(lab: Lab, seconds_without_writes: float) -> None:
@@ -274,8 +275,10 @@ def negative_control(lab: Lab) -> None:
     one_member_down = lab.span()  # (start, end) of the last fault
     await_healthy_control_plane(lab, setup.timers)
     lab.verify()
-    node_number = setup.control_plane.node.rpartition("-")[2]
-    lab.require_downtime(f"cp-{node_number}", 3, between=one_member_down, when=ONE_DOWN)
+    _, _, node_number = setup.control_plane.node.rpartition("-")
+    lab.require_downtime(
+        f"cp-{node_number}", 3, between=one_member_down, when=WHILE_ONE_MEMBER_IS_DOWN
+    )
 
 
 def await_failover(lab: Lab, setup: FailoverSetup) -> None:
@@ -311,6 +314,22 @@ def await_healthy_control_plane(lab: Lab, timers: Timers) -> None:
         recovery.await_nodes(lab, within=100 + timers.takeover)
 
 
+def _choose_control_plane(lab: Lab, agents: AgentsCheck, manager_node: str) -> str:
+    """Return the control plane whose death hurts most.
+
+    That is the only one that the agents use, the one that the API endpoint depends on, or else
+    `manager_node`, which runs the active controller manager.
+    """
+    if agents.only_server:
+        lab.say(
+            f"all agents of the network plugin reach the API at {agents.only_server}, "
+            "so that node will die"
+        )
+        return agents.only_server
+    # `aim` returns its argument, unless the API endpoint depends on another control plane.
+    return lab.endpoint.aim(manager_node)
+
+
 def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> None:
     takeover = setup.timers.election_of(component).takeover
     dead_node = setup.control_plane.node
@@ -318,7 +337,7 @@ def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> N
         f"another {component} holds the lease",
         partial(lab.api.find_leader, component),
         lambda holder: (holder not in ("", dead_node), f"the holder is {holder or 'nobody'}"),
-        within=45 + setup.election_seconds + setup.give_up_seconds + takeover,
+        within=45 + setup.election_seconds + setup.dead_member_seconds + takeover,
         predicted=takeover,
     )
 
@@ -340,7 +359,7 @@ def _schedule_a_third_pod(lab: Lab, setup: FailoverSetup) -> None:
         lambda pods: checks.pods_running(pods, 3),
         within=45 + takeover,
         # Failed requests may cost the scheduler or the controller manager its lease.
-        predicted=setup.give_up_seconds + takeover + 3,
+        predicted=setup.dead_member_seconds + takeover + 3,
         every=1,
     )
 
@@ -382,14 +401,17 @@ def _has_stopped(silent_seconds: float) -> CheckResult:
     return silent_seconds >= 3, f"silent for {silent_seconds:.1f} s"
 
 
-def _sum_up(api_seconds: float, pod_seconds: float | None, setup: FailoverSetup) -> str:
+def _format_summary(api_seconds: float, pod_seconds: float | None, setup: FailoverSetup) -> str:
     """Return the report's summary: how soon the API was back for outside clients and for pods.
 
     `api_seconds` is 0 if no request failed. `pod_seconds` is None if it could not be measured.
     """
-    victims = BOTH_NODES if setup.has_external_etcd else "a node"
+    victims = EXTERNAL_ETCD_VICTIMS if setup.has_external_etcd else "a node"
     outcome = f"was back {api_seconds:.1f} s after" if api_seconds else "stayed up when"
-    from_pods = f" ({pod_seconds:.0f} s for calls from pods)" if pod_seconds else ""
-    if pod_seconds and not api_seconds:
+    if not pod_seconds:
+        from_pods = ""
+    elif api_seconds:
+        from_pods = f" ({pod_seconds:.0f} s for calls from pods)"
+    else:
         from_pods = f" (but for {pod_seconds:.0f} s, some calls from pods failed)"
     return f"the API {outcome} {victims} died{from_pods}, and no write was lost"

@@ -35,7 +35,8 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
     nodes = f"{client.node}, {server.node}"
     lab.assume_true("the pods are on different nodes", client.node != server.node, nodes)
     lab.baseline(seconds=5)
-    with lab.fault(broken) if broken else contextlib.nullcontext():
+    optional_fault = lab.fault(broken) if broken else contextlib.nullcontext()
+    with optional_fault:
         require_working_network(lab, client, server)
     lab.verify()
     lab.require_no_failure("service")

@@ -52,7 +52,7 @@ from kubedrill.api import (
 MISSING_IMAGE = "kubedrill.local/hello:2"
 LIST_MISSING_IMAGE = "crictl images | grep kubedrill.local/hello"
 # Path of the application's binary inside its image.
-PROGRAM = "/usr/local/bin/hello"
+HELLO_BINARY = "/usr/local/bin/hello"
 PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
 # Seconds until the pull fails. The kubelet resolves the name of the registry at once, and the
 # resolver takes this long to say that the name is unknown.
@@ -155,26 +155,10 @@ def roll_out_through_a_cache(lab: Lab, nodes: Sequence[Node], *, pointed: bool) 
             registry.serve(host, server, lab.say)
         _build_and_push(lab, upstream)
         if pointed:
-            hosts_file = f"{registry.CERTS}/{TEST_REGISTRY}/hosts.toml"
-            lab.command(f"cat {hosts_file}: {cache.url}     (on every node)")
-            # Configure containerd on each node to use the cache as a mirror of TEST_REGISTRY.
-            registry.point(nodes, TEST_REGISTRY, None, cache)
+            _configure_mirror(lab, nodes, cache)
         _require_image_only_upstream(lab, nodes, upstream, cache)
 
-        began_at = _start_rollout(lab, CACHED_IMAGE)
-        _await_rollout(
-            lab,
-            "the version that no node had is rolled out",
-            CACHED_IMAGE,
-            within=60,
-            predicted=2 * (1 + START_SECONDS),
-        )
-        seconds = lab.now() - began_at
-        lab.fact("pulled through the cluster's registry and rolled out", f"after {seconds:.1f} s")
-        catalog = _read_catalog(lab, cache)
-        lab.require(
-            "the cache has the image now", catalog == ["hello"], ", ".join(catalog) or "nothing"
-        )
+        _roll_out_cached_image(lab, cache)
         _require_pull_without_upstream(lab, nodes, host, upstream)
         _roll_back(lab, "the old version is back once more")
 
@@ -198,7 +182,7 @@ def _await_failed_pull(lab: Lab) -> PulledPod:
     pods = lab.expect(
         "the pod of the new version waits for its image",
         lambda: _list_pods(lab),
-        lambda pods: (any(is_stuck(pod) for pod in pods), _describe(pods)),
+        lambda pods: (any(is_stuck(pod) for pod in pods), _describe_pods(pods)),
         within=60,
         predicted=PULL_SECONDS,
     )
@@ -215,14 +199,16 @@ def _diagnose(lab: Lab, pod: PulledPod) -> None:
         _do_events_explain_pull,
         within=20,
     )
-    lab.require("the events name the image", MISSING_IMAGE in events, _one_line(events)[-200:])
+    lab.require(
+        "the events name the image", MISSING_IMAGE in events, _collapse_whitespace(events)[-200:]
+    )
     node = lab.node(pod.node)
     lab.command(f"{LIST_MISSING_IMAGE}; crictl pull {MISSING_IMAGE}     (on {pod.node})")
     pull = node.run(["crictl", "pull", MISSING_IMAGE], check=False, timeout=90)
     lab.require(
         "containerd on the node agrees: it does not have the image, and cannot pull it",
         pull.status != 0 and not _has_image(node, MISSING_IMAGE),
-        _one_line(pull.output)[-160:],
+        _collapse_whitespace(pull.output)[-160:],
     )
 
 
@@ -231,7 +217,7 @@ def _require_stalled_rollout(lab: Lab) -> list[PulledPod]:
     lab.expect(
         "the kubelet waits longer before each new pull (ImagePullBackOff)",
         lambda: _list_pods(lab),
-        _does_one_back_off,
+        _is_any_pod_backing_off,
         within=60,
         predicted=RECHECK_SECONDS,
     )
@@ -253,6 +239,13 @@ def _require_stalled_rollout(lab: Lab) -> list[PulledPod]:
     return serving_pods
 
 
+def _configure_mirror(lab: Lab, nodes: Sequence[Node], cache: Registry) -> None:
+    """Configure containerd on each node to use the cache as a mirror of TEST_REGISTRY."""
+    hosts_file = f"{registry.CERTS}/{TEST_REGISTRY}/hosts.toml"
+    lab.command(f"cat {hosts_file}: {cache.url}     (on every node)")
+    registry.point(nodes, TEST_REGISTRY, None, cache)
+
+
 def _require_image_only_upstream(
     lab: Lab, nodes: Sequence[Node], upstream: Registry, cache: Registry
 ) -> None:
@@ -262,6 +255,24 @@ def _require_image_only_upstream(
         "only the upstream registry has the image, no node and no cache",
         not copies and _read_catalog(lab, upstream) == ["hello"],
         ", ".join(copies) or "none",
+    )
+
+
+def _roll_out_cached_image(lab: Lab, cache: Registry) -> None:
+    """Roll out CACHED_IMAGE, and require that the cache has a copy afterwards."""
+    began_at = _start_rollout(lab, CACHED_IMAGE)
+    _await_rollout(
+        lab,
+        "the version that no node had is rolled out",
+        CACHED_IMAGE,
+        within=60,
+        predicted=2 * (1 + START_SECONDS),
+    )
+    seconds = lab.now() - began_at
+    lab.fact("pulled through the cluster's registry and rolled out", f"after {seconds:.1f} s")
+    catalog = _read_catalog(lab, cache)
+    lab.require(
+        "the cache has the image now", catalog == ["hello"], ", ".join(catalog) or "nothing"
     )
 
 
@@ -277,7 +288,7 @@ def _require_pull_without_upstream(
     lab.require(
         f"{node.name} pulls the image from the cache while the upstream registry is down",
         pull.status == 0 and _has_image(node, CACHED_IMAGE),
-        _one_line(pull.output)[-160:],
+        _collapse_whitespace(pull.output)[-160:],
     )
 
 
@@ -302,7 +313,7 @@ def _await_rollout(
     lab.expect(
         expectation,
         lambda: _list_pods(lab),
-        lambda pods: _do_all_run(pods, image),
+        lambda pods: _do_all_run_image(pods, image),
         within=within,
         predicted=predicted,
     )
@@ -350,7 +361,7 @@ def _build_archive(lab: Lab, pod: PulledPod, image: str, directory: Path) -> Pat
     binary.write_bytes(base64.b64decode(encoded_program))
     label = directory / "label"
     label.write_text(f"{image}\n")
-    contents = oci.Image(image, {PROGRAM: binary, "/label": label}, [PROGRAM])
+    contents = oci.Image(image, {HELLO_BINARY: binary, "/label": label}, [HELLO_BINARY])
     archive = directory / "hello.tar"
     oci.archive(contents, platform.machine(), archive)
     return archive
@@ -410,16 +421,16 @@ def _do_events_explain_pull(events: str) -> CheckResult:
     return MISSING_IMAGE in events and "ailed to" in events, events[-200:] or "no event yet"
 
 
-def _does_one_back_off(pods: Sequence[PulledPod]) -> CheckResult:
-    return any(pod.waiting_reason == "ImagePullBackOff" for pod in pods), _describe(pods)
+def _is_any_pod_backing_off(pods: Sequence[PulledPod]) -> CheckResult:
+    return any(pod.waiting_reason == "ImagePullBackOff" for pod in pods), _describe_pods(pods)
 
 
-def _do_all_run(pods: Sequence[PulledPod], image: str) -> CheckResult:
+def _do_all_run_image(pods: Sequence[PulledPod], image: str) -> CheckResult:
     are_ready = len(pods) == REPLICAS and all(pod.ready and pod.image == image for pod in pods)
-    return are_ready, _describe(pods)
+    return are_ready, _describe_pods(pods)
 
 
-def _describe(pods: Sequence[PulledPod]) -> str:
+def _describe_pods(pods: Sequence[PulledPod]) -> str:
     descriptions = []
     for pod in pods:
         readiness = "ready" if pod.ready else "not ready"
@@ -427,5 +438,5 @@ def _describe(pods: Sequence[PulledPod]) -> str:
     return ", ".join(descriptions) or "none"
 
 
-def _one_line(text: str) -> str:
+def _collapse_whitespace(text: str) -> str:
     return " ".join(text.split())

@@ -46,7 +46,7 @@ from kubedrill.api import (
     workload,
 )
 
-MANAGER = "kube-controller-manager"
+CONTROLLER_MANAGER = "kube-controller-manager"
 # Seconds from a change of a pod until kube-proxy on each node has followed it.
 PROXY_SECONDS = 5
 # Seconds for which the drill lets the outage last.
@@ -65,7 +65,9 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     Its negative control leaves the controller manager running.
     """
     timers = recovery.read_timers(lab)
-    stop_managers = [RemoveStaticPod(node, MANAGER) for node in names(lab.control_planes())]
+    stop_managers = [
+        RemoveStaticPod(node, CONTROLLER_MANAGER) for node in names(lab.control_planes())
+    ]
     # Stop before any change if the cluster's configuration would make that fault ineffective.
     require_no_clash(lab.cluster, *stop_managers)
     for worker in names(lab.workers()):
@@ -74,7 +76,8 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     lab.baseline(seconds=5)
 
     frozen_at, thawed_at = lose_all_endpoints(lab, timers)
-    second_freeze = freeze_under_a_watchdog(lab, timers, stop_managers if watchdog else [])
+    watchdog_faults = stop_managers if watchdog else []
+    second_freeze = freeze_under_a_watchdog(lab, timers, watchdog_faults)
 
     lab.verify()
     second_freeze_began_at, _ = second_freeze
@@ -84,11 +87,12 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
         between=(thawed_at, second_freeze_began_at),
         when="after the kubelets went on",
     )
-    when = "while the kubelets hang again"
     if watchdog:
         when = "while the controller manager is stopped"
+    else:
+        when = "while the kubelets hang again"
     lab.require_downtime("pod-service", at_most=0, between=second_freeze, when=when)
-    lab.summary = sum_up(lab, (frozen_at, thawed_at), recovery_seconds)
+    lab.summary = format_summary(lab, (frozen_at, thawed_at), recovery_seconds)
 
 
 def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
@@ -98,7 +102,7 @@ def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
         lab.expect(
             "no pod of hello counts as ready, although all of them serve",
             partial(lab.pods, "hello"),
-            _none_is_ready,
+            _is_no_pod_ready,
             within=2 * timers.not_ready + 20,
             predicted=timers.not_ready,
         )
@@ -120,17 +124,16 @@ def freeze_under_a_watchdog(
     """
     lab.say("again, but with the controller manager stopped, as Gardener's watchdog would")
     began_at = lab.now()
-    with contextlib.ExitStack() as watchdog:
+    with contextlib.ExitStack() as stack:
         if stop_managers:
-            watchdog.enter_context(lab.fault(*stop_managers, role="marks silent nodes"))
+            stack.enter_context(lab.fault(*stop_managers, role="marks silent nodes"))
         with freeze_kubelets(lab):
             seconds_to_outage = timers.node_grace + timers.node_monitor + PROXY_SECONDS
-            # `hold` multiplies by the slowness of the nodes, but Kubernetes' timers do not. Cancel
-            # that.
+            # `lab.hold` multiplies its seconds by `lab.cluster.slow`, the slowness of the nodes.
+            # Kubernetes' timers do not depend on that, so divide first.
             lab.hold(seconds_to_outage / lab.cluster.slow)
-        lab.hold(
-            seconds=2
-        )  # a kubelet that wakes may report its runtime as down, until its next check
+        # A kubelet that wakes may report its runtime as down, until its next check.
+        lab.hold(seconds=2)
         recovery.await_nodes(lab, within=60)
     have_leaders = partial(checks.led_since, since=time.time())
     lab.expect(
@@ -158,11 +161,11 @@ def await_recovery(lab: Lab) -> None:
     """Wait until all nodes and pods are ready, and requests have shown whether they succeed."""
     recovery.await_nodes(lab, within=60)
     workload.await_hello(lab, replicas=2)
-    lab.await_watched()
+    lab.await_watched()  # the pods of any Service that the user asked to measure
     recovery.await_requests(lab)
 
 
-def sum_up(lab: Lab, freeze: Window, recovery_seconds: float) -> str:
+def format_summary(lab: Lab, freeze: Window, recovery_seconds: float) -> str:
     """Return the report's summary: when the outage began and ended, and the watchdog's effect."""
     frozen_at, thawed_at = freeze
     outages = lab.figures("pod-service").windows
@@ -179,6 +182,6 @@ def sum_up(lab: Lab, freeze: Window, recovery_seconds: float) -> str:
     )
 
 
-def _none_is_ready(pods: Sequence[PodSnapshot]) -> CheckResult:
+def _is_no_pod_ready(pods: Sequence[PodSnapshot]) -> CheckResult:
     ready_pods = [pod.name for pod in pods if pod.ready]
     return not ready_pods, f"ready: {', '.join(ready_pods)}"

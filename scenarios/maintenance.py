@@ -15,7 +15,7 @@ from __future__ import annotations
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, Runbook, RunbookCheck, scenario, workload
 
 # Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
-WRITE_PAUSE_LIMIT = 6
+WRITE_PAUSE_LIMIT_SECONDS = 6
 # Seconds for which an evicted pod keeps serving, so that every kube-proxy stops using it first.
 LINGER_SECONDS = 10
 
@@ -44,7 +44,7 @@ def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
     # servers, because a single one is down whenever it restarts.
     has_spare_servers = len(lab.control_planes()) > 1
     if has_spare_servers:
-        check.require_limits({"api-write": WRITE_PAUSE_LIMIT, "pod-service": 0})
+        check.require_limits({"api-write": WRITE_PAUSE_LIMIT_SECONDS, "pod-service": 0})
     else:
         check.require_limits({"pod-service": 0})
     # Do not pass a runbook that skipped hosts or did nothing.

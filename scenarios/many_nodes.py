@@ -32,6 +32,7 @@ from kubedrill.api import (
     Lab,
     PodSnapshot,
     SilenceHollowNodes,
+    Timers,
     recovery,
     scenario,
     usage,
@@ -59,7 +60,7 @@ def many_nodes(lab: Lab, *, tolerate: int = TOLERATION_SECONDS) -> None:
     """
     node_count = len(lab.api.hollow())
     # All configured hollow nodes must exist, and most of them must survive the fault.
-    has_all_nodes = node_count == lab.cluster.spec.hollow > 2 * DEAD_NODE_COUNT
+    has_all_nodes = node_count == lab.cluster.spec.hollow and node_count > 2 * DEAD_NODE_COUNT
     lab.assume_true("the cluster has its hollow nodes", has_all_nodes, node_count)
     workload.run_hello(lab, replicas=1)
     lab.baseline(seconds=5)
@@ -80,7 +81,7 @@ def place_a_pod_per_node(lab: Lab, count: int, tolerate: int) -> Sequence[PodSna
     lab.command(
         f"kubectl --namespace {workload.NAMESPACE} create deployment many --replicas={count} ..."
     )
-    lab.apply(hollow_deployment(count, tolerate))
+    lab.apply(build_hollow_deployment(count, tolerate))
     pods = lab.expect(
         f"{count} pods are placed and run",
         lambda: lab.pods("many"),
@@ -118,18 +119,25 @@ def lose_some_nodes(lab: Lab, pods: Sequence[PodSnapshot], count: int, tolerate:
             every=1,
             predicted=timers.not_ready,
         )
-        # The prediction uses the drill's toleration, even if the negative control passes another.
-        eviction_seconds = (DEAD_NODE_COUNT - 1) / EVICTED_NODES_PER_SECOND
-        predicted_seconds = timers.not_ready + eviction_seconds + TOLERATION_SECONDS
-        limit = 2 * predicted_seconds
-        are_replaced = lab.require_seen(
-            f"the {lost_count} pods of {DEAD_NODE_COUNT} dead nodes are replaced on others "
-            f"within {limit:.0f} s ({predicted_seconds:.0f} s predicted)",
-            lambda: lab.pods("many"),
-            lambda pods: _are_ready_elsewhere(pods, dead_nodes, count),
-            within=limit,
-        )
-        lab.fact("pods replaced", f"{lost_count}" if are_replaced else "not all")
+        require_replaced_pods(lab, dead_nodes, timers, lost_count=lost_count, replicas=count)
+
+
+def require_replaced_pods(
+    lab: Lab, dead_nodes: Sequence[str], timers: Timers, *, lost_count: int, replicas: int
+) -> None:
+    """Require that the dead nodes' pods are replaced within twice the predicted time."""
+    # The prediction uses the drill's toleration, even if the negative control passes another.
+    eviction_seconds = (DEAD_NODE_COUNT - 1) / EVICTED_NODES_PER_SECOND
+    predicted_seconds = timers.not_ready + eviction_seconds + TOLERATION_SECONDS
+    limit = 2 * predicted_seconds
+    are_replaced = lab.require_seen(
+        f"the {lost_count} pods of {DEAD_NODE_COUNT} dead nodes are replaced on others "
+        f"within {limit:.0f} s ({predicted_seconds:.0f} s predicted)",
+        lambda: lab.pods("many"),
+        lambda pods: _are_ready_elsewhere(pods, dead_nodes, replicas),
+        within=limit,
+    )
+    lab.fact("pods replaced", f"{lost_count}" if are_replaced else "not all")
 
 
 def report_control_plane_size(lab: Lab) -> None:
@@ -147,7 +155,7 @@ def report_control_plane_size(lab: Lab) -> None:
         lab.fact("etcd's data", f"{data_mib:.0f} MiB")
 
 
-def hollow_deployment(count: int, tolerate: int) -> dict[str, Any]:
+def build_hollow_deployment(count: int, tolerate: int) -> dict[str, Any]:
     """Return a Deployment with one pod per hollow node."""
     deployment = workload.deployment("many", count, tolerate=tolerate, spread=False)
     pod_spec = deployment["spec"]["template"]["spec"]

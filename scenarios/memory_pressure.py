@@ -65,10 +65,15 @@ class Tenant(NamedTuple):
 # request. Among these, it takes the lowest priority first, and then the largest excess.
 # https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#pod-selection-for-kubelet-eviction
 TENANTS = (
-    Tenant("best-effort", 50, {}),
-    Tenant("burstable", 50, {"requests": {"memory": "30Mi"}}),
-    Tenant("burstable-important", 100, {"requests": {"memory": "20Mi"}}, is_important=True),
-    Tenant("guaranteed", 50, {"limits": {"memory": "80Mi", "cpu": "200m"}}),
+    Tenant("best-effort", used_mib=50, resources={}),
+    Tenant("burstable", used_mib=50, resources={"requests": {"memory": "30Mi"}}),
+    Tenant(
+        "burstable-important",
+        used_mib=100,
+        resources={"requests": {"memory": "20Mi"}},
+        is_important=True,
+    ),
+    Tenant("guaranteed", used_mib=50, resources={"limits": {"memory": "80Mi", "cpu": "200m"}}),
 )
 
 
@@ -112,7 +117,9 @@ def choose_worker(lab: Lab) -> str:
         bool(limited_workers),
         ", ".join(limited_workers) or "none has `memory` in the configuration",
     )
-    victim = lab.target(lab.aim(limited_workers) or Target(limited_workers[-1], "has a size"))
+    watched_worker = lab.aim(limited_workers)
+    # `lab.target` records the chosen node, and the reason for the choice, in the report.
+    victim = lab.target(watched_worker or Target(limited_workers[-1], "has a size"))
     bystanders.assume_drainable(lab, victim.node)
     return victim.node
 
@@ -127,7 +134,7 @@ def run_tenants(lab: Lab, node: str, *, priority: bool) -> None:
     }
     # The PriorityClass is needed only while the pods are created; they keep their priority.
     with lab.fault(Objects(to_yaml([priority_class])), role="a PriorityClass for a new pod"):
-        lab.apply(*(_pod(tenant, node, priority=priority) for tenant in TENANTS))
+        lab.apply(*(_build_tenant_pod(tenant, node, priority=priority) for tenant in TENANTS))
     lab.assume(
         f"four pods hold memory on {node}",
         lambda: lab.pods("tenant"),
@@ -135,7 +142,7 @@ def run_tenants(lab: Lab, node: str, *, priority: bool) -> None:
     )
     lab.assume(
         "the kubelet has measured their memory, by which it ranks them",
-        lambda: _list_unmeasured(lab, node),
+        lambda: _list_unmeasured_tenants(lab, node),
         lambda unmeasured: (not unmeasured, ", ".join(unmeasured) or "all four"),
     )
 
@@ -155,7 +162,7 @@ def fill_the_memory(lab: Lab, node: str) -> list[str]:
         lab.command(f"journalctl --unit kubelet --grep '{EVICTION_MESSAGE}'     (on {node})")
         return lab.expect(
             "the kubelet has evicted all four pods",
-            lambda: _list_evicted(lab, node, since),
+            lambda: _list_evicted_tenants(lab, node, since),
             lambda evicted: (len(evicted) == len(TENANTS), ", ".join(evicted) or "none"),
             within=180,
             every=1,
@@ -173,7 +180,7 @@ def await_end_of_pressure(lab: Lab, node: str) -> None:
     lab.await_watched()
 
 
-def _pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
+def _build_tenant_pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
     """Return the manifest of a tenant: a pod of `hello` that allocates `used_mib` of memory."""
     deployment = workload.deployment("tenant", replicas=1, spread=False, linger="0s", grace=1)
     pod = deployment["spec"]["template"]
@@ -187,7 +194,7 @@ def _pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Pod", **pod}
 
 
-def _list_unmeasured(lab: Lab, node: str) -> list[str]:
+def _list_unmeasured_tenants(lab: Lab, node: str) -> list[str]:
     """Return the tenants whose full memory use the kubelet has not measured yet.
 
     The kubelet measures each pod every 10 to 15 s.
@@ -202,13 +209,14 @@ def _list_unmeasured(lab: Lab, node: str) -> list[str]:
     ]
 
 
-def _list_evicted(lab: Lab, node: str, since: str) -> list[str]:
+def _list_evicted_tenants(lab: Lab, node: str, since: str) -> list[str]:
     """Return the tenants that the kubelet has evicted, in order.
 
     This reads the kubelet's log, since the API does not tell an eviction from a kill or an exit.
     """
     command = ["journalctl", "--unit=kubelet", f"--since={since}", "--output=cat"]
     log = lab.node(node).run(command, show=False).stdout
+    # A line of the log ends with: "... pod is evicted successfully" pod="NAMESPACE/NAME"
     evicted_names = re.findall(f'{EVICTION_MESSAGE}" pod="{lab.namespace}/([^"]+)"', log)
     tenant_names = {tenant.name for tenant in TENANTS}
     return [name for name in dict.fromkeys(evicted_names) if name in tenant_names]

@@ -19,7 +19,7 @@ from typing import Any
 
 from kubedrill.api import CheckResult, Lab, Result, scenario, workload
 
-DENY_ALL = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
+DENY_ALL_SPEC = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
 REQUEST_HELLO = "curl -sS -m 2 -o /dev/null http://hello/healthz"
 # CoreDNS is in another namespace, so only the client's egress policy can block this query.
 DNS_QUERY = ["dig", "+time=2", "+tries=1", "+search", "kubernetes.default.svc"]
@@ -40,7 +40,7 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
     lab.baseline(seconds=3)
 
     if forbidden:
-        lab.apply(_policy("deny-all", DENY_ALL))
+        lab.apply(_build_policy("deny-all", DENY_ALL_SPEC))
         for client, pod in client_pods.items():
             await_outcome(lab, client, pod, has_response=False)
     dig_status = query_from_a_new_pod(lab)
@@ -97,25 +97,20 @@ def allow_dns_and_the_friend(lab: Lab) -> None:
     """Let all pods send DNS queries, and let the friend reach hello."""
     dns_port = {"port": 53, "protocol": "UDP"}
     lab.apply(
-        _policy("names", {"podSelector": {}, "egress": [{"ports": [dns_port]}]}),
-        _policy("to-hello", {**_select("friend"), "egress": [{"to": [_select("hello")]}]}),
-        _policy("from-friend", {**_select("hello"), "ingress": [{"from": [_select("friend")]}]}),
+        _build_policy("names", {"podSelector": {}, "egress": [{"ports": [dns_port]}]}),
+        _build_policy(
+            "to-hello", {**_select_pods("friend"), "egress": [{"to": [_select_pods("hello")]}]}
+        ),
+        _build_policy(
+            "from-friend",
+            {**_select_pods("hello"), "ingress": [{"from": [_select_pods("friend")]}]},
+        ),
     )
 
 
 def query_from_a_new_pod(lab: Lab) -> int:
     """Run a pod that sends a DNS request as soon as it starts. Return the exit status of dig."""
-    # Build a Deployment only to get the name of the image, which includes dig.
-    (hello,) = workload.deployment("newcomer", replicas=1)["spec"]["template"]["spec"]["containers"]
-    container = {
-        "name": "dig",
-        "image": hello["image"],
-        "imagePullPolicy": "IfNotPresent",
-        "command": DNS_QUERY,
-    }
-    metadata = {"name": "newcomer", "namespace": workload.NAMESPACE}
-    spec = {"restartPolicy": "Never", "containers": [container]}
-    lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    lab.apply(_build_dig_pod())
     exit_code = "jsonpath={.status.containerStatuses[0].state.terminated.exitCode}"
     get_pod = ("--namespace", workload.NAMESPACE, "get", "pod", "newcomer")
     result = lab.expect(
@@ -127,7 +122,23 @@ def query_from_a_new_pod(lab: Lab) -> int:
     return int(result.stdout)
 
 
-def _policy(name: str, spec: dict[str, Any]) -> dict[str, Any]:
+def _build_dig_pod() -> dict[str, Any]:
+    """Return the pod `newcomer`, which sends one DNS query and exits."""
+    # Build a Deployment only to get the name of the image, which includes dig.
+    deployment = workload.deployment("newcomer", replicas=1)
+    (hello,) = deployment["spec"]["template"]["spec"]["containers"]
+    container = {
+        "name": "dig",
+        "image": hello["image"],
+        "imagePullPolicy": "IfNotPresent",
+        "command": DNS_QUERY,
+    }
+    metadata = {"name": "newcomer", "namespace": workload.NAMESPACE}
+    spec = {"restartPolicy": "Never", "containers": [container]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+
+def _build_policy(name: str, spec: dict[str, Any]) -> dict[str, Any]:
     """Return a NetworkPolicy. Unless `spec` sets policyTypes, they follow from its rules."""
     kinds = [kind for kind in ("Ingress", "Egress") if kind.lower() in spec]
     return {
@@ -138,5 +149,5 @@ def _policy(name: str, spec: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _select(app: str) -> dict[str, Any]:
+def _select_pods(app: str) -> dict[str, Any]:
     return {"podSelector": {"matchLabels": {"app": app}}}

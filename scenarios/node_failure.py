@@ -56,8 +56,8 @@ TOLERATION_SECONDS = 5
 # Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
 PROXY_SECONDS = 5
 # Flags for the controller manager, if a new cluster is created for the drill.
-TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
-DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
+SHORT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
+DEFAULT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
 # Parts of the run for which limits hold, as the report names them.
 UNTIL_REPLACED = "from the kill until the pods are replaced"
 WHILE_DEAD = "while the node is dead"
@@ -81,7 +81,7 @@ class NodeFailureSetup:
     announces_address: bool
 
 
-@scenario(workers=2, shared=True, extraArgs=TUNED, prefers=["extraArgs"])
+@scenario(workers=2, shared=True, extraArgs=SHORT_GRACE_FLAGS, prefers=["extraArgs"])
 def node_failure(lab: Lab) -> None:
     """Kill a worker; its pods must be replaced on another node in the time that the
     settings predict.
@@ -89,7 +89,7 @@ def node_failure(lab: Lab) -> None:
     run(lab, tolerate=TOLERATION_SECONDS)
 
 
-@scenario(workers=2, slow=True, extraArgs=DEFAULTS, prefers=["extraArgs"])
+@scenario(workers=2, slow=True, extraArgs=DEFAULT_GRACE_FLAGS, prefers=["extraArgs"])
 def node_failure_default(lab: Lab) -> None:
     """Kill a worker of a cluster with Kubernetes' defaults:
     replacing its pods takes about six minutes.
@@ -127,20 +127,13 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
     )
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
 
-    # Prefer a pod on one of `workers`. In a cluster that kubedrill did not create, a pod may also
-    # run on a node that the drill cannot kill.
-    node_of_pod = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
     # With MetalLB, give the Service an address, and get the node that announces it; else None.
     announcer = None if watched_worker else workload.announce_hello(lab)
-    worker_with_pod = Target(node_of_pod, "runs a pod of hello", "kubectl get pods")
-    victim = lab.target(watched_worker or announcer or worker_with_pod)
+    preferred_worker = watched_worker or announcer
+    victim = lab.target(preferred_worker or _find_worker_with_pod(pods, workers))
     # The node stays down until its pods are evicted and replaced, and then has to boot.
     bystanders.assume_killable(lab, victim.node, seconds=toleration + 60)
-    if all(pod.node != victim.node for pod in pods):
-        lab.note(
-            f"{victim.node} takes no pod of hello, "
-            "so the drill does not show how fast pods are replaced"
-        )
+    _note_missing_pod(lab, victim.node, pods)
 
     survivor = next((worker for worker in workers if worker != victim.node), "")
     # `dense` keeps the request rate high, to tell random failures from an outage.
@@ -193,6 +186,7 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
         probe, at_most=5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True
     )
     recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
+    # `lab.span` is the `Window` of the last fault.
     recovery_seconds = lab.require_recovery(
         "pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD
     )
@@ -204,7 +198,7 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
         timers.not_ready + timers.heartbeat / 2 + timers.node_monitor + setup.toleration + 15
     )
     lab.require_within("the pods were replaced", killed_at, replaced_at, replacement_limit)
-    lab.summary = _sum_up(recovery_seconds, replaced_at - killed_at)
+    lab.summary = _format_summary(recovery_seconds, replaced_at - killed_at)
     _note_dead_node_port(lab)
 
 
@@ -216,6 +210,23 @@ def _say_prediction(lab: Lab, timers: Timers, toleration: float) -> None:
         f"{timers.not_ready:g} s after the kill, eviction {toleration:g} s later"
     )
     recovery.say_own_toleration(lab, timers, toleration)
+
+
+def _find_worker_with_pod(pods: Sequence[PodSnapshot], workers: Sequence[str]) -> Target:
+    """Return the node of a pod, preferably one of `workers`.
+
+    In a cluster that kubedrill did not create, a pod may run on a node that the drill cannot kill.
+    """
+    node = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
+    return Target(node, "runs a pod of hello", "kubectl get pods")
+
+
+def _note_missing_pod(lab: Lab, node: str, pods: Sequence[PodSnapshot]) -> None:
+    """Add a note to the report if none of the pods is on the node that will die."""
+    if all(pod.node != node for pod in pods):
+        lab.note(
+            f"{node} takes no pod of hello, so the drill does not show how fast pods are replaced"
+        )
 
 
 def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
@@ -243,7 +254,10 @@ def _await_replacement(lab: Lab, setup: NodeFailureSetup) -> None:
     lab.expect(
         f"the pods on {node} are evicted: marked for deletion",
         lambda: lab.pods("hello"),
-        lambda pods: (all(pod.deleting for pod in pods if pod.node == node), _locate(pods)),
+        lambda pods: (
+            all(pod.deleting for pod in pods if pod.node == node),
+            _describe_placement(pods),
+        ),
         within=setup.toleration + 30,
         predicted=seconds_to_eviction,
     )
@@ -266,7 +280,7 @@ def _require_address_moved(lab: Lab, until_replaced: Window, recovery_limit: flo
     )
 
 
-def _sum_up(recovery_seconds: float, replacement_seconds: float) -> str:
+def _format_summary(recovery_seconds: float, replacement_seconds: float) -> str:
     outcome = f"recovered in {recovery_seconds:.1f} s" if recovery_seconds else "lost no request"
     return (
         f"a worker died; the drill's Service {outcome}, "
@@ -280,8 +294,10 @@ def _note_dead_node_port(lab: Lab) -> None:
     The probe `service` calls each worker in turn, the dead one too, as a client without health
     checks does.
     """
+    if not lab.has_probe("service"):
+        return
     # The probe's recovery after the kill. Its `seconds` is None if it did not recover in time.
-    after_kill = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
+    after_kill = lab.figures("service").recoveries[0]
     if after_kill and after_kill.seconds is None:
         failed = f"{after_kill.failed} of {after_kill.samples} requests"
         lab.note(f"the dead worker's node port failed until the undo ({failed} to all workers)")
@@ -302,12 +318,13 @@ def _are_ready_elsewhere(pods: Sequence[PodSnapshot], node: str, wanted_count: i
     ready_count = sum(pod.ready and not pod.deleting and pod.node != node for pod in pods)
     return (
         ready_count >= wanted_count,
-        f"{ready_count} of {wanted_count} ready elsewhere ({_locate(pods)})",
+        f"{ready_count} of {wanted_count} ready elsewhere ({_describe_placement(pods)})",
     )
 
 
-def _locate(pods: Sequence[PodSnapshot]) -> str:
-    return ", ".join(
-        f"{pod.name} on {pod.node or 'no node'}{' terminating' if pod.deleting else ''}"
-        for pod in pods
-    )
+def _describe_placement(pods: Sequence[PodSnapshot]) -> str:
+    descriptions = []
+    for pod in pods:
+        suffix = " terminating" if pod.deleting else ""
+        descriptions.append(f"{pod.name} on {pod.node or 'no node'}{suffix}")
+    return ", ".join(descriptions)

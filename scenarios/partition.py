@@ -53,18 +53,18 @@ from kubedrill.api import (
 TCP_WINDOW_SECONDS = 1
 # Seconds until TCP first retransmits data that was lost in a cut. Each further wait is twice as
 # long (RFC 6298, 5.5). Everything that etcd sends after the cut queues behind that data.
-FIRST_RETRANSMISSION = 0.21
+FIRST_RETRANSMISSION_SECONDS = 0.21
 # Seconds until a cut-off API server closes its watches. Its etcd reports the loss of the leader
 # after about 5 s, and the API server then retries for 30 s (MaxInternalErrorRetryDuration in
 # k8s.io/apiserver/pkg/storage/cacher).
-WATCHES_END = 35
+WATCHES_END_SECONDS = 35
 # Seconds until the load balancer drops a cut-off API server: 2 s to its next check, and two checks
 # that each wait 2 s for etcd.
 BALANCER_SECONDS = 6.5
 WRITES_PER_CUT = 3
 PEER_PORT = 2380
 # Explanation for the report: why watches saw a longer outage than other clients.
-STALE_SERVER = (
+STALE_SERVER_EXPLANATION = (
     "a cut-off API server responds to their pings, but reports no change until it gives up on etcd"
 )
 # Beginnings of the names of ConfigMaps that are written during a cut, and before it.
@@ -73,7 +73,7 @@ UNCUT_PREFIX = "uncut-"
 # Matches kubectl errors after which the write may or may not have happened: the request timed out,
 # or the API server got no response from etcd.
 UNKNOWN_OUTCOME = re.compile(r"Timeout|timed out|deadline exceeded|connection|EOF", re.IGNORECASE)
-CUTS: dict[Direction, str] = {
+CUT_DESCRIPTIONS: dict[Direction, str] = {
     "both": "neither side hears the other",
     "out": "the leader hears the others, and they do not hear it",
     "in": "the others hear the leader, and it does not hear them",
@@ -127,8 +127,30 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
     lab.baseline(seconds=8)
     timers = recovery.read_timers(lab)
 
+    cuts = play_all_cuts(lab, controllers, timers, healed=healed, minority=minority)
+    lab.hold(seconds=3)
+    stored_writes = {
+        node.name: lab.read(partial(_list_minority_writes, node)) for node in lab.control_planes()
+    }
+
+    lab.verify()
+    writes_during_cuts = []
+    for cut in cuts:
+        writes_during_cuts += cut.writes_during
+    require_acknowledged_before_cuts(lab, [cut.write_before for cut in cuts])
+    require_none_acknowledged(lab, writes_during_cuts)
+    require_consistent_late_writes(lab, writes_during_cuts, stored_writes)
+    require_quick_failovers(lab, controllers, cuts)
+    lab.require_writes()
+    lab.require_linearizable()
+
+
+def play_all_cuts(
+    lab: Lab, controllers: ControllerProbes, timers: Timers, *, healed: bool, minority: bool
+) -> list[PlayedCut]:
+    """Cut the leader off in each direction, and let the cluster recover after each cut."""
     cuts: list[PlayedCut] = []
-    for direction in CUTS:
+    for direction in CUT_DESCRIPTIONS:
         # Only the first cut is long, which is enough to see watches resume during a cut. Long cuts
         # are costly: after a cut of 27 s, TCP retransmits etcd's data only at 53 s, and watches get
         # no events until then.
@@ -138,19 +160,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         )
         cuts.append(cut)
         await_healthy_cluster(lab)
-    lab.hold(seconds=3)
-    stored_writes = {
-        node.name: lab.read(partial(_list_minority_writes, node)) for node in lab.control_planes()
-    }
-
-    lab.verify()
-    writes_during_cuts = [write for cut in cuts for write in cut.writes_during]
-    require_acknowledged_before_cuts(lab, [cut.write_before for cut in cuts])
-    require_none_acknowledged(lab, writes_during_cuts)
-    require_consistent_late_writes(lab, writes_during_cuts, stored_writes)
-    require_quick_failovers(lab, controllers, cuts)
-    lab.require_writes()
-    lab.require_linearizable()
+    return cuts
 
 
 def cut_the_leader_off(
@@ -168,7 +178,7 @@ def cut_the_leader_off(
     With `is_long`, the cut lasts until watches have resumed. `healed` and `minority` are as in
     `partition`.
     """
-    description = CUTS[direction]
+    description = CUT_DESCRIPTIONS[direction]
     controllers.await_watches()
     leader = lab.target(lab.read(lambda: targets.etcd_leader(lab.cluster)))
     followers = [node.name for node in lab.control_planes() if node.name != leader.node]
@@ -188,10 +198,7 @@ def cut_the_leader_off(
         ]
         _require_only_stale_reads(lab, lab.node(leader.node))
         if is_long:
-            controllers.await_resumed(predicted=WATCHES_END)
-            # Watches may resume early, before new connections from pods have recovered.
-            lab.hold(max(0, round(cut_at + WATCHES_END - lab.now())))
-            recovery.await_requests(lab)
+            _await_resumed_watches(lab, controllers, cut_at)
     window = lab.span()  # (start, end) of the fault
     return PlayedCut(description, window, write_before, writes_during)
 
@@ -288,7 +295,7 @@ def require_quick_failovers(
     controllers.require_connections(between=long_cut.window, when=long_cut.description)
     lab.require_downtime("service", at_most=1)
     controllers.require_ready_workers()
-    controllers.explain(STALE_SERVER)
+    controllers.explain(STALE_SERVER_EXPLANATION)
 
 
 def _await_new_leader(
@@ -311,6 +318,15 @@ def _await_new_leader(
         within=30,
         predicted=timers.etcd_election + 1,
     )
+
+
+def _await_resumed_watches(lab: Lab, controllers: ControllerProbes, cut_at: float) -> None:
+    """Wait during a cut until watches work again, and at least until the old ones have ended."""
+    controllers.await_resumed(predicted=WATCHES_END_SECONDS)
+    # Watches may resume early, before new connections from pods have recovered.
+    seconds_left = round(cut_at + WATCHES_END_SECONDS - lab.now())
+    lab.hold(max(0, seconds_left))
+    recovery.await_requests(lab)
 
 
 def _try_write(lab: Lab, node: Node, name: str) -> WriteAttempt:
@@ -369,9 +385,9 @@ def _require_only_stale_reads(lab: Lab, node: Node) -> None:
 
 def _predict_retransmission(*, cut_seconds: float) -> float:
     """Return the seconds from the end of a cut until TCP next repeats the data that it lost."""
-    repeated_at = FIRST_RETRANSMISSION  # seconds since the cut began
+    repeated_at = FIRST_RETRANSMISSION_SECONDS  # seconds since the cut began
     while repeated_at < cut_seconds:
-        repeated_at = 2 * repeated_at + FIRST_RETRANSMISSION
+        repeated_at = 2 * repeated_at + FIRST_RETRANSMISSION_SECONDS
     return repeated_at - cut_seconds
 
 

@@ -36,8 +36,8 @@ def run(lab: Lab, fault: Fault) -> None:
     Its fault is an argument, so that the negative control can leave out the undo.
     """
     client, server = workload.run_hello(lab, replicas=2)
-    is_reachable = _request(lab, client, server).status == 0
-    lab.assume_true("pod reaches pod before the fault", is_reachable, _curl(server))
+    is_reachable = _send_request(lab, client, server).status == 0
+    lab.assume_true("pod reaches pod before the fault", is_reachable, _build_curl_command(server))
     lab.baseline(seconds=5, inside=client.node)
 
     with lab.fault(fault):
@@ -55,7 +55,7 @@ def await_lost_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> No
     """Wait until a request from one pod to the other fails."""
     lab.expect(
         "pod no longer reaches pod",
-        lambda: _request(lab, client, server),
+        lambda: _send_request(lab, client, server),
         lambda result: (result.status != 0, f"status {result.status}"),
         within=15,
         predicted=1,
@@ -82,7 +82,7 @@ def diagnose(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
     if lab.cluster.spec.has_flannel:
         show_counters = ["ip", "-s", "link", "show", "flannel.1"]
         sent_before = _parse_sent_packets(node.run(show_counters, check=False).stdout)
-        _request(lab, client, server)
+        _send_request(lab, client, server)
         sent_after = _parse_sent_packets(node.run(show_counters, check=False).stdout)
         lab.say(
             "2. does a packet leave through VXLAN? "
@@ -105,7 +105,7 @@ def await_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
     """Wait until a request from one pod to the other succeeds."""
     lab.expect(
         "pod reaches pod again",
-        lambda: _request(lab, client, server),
+        lambda: _send_request(lab, client, server),
         lambda result: (result.status == 0, f"status {result.status}"),
         within=30,
         predicted=1,
@@ -123,12 +123,12 @@ def require_failed_requests(lab: Lab) -> None:
     )
 
 
-def _curl(server: PodSnapshot) -> str:
+def _build_curl_command(server: PodSnapshot) -> str:
     return f"curl -sS -m 2 -o /dev/null http://{server.ip}:{workload.PORT}/healthz"
 
 
-def _request(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> Result:
-    return lab.in_pod(client.name, _curl(server), check=False)
+def _send_request(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> Result:
+    return lab.in_pod(client.name, _build_curl_command(server), check=False)
 
 
 def _parse_sent_packets(text: str) -> int:

@@ -24,6 +24,7 @@ from __future__ import annotations
 
 import contextlib
 import time
+from collections.abc import Sequence
 
 from kubedrill.api import (
     Drain,
@@ -40,7 +41,7 @@ from kubedrill.api import (
 )
 
 # Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
-WRITE_PAUSE_LIMIT = 6
+WRITE_PAUSE_LIMIT_SECONDS = 6
 # Seconds for which an evicted pod keeps serving, so that every kube-proxy stops using it first.
 LINGER_SECONDS = 10
 
@@ -57,10 +58,7 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     etcd_nodes = [node for node in lab.cluster.nodes if node.role == "etcd"]
     for node in (*planes, *workers):
         bystanders.assume_drainable(lab, node.name)
-    lab.apply(workload.budget("hello", at_least=1))
-    workload.run_hello(lab, replicas=2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
-    # Tell the evaluation for how long an evicted pod is known to keep serving.
-    lab.probe_limits.linger = LINGER_SECONDS
+    run_pods(lab)
     # Send a request only every 0.5 s. Booting nodes use all cores, and requests that wait for CPU
     # time would look like an outage.
     lab.baseline(seconds=5, inside=planes[-1].name, every=0.5)
@@ -68,11 +66,7 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     lab.monitor.end("service")
 
     if awaits_etcd:
-        for node in (*etcd_nodes, *planes, *workers):
-            # Before the probe pod's own node reboots, move the pod to a node that is done.
-            if node.name == lab.monitor.pod_node:
-                lab.monitor.move_pod(planes[0].name)
-            reboot(lab, node)
+        reboot_in_turn(lab, [*etcd_nodes, *planes, *workers], first_plane=planes[0].name)
     else:
         reboot_hastily(lab, planes[0], planes[1])
     lab.await_watched()  # the pods of any Service that the user asked to measure
@@ -80,15 +74,32 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
 
     lab.verify()
     recovery.require_quorum(lab)
-    lab.require_downtime("api-write", WRITE_PAUSE_LIMIT)
+    lab.require_downtime("api-write", WRITE_PAUSE_LIMIT_SECONDS)
     lab.require_no_failure("pod-service")
     lab.require_writes()
-    lab.summary = sum_up(lab, len(etcd_nodes) + len(planes) + len(workers))
+    lab.summary = format_summary(lab, len(etcd_nodes) + len(planes) + len(workers))
+
+
+def run_pods(lab: Lab) -> None:
+    """Run hello with a PodDisruptionBudget, and with pods that keep serving after an eviction."""
+    lab.apply(workload.budget("hello", at_least=1))
+    workload.run_hello(lab, replicas=2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
+    # Tell the evaluation for how long an evicted pod is known to keep serving.
+    lab.probe_limits.linger = LINGER_SECONDS
+
+
+def reboot_in_turn(lab: Lab, nodes: Sequence[Node], *, first_plane: str) -> None:
+    """Reboot one node after another. `first_plane` is the first control plane among them."""
+    for node in nodes:
+        # Before the probe pod's own node reboots, move the pod to a node that is done.
+        if node.name == lab.monitor.pod_node:
+            lab.monitor.move_pod(first_plane)
+        reboot(lab, node)
 
 
 def reboot(lab: Lab, node: Node) -> None:
     """Drain a node, reboot it, and uncordon it once it works again."""
-    with drain(lab, node):
+    with keep_drained(lab, node):
         with lab.fault(StopNode(node.name), role="reboots"):
             lab.hold(lab.cluster.spec.reboot_seconds)
             boot_timestamp = time.time()
@@ -105,19 +116,19 @@ def reboot_hastily(lab: Lab, first: Node, second: Node) -> None:
 
     A node that is down shows Ready for the whole grace period.
     """
-    with drain(lab, first), lab.fault(StopNode(first.name), role="reboots"):
+    with keep_drained(lab, first), lab.fault(StopNode(first.name), role="reboots"):
         lab.expect(
             f"{first.name} shows Ready",
             lab.api.nodes,
             lambda nodes: checks.nodes_ready(nodes, [first.name]),
             within=30,
         )
-        with drain(lab, second), lab.fault(StopNode(second.name), role="reboots"):
+        with keep_drained(lab, second), lab.fault(StopNode(second.name), role="reboots"):
             lab.hold(lab.cluster.spec.reboot_seconds)
     await_control_plane(lab)
 
 
-def drain(lab: Lab, node: Node) -> contextlib.AbstractContextManager[None]:
+def keep_drained(lab: Lab, node: Node) -> contextlib.AbstractContextManager[None]:
     """Keep a node drained for a `with` block. An external etcd node has nothing to drain."""
     if node.role == "etcd":
         return contextlib.nullcontext()
@@ -148,7 +159,7 @@ def await_system_pods(lab: Lab, node: Node, boot_timestamp: float) -> None:
     )
 
 
-def sum_up(lab: Lab, node_count: int) -> str:
+def format_summary(lab: Lab, node_count: int) -> str:
     """Return the report's summary of what clients saw during all reboots."""
     pause = lab.figures("api-write").longest
     writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"

@@ -45,7 +45,9 @@ from kubedrill.api import (
     workload,
 )
 
+# The number of control planes, and of workers, to which the cluster grows.
 FULL_SIZE = 3
+REPLICAS = 2 * FULL_SIZE
 # Node port of the Service that is created at the end.
 NEW_NODE_PORT = workload.NODE_PORT + 1
 BALANCER_PROBE = "api-balancer"
@@ -54,7 +56,7 @@ BALANCER_PROBE = "api-balancer"
 CUT_OFF_SECONDS = 3
 # Seconds between two requests of a probe. Six nodes run on your machine in the end, and leave few
 # cores for sampling.
-PROBE_INTERVAL = 0.2
+PROBE_INTERVAL_SECONDS = 0.2
 # Predicted seconds. A worker boots and joins. A control plane also waits for its member of etcd.
 # The first additional control plane brings the load balancer. A node that leaves is drained, and
 # its pods take time to terminate.
@@ -62,116 +64,6 @@ ADD_WORKER_SECONDS = 6
 ADD_PLANE_SECONDS = 25
 ADD_BALANCER_SECONDS = 15
 REMOVE_NODE_SECONDS = 10
-
-
-class _Resizer:
-    """Adds and removes nodes like `invoke add-node` and `remove-node`, and updates `lab.cluster`.
-
-    `drained` and `balanced` are as in `scale`.
-
-    Attributes:
-        planes_leave_at: when the removal of the first control plane began; None until then.
-        balancer_unused_at: when clients were switched away from the load balancer before its
-            removal; None until then.
-    """
-
-    def __init__(self, lab: Lab, *, drained: bool, balanced: bool) -> None:
-        self._lab = lab
-        self._old_spec = lab.cluster.spec
-        self._drained = drained
-        self._balanced = balanced
-        self._platform = cluster.local_platform(Console())
-        self._console = Console()
-        self.planes_leave_at: float | None = None
-        self.balancer_unused_at: float | None = None
-
-    def add_worker(self) -> None:
-        """Add a worker, and wait until it is Ready."""
-        self._add_node(control_plane=False)
-        self._await_ready(self._lab.workers()[-1].name, ADD_WORKER_SECONDS)
-
-    def add_control_plane(self) -> None:
-        """Add a control plane, and wait until it is Ready. Probe a new load balancer."""
-        lab = self._lab
-        brings_balancer = len(lab.control_planes()) == 1
-        self._add_node(control_plane=True)
-        predicted = ADD_PLANE_SECONDS
-        if brings_balancer:
-            title = (
-                "API read through the load balancer while there is one, each on a new connection"
-            )
-            lab.monitor.add(BALANCER_PROBE, title, lab.cluster.server)
-            predicted += ADD_BALANCER_SECONDS
-        self._await_ready(lab.control_planes()[-1].name, predicted)
-
-    def shrink_back(self) -> None:
-        """Shrink the cluster to its original size, even after a failure.
-
-        The cluster is read again first (`cluster.attach`), because after a failure `lab.cluster`
-        may not list all nodes.
-        """
-        lab = self._lab
-        name = self._old_spec.name
-        old_size = (self._old_spec.control_planes, self._old_spec.workers)
-        lab.cluster = cluster.attach(self._platform.provider, name)
-        # `surplus` names the next node to remove, such as 'worker-3', or returns ''.
-        while short_name := whole_cluster.surplus(lab.cluster.spec, *old_size):
-            self._remove_node(short_name)
-        # If a failure left a load balancer without a second control plane, remove it, too.
-        whole_cluster.shrink(self._platform, name, *old_size, self._console)
-        lab.cluster = cluster.attach(self._platform.provider, name)
-
-    def _add_node(self, *, control_plane: bool) -> None:
-        lab = self._lab
-        flag = " --control-plane" if control_plane else ""
-        lab.command(f"invoke add-node{flag} --name {self._old_spec.name}")
-        lab.from_now()
-        lab.cluster = scaling.add(
-            self._platform, lab.cluster, self._console, control_plane=control_plane
-        )
-
-    def _await_ready(self, node: str, predicted: float) -> None:
-        self._lab.expect(
-            f"{node} is Ready",
-            self._lab.api.nodes,
-            lambda nodes: checks.nodes_ready(nodes, [node]),
-            within=60,
-            predicted=predicted,
-        )
-
-    def _remove_node(self, short_name: str) -> None:
-        lab = self._lab
-        node = f"{self._old_spec.name}-{short_name}"
-        is_plane = short_name.startswith("control-plane")
-        if is_plane and self.planes_leave_at is None:
-            self.planes_leave_at = lab.now()
-        lab.command(f"invoke remove-node {node} --name {self._old_spec.name}")
-        with contextlib.ExitStack() as stack:
-            # The negative control makes the node unreachable while the load balancer still uses it.
-            if is_plane and not self._balanced:
-                cut_off = Partition(node, ("load-balancer",))
-                stack.enter_context(lab.fault(cut_off, role="the control plane that leaves"))
-                lab.hold(CUT_OFF_SECONDS)
-            lab.from_now()
-            lab.cluster = scaling.remove(
-                self._platform.provider,
-                lab.cluster,
-                node,
-                self._console,
-                drained=self._drained,
-                unbalanced=self._end_balancer_probe,  # called once the load balancer is unused
-            )
-        lab.expect(
-            f"{node} is gone",
-            lab.api.nodes,
-            partial(_is_gone, node),
-            within=60,
-            predicted=REMOVE_NODE_SECONDS,
-        )
-
-    def _end_balancer_probe(self) -> None:
-        self.balancer_unused_at = self._lab.now()
-        self._lab.monitor.end(BALANCER_PROBE)
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
@@ -186,13 +78,11 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     """
     old_spec = lab.cluster.spec
     assume_room_to_grow(lab)
-    hello = workload.deployment("hello", replicas=2 * FULL_SIZE, spread=False)
-    lab.apply(hello, workload.service("hello", workload.NODE_PORT))
-    workload.await_hello(lab, 2 * FULL_SIZE)
+    run_pods(lab)
     resizer = _Resizer(lab, drained=drained, balanced=balanced)
-    old_addresses = _list_addresses(lab)
+    old_addresses = _map_node_addresses(lab)
     old_members = etcd.healthy(lab.cluster)
-    lab.baseline(seconds=5, every=PROBE_INTERVAL)
+    lab.baseline(seconds=5, every=PROBE_INTERVAL_SECONDS)
 
     began_at = lab.now()
     # The end of the block always calls `shrink_back`. If this process is killed, `invoke heal` does
@@ -225,6 +115,13 @@ def assume_room_to_grow(lab: Lab) -> None:
     lab.assume_true(
         f"the cluster has fewer than {FULL_SIZE} control planes or workers", has_room, detail
     )
+
+
+def run_pods(lab: Lab) -> None:
+    """Run hello with its Service."""
+    hello = workload.deployment("hello", replicas=REPLICAS, spread=False)
+    lab.apply(hello, workload.service("hello", workload.NODE_PORT))
+    workload.await_hello(lab, REPLICAS)
 
 
 def grow_to_full_size(lab: Lab, resizer: _Resizer, began_at: float) -> None:
@@ -260,7 +157,7 @@ def spread_hello(lab: Lab) -> None:
         within=120,
         predicted=15,
     )
-    workload.await_hello(lab, 2 * FULL_SIZE, "the old pods are gone", within=120, predicted=20)
+    workload.await_hello(lab, REPLICAS, "the old pods are gone", within=120, predicted=20)
 
 
 def await_new_service(lab: Lab) -> None:
@@ -287,7 +184,7 @@ def await_new_service(lab: Lab) -> None:
 
 def require_old_cluster(lab: Lab, old_addresses: dict[str, str], old_members: list[str]) -> None:
     """Require the same nodes and members of etcd as before the drill."""
-    addresses = _list_addresses(lab)
+    addresses = _map_node_addresses(lab)
     lab.require(
         "the nodes are the same as before", addresses == old_addresses, ", ".join(sorted(addresses))
     )
@@ -301,7 +198,7 @@ def require_old_cluster(lab: Lab, old_addresses: dict[str, str], old_members: li
 
 def require_unnoticed_removals(lab: Lab, resizer: _Resizer, *, had_balancer: bool) -> None:
     """Require that no read through the load balancer failed while control planes left."""
-    if resizer.planes_leave_at is None:  # no control plane was added, so none was removed
+    if resizer.first_plane_removal_at is None:  # no control plane was added, so none was removed
         return
     if had_balancer:
         probe = "api-read"  # all probes use the load balancer anyway
@@ -309,11 +206,127 @@ def require_unnoticed_removals(lab: Lab, resizer: _Resizer, *, had_balancer: boo
         probe = BALANCER_PROBE
         lab.require_downtime(probe, at_most=3)
     ended_at = lab.now() if resizer.balancer_unused_at is None else resizer.balancer_unused_at
-    window = (resizer.planes_leave_at, ended_at)
+    window = (resizer.first_plane_removal_at, ended_at)
     lab.require_downtime(probe, at_most=0, between=window, when="control planes leave")
 
 
-def _list_addresses(lab: Lab) -> dict[str, str]:
+class _Resizer:
+    """Adds and removes nodes like `invoke add-node` and `remove-node`, and updates `lab.cluster`.
+
+    Args:
+        drained: whether workers are drained before they are removed.
+        balanced: whether a control plane leaves the load balancer before its API server stops.
+
+    Attributes:
+        first_plane_removal_at: when the removal of the first control plane began; None until then.
+        balancer_unused_at: when clients were switched away from the load balancer before its
+            removal; None until then.
+    """
+
+    def __init__(self, lab: Lab, *, drained: bool, balanced: bool) -> None:
+        self._lab = lab
+        self._old_spec = lab.cluster.spec
+        self._drained = drained
+        self._balanced = balanced
+        self._platform = cluster.local_platform(Console())
+        self._console = Console()
+        self.first_plane_removal_at: float | None = None
+        self.balancer_unused_at: float | None = None
+
+    def add_worker(self) -> None:
+        """Add a worker, and wait until it is Ready."""
+        self._add_node(control_plane=False)
+        self._await_ready(self._lab.workers()[-1].name, ADD_WORKER_SECONDS)
+
+    def add_control_plane(self) -> None:
+        """Add a control plane, and wait until it is Ready. Probe a new load balancer."""
+        lab = self._lab
+        brings_balancer = len(lab.control_planes()) == 1
+        self._add_node(control_plane=True)
+        predicted = ADD_PLANE_SECONDS
+        if brings_balancer:
+            title = (
+                "API read through the load balancer while there is one, each on a new connection"
+            )
+            lab.monitor.add(BALANCER_PROBE, title, lab.cluster.server)
+            predicted += ADD_BALANCER_SECONDS
+        self._await_ready(lab.control_planes()[-1].name, predicted)
+
+    def shrink_back(self) -> None:
+        """Shrink the cluster to its original size, even after a failure.
+
+        The cluster is read again first (`cluster.attach`), because after a failure `lab.cluster`
+        may not list all nodes.
+        """
+        lab = self._lab
+        name = self._old_spec.name
+        old_planes = self._old_spec.control_planes
+        old_workers = self._old_spec.workers
+        lab.cluster = cluster.attach(self._platform.provider, name)
+        while True:
+            # `surplus` names the next node to remove, such as 'worker-3', or returns ''.
+            short_name = whole_cluster.surplus(lab.cluster.spec, old_planes, old_workers)
+            if not short_name:
+                break
+            self._remove_node(short_name)
+        # If a failure left a load balancer without a second control plane, remove it, too.
+        whole_cluster.shrink(self._platform, name, old_planes, old_workers, self._console)
+        lab.cluster = cluster.attach(self._platform.provider, name)
+
+    def _add_node(self, *, control_plane: bool) -> None:
+        lab = self._lab
+        flag = " --control-plane" if control_plane else ""
+        lab.command(f"invoke add-node{flag} --name {self._old_spec.name}")
+        lab.from_now()
+        lab.cluster = scaling.add(
+            self._platform, lab.cluster, self._console, control_plane=control_plane
+        )
+
+    def _await_ready(self, node: str, predicted: float) -> None:
+        self._lab.expect(
+            f"{node} is Ready",
+            self._lab.api.nodes,
+            lambda nodes: checks.nodes_ready(nodes, [node]),
+            within=60,
+            predicted=predicted,
+        )
+
+    def _remove_node(self, short_name: str) -> None:
+        lab = self._lab
+        node = f"{self._old_spec.name}-{short_name}"
+        is_plane = short_name.startswith("control-plane")
+        if is_plane and self.first_plane_removal_at is None:
+            self.first_plane_removal_at = lab.now()
+        lab.command(f"invoke remove-node {node} --name {self._old_spec.name}")
+        with contextlib.ExitStack() as stack:
+            # The negative control makes the node unreachable while the load balancer still uses it.
+            if is_plane and not self._balanced:
+                cut_off = Partition(node, ("load-balancer",))
+                stack.enter_context(lab.fault(cut_off, role="the control plane that leaves"))
+                lab.hold(CUT_OFF_SECONDS)
+            lab.from_now()
+            lab.cluster = scaling.remove(
+                self._platform.provider,
+                lab.cluster,
+                node,
+                self._console,
+                drained=self._drained,
+                unbalanced=self._end_balancer_probe,  # called once the load balancer is unused
+            )
+        lab.expect(
+            f"{node} is gone",
+            lab.api.nodes,
+            partial(_is_gone, node),
+            within=60,
+            predicted=REMOVE_NODE_SECONDS,
+        )
+
+    def _end_balancer_probe(self) -> None:
+        self.balancer_unused_at = self._lab.now()
+        self._lab.monitor.end(BALANCER_PROBE)
+
+
+def _map_node_addresses(lab: Lab) -> dict[str, str]:
     return {node.name: node.address for node in lab.cluster.nodes}
 
 

@@ -33,7 +33,7 @@ import contextlib
 import json
 import shlex
 import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 
 from kubedrill.api import (
@@ -57,23 +57,23 @@ from kubedrill.api import (
 from kubedrill.api import selfhosting_manifests as hosted
 
 # The directory on each control plane with the saved manifests and the checkpoint's files.
-HOME = hosted.HOME
+SELFHOSTING_DIRECTORY = hosted.HOME
 MANIFESTS = hosted.MANIFESTS
 # The systemd timer of the checkpoint, which starts components as static pods while the API is down.
-TIMER = hosted.TIMER
+CHECKPOINT_TIMER = hosted.TIMER
 IN_KUBE_SYSTEM = ("--namespace", "kube-system")
-# The checkpoint's script. `AGENT static-serves COMPONENT` succeeds if the static pod responds, and
-# `AGENT own-serves COMPONENT` if the DaemonSet's pod does.
-AGENT = "kubedrill-selfhosted"
+# With the arguments `static-serves COMPONENT`, this script succeeds if the static pod responds.
+# With `own-serves COMPONENT`, it succeeds if the DaemonSet's pod does.
+CHECKPOINT_SCRIPT = "kubedrill-selfhosted"
 # The flag that the drill changes. By default, Events live for an hour.
-FLAG = "--event-ttl=55m0s"
+NEW_FLAG = "--event-ttl=55m0s"
 CONTROLLERS = ("kube-scheduler", "kube-controller-manager")
 # Seconds. The checkpoint checks every 3 s, and a component then starts in about 5 s.
-CHECK_SECONDS = 3
+CHECKPOINT_INTERVAL_SECONDS = 3
 START_SECONDS = 5
 # Seconds of downtime allowed if there is only one API server: the old process must end, and the
 # kubelet and the new process start slowly.
-SINGLE_RESTART = 60
+SINGLE_RESTART_SECONDS = 60
 # Seconds between two checks whether a process itself serves. Each check starts a dozen processes on
 # the node, and five checks per second would take a core from the component that is starting.
 PROCESS_CHECK_INTERVAL = 1.0
@@ -138,21 +138,23 @@ def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds:
     """Replace the static pods by DaemonSets: first the controllers, then each API server."""
     lab.say(
         "switch on the checkpoint, which starts components when the API is down: "
-        f"systemctl enable --now {TIMER}"
+        f"systemctl enable --now {CHECKPOINT_TIMER}"
     )
     for node in control_planes:
-        lab.node(node).run(["systemctl", "enable", "--quiet", "--now", TIMER])
+        lab.node(node).run(["systemctl", "enable", "--quiet", "--now", CHECKPOINT_TIMER])
     _share_ports(lab, control_planes)
     _pivot(lab, CONTROLLERS, groups=[control_planes])  # on all nodes together
     pivoted_at = time.time()
     _pivot(lab, ["kube-apiserver"], groups=[[node] for node in control_planes])
+
+    def are_renewed(renewal_times: Mapping[str, float]) -> CheckResult:
+        are_new = all(renewal_times.get(name, 0) > pivoted_at for name in CONTROLLERS)
+        return are_new, str(renewal_times)
+
     lab.expect(
         f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
         lab.api.leaders,
-        lambda renewals: (
-            all(renewals.get(name, 0) > pivoted_at for name in CONTROLLERS),
-            str(renewals),
-        ),
+        are_renewed,
         within=45 + lease_seconds,
     )
 
@@ -163,7 +165,7 @@ def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -
     victims = [pod for pod in hosted_pods if pod.node == control_planes[-1]]
     if len(control_planes) > 1:
         batches = [victims]
-        predicted_seconds = START_SECONDS + CHECK_SECONDS
+        predicted_seconds = START_SECONDS + CHECKPOINT_INTERVAL_SECONDS
     else:
         # Delete the pods one by one, because their replacement needs the only API server.
         batches = [[pod] for pod in reversed(victims)]
@@ -181,7 +183,7 @@ def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -
             lab.expect(
                 f"{component} has a new pod on {pod.node}, and serves everywhere",
                 partial(_list_hosted_pods, lab, component),
-                partial(_does_one_serve_on_each, control_planes, old_uids={pod.uid}),
+                partial(_does_one_pod_serve_on_each_node, control_planes, old_uids={pod.uid}),
                 within=160 + lease_seconds,
                 every=POD_LIST_INTERVAL,
                 predicted=predicted_seconds,
@@ -191,14 +193,7 @@ def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -
 
 def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
     """Roll out new pods of all components: the API servers get a flag, and the others restart."""
-    patch = json.dumps(
-        [{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}]
-    )
-    api_servers = hosted.daemon_set_name("kube-apiserver")
-    commands = {"kube-apiserver": ["patch", "daemonset", api_servers, "--type=json", "-p", patch]}
-    for controller in CONTROLLERS:
-        daemon_set = hosted.daemon_set_name(controller)
-        commands[controller] = ["rollout", "restart", "daemonset", daemon_set]
+    commands = _list_rollout_commands()
 
     old_uids = {pod.uid for pod in lab.read(partial(_list_hosted_pods, lab))}
     lab.from_now()
@@ -209,22 +204,13 @@ def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: floa
         lab.expect(
             f"every pod of {component} is new, and serves",
             partial(_list_hosted_pods, lab, component),
-            partial(_does_one_serve_on_each, control_planes, old_uids=old_uids),
+            partial(_does_one_pod_serve_on_each_node, control_planes, old_uids=old_uids),
             within=250 + len(control_planes) * lease_seconds,
             every=POD_LIST_INTERVAL,
-            predicted=(START_SECONDS + CHECK_SECONDS) * len(control_planes),
+            predicted=(START_SECONDS + CHECKPOINT_INTERVAL_SECONDS) * len(control_planes),
         )
 
-    command_lines = [
-        lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout
-        for node in control_planes
-    ]
-    count = sum(FLAG in line for line in command_lines)
-    lab.require(
-        f"every API server runs with {FLAG}",
-        count == len(control_planes),
-        f"{count} of {len(control_planes)}",
-    )
+    _require_new_flag(lab, control_planes)
 
 
 def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
@@ -238,7 +224,7 @@ def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
         if component.name in hosted.COMPONENTS and component.state != "absent"
     ]
     count = starters.count("DaemonSet")
-    are_all_hosted = count == len(starters) == len(hosted.COMPONENTS)
+    are_all_hosted = count == len(starters) and count == len(hosted.COMPONENTS)
     lab.require(
         "`invoke components` finds each started by a DaemonSet",
         are_all_hosted,
@@ -280,7 +266,7 @@ def boot_cold(
         lab,
         "the API responds: the checkpoint started it",
         within=90,
-        predicted=CHECK_SECONDS + 3 * START_SECONDS,
+        predicted=CHECKPOINT_INTERVAL_SECONDS + 3 * START_SECONDS,
     )
     responded_at = lab.now()
 
@@ -304,13 +290,13 @@ def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
             partial(_list_static_pods, lab, component, control_planes),
             lambda pods: (
                 len(pods) == len(control_planes) and all(pod.ready for pod in pods),
-                _describe(pods),
+                _describe_pods(pods),
             ),
             within=90,
             predicted=15,
         )
     hosted_pods = lab.read(partial(_list_hosted_pods, lab))
-    lab.require("no pod of the DaemonSets is left", not hosted_pods, _describe(hosted_pods))
+    lab.require("no pod of the DaemonSets is left", not hosted_pods, _describe_pods(hosted_pods))
     lab.hold(seconds=3)
 
 
@@ -330,8 +316,7 @@ def require_short_outages(
     # once on one machine leave little CPU to others. A single API server restarts three times: for
     # the flag that lets two share its port, after its pod is deleted, and for the return to a
     # static pod.
-    limit = 10 if len(lab.control_planes()) > 1 else SINGLE_RESTART
-    began_at, rolled_out_at = before_boots
+    limit = 10 if len(lab.control_planes()) > 1 else SINGLE_RESTART_SECONDS
     for probe in ("api-read", "api-write"):
         lab.require_downtime(
             probe, limit, between=before_boots, when="pivot, rollouts, deletion, changed flag"
@@ -339,17 +324,25 @@ def require_short_outages(
         lab.require_downtime(
             probe, limit, between=(booted_at, lab.now()), when="return to static pods"
         )
-        windows = lab.figures(probe).windows
-        outages = [
-            end - start
-            for start, end in windows
-            if began_at <= start < rolled_out_at or start >= booted_at
-        ]
-        extent = f"{len(outages)}, {sum(outages):.1f} s in all"
-        lab.fact(f"{probe}: moments without a response, but for the boots", extent)
+        _report_outages(lab, probe, before_boots, booted_at)
     lab.fact("the way back took", f"{undo_seconds:.0f} s")
     lab.require_writes()
     lab.summary = "the control plane hosted itself and survived a cold boot, and no write was lost"
+
+
+def _report_outages(
+    lab: Lab, probe: str, before_boots: tuple[float, float], booted_at: float
+) -> None:
+    """Report the number and total duration of a probe's outages, without those of the boots."""
+    began_at, rolled_out_at = before_boots
+    windows = lab.figures(probe).windows
+    outages = [
+        end - start
+        for start, end in windows
+        if began_at <= start < rolled_out_at or start >= booted_at
+    ]
+    extent = f"{len(outages)}, {sum(outages):.1f} s in all"
+    lab.fact(f"{probe}: moments without a response, but for the boots", extent)
 
 
 def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
@@ -371,18 +364,21 @@ def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
     # One node after another: each change takes its node's API down for a moment.
     for node in nodes:
         lab.from_now()
-        with _keep_out_of_balancer(lab, [node] if len(nodes) > 1 else []):
-            lab.node(node).run(["sh", "-c", hosted.replace_static(hosted.COMPONENTS, "shared")])
-            for component in reversed(hosted.COMPONENTS):
-                has_flag = f"pgrep -a -f '^{component} ' | grep -q -e '{hosted.SHARE}'"
-                command = ["sh", "-c", f"{has_flag} && {AGENT} static-serves {component}"]
-                expectation = (
-                    f"3/9: the static pod of {component} on {node} serves again, "
-                    "and can share its port"
-                )
-                _await_command(
-                    lab, expectation, node, command, within=180, predicted=2 * START_SECONDS
-                )
+        drained_nodes = [node] if len(nodes) > 1 else []
+        with _keep_out_of_balancer(lab, drained_nodes):
+            _restart_with_shared_ports(lab, node)
+
+
+def _restart_with_shared_ports(lab: Lab, node: str) -> None:
+    """Replace a node's manifests with their .shared versions, and wait for the new pods."""
+    lab.node(node).run(["sh", "-c", hosted.replace_static(hosted.COMPONENTS, "shared")])
+    for component in reversed(hosted.COMPONENTS):
+        has_flag = f"pgrep -a -f '^{component} ' | grep -q -e '{hosted.SHARE}'"
+        command = ["sh", "-c", f"{has_flag} && {CHECKPOINT_SCRIPT} static-serves {component}"]
+        expectation = (
+            f"3/9: the static pod of {component} on {node} serves again, and can share its port"
+        )
+        _await_command(lab, expectation, node, command, within=180, predicted=2 * START_SECONDS)
 
 
 def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
@@ -395,7 +391,8 @@ def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]])
     labelled_nodes: list[str] = []
     for group in groups:
         labelled_nodes += group
-        with _keep_out_of_balancer(lab, group if len(groups) > 1 else []):
+        drained_nodes = group if len(groups) > 1 else []
+        with _keep_out_of_balancer(lab, drained_nodes):
             _start_hosted_pods(lab, components, group, labelled_nodes)
             _stop_static_pods(lab, components, group)
     recovery.await_api(lab, "9/9: /readyz of the API says ok", within=30, predicted=1)
@@ -410,7 +407,7 @@ def _create_daemon_sets(lab: Lab, components: Sequence[str], template_node: str)
     node = lab.node(template_node)
     # A .shared file is the manifest with the flags for sharing the port.
     manifests = [
-        node.run(["cat", f"{HOME}/as-found/{name}.shared"], show=False).stdout
+        node.run(["cat", f"{SELFHOSTING_DIRECTORY}/as-found/{name}.shared"], show=False).stdout
         for name in components
     ]
     lab.say(
@@ -440,10 +437,10 @@ def _start_hosted_pods(
         lab.expect(
             f"6/9: the DaemonSet's own {component} serves on {', '.join(group)}",
             partial(_list_hosted_pods, lab, component),
-            partial(_does_one_serve_on_each, all_nodes),
+            partial(_does_one_pod_serve_on_each_node, all_nodes),
             within=180,
             every=POD_LIST_INTERVAL,
-            predicted=START_SECONDS + CHECK_SECONDS,
+            predicted=START_SECONDS + CHECKPOINT_INTERVAL_SECONDS,
         )
 
 
@@ -459,11 +456,38 @@ def _stop_static_pods(lab: Lab, components: Sequence[str], group: Sequence[str])
         lab.expect(
             f"8/9: no static pod of {component} is left on {', '.join(group)}",
             partial(_list_static_pods, lab, component, group),
-            lambda pods: (not pods, _describe(pods)),
+            lambda pods: (not pods, _describe_pods(pods)),
             within=60,
             every=POD_LIST_INTERVAL,
             predicted=3,
         )
+
+
+def _list_rollout_commands() -> dict[str, list[str]]:
+    """Return the arguments of kubectl that change each component's DaemonSet."""
+    patch = json.dumps(
+        [{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": NEW_FLAG}]
+    )
+    api_servers = hosted.daemon_set_name("kube-apiserver")
+    commands = {"kube-apiserver": ["patch", "daemonset", api_servers, "--type=json", "-p", patch]}
+    for controller in CONTROLLERS:
+        daemon_set = hosted.daemon_set_name(controller)
+        commands[controller] = ["rollout", "restart", "daemonset", daemon_set]
+    return commands
+
+
+def _require_new_flag(lab: Lab, control_planes: Sequence[str]) -> None:
+    """Require that the process of each API server has NEW_FLAG on its command line."""
+    command_lines = [
+        lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout
+        for node in control_planes
+    ]
+    count = sum(NEW_FLAG in line for line in command_lines)
+    lab.require(
+        f"every API server runs with {NEW_FLAG}",
+        count == len(control_planes),
+        f"{count} of {len(control_planes)}",
+    )
 
 
 @contextlib.contextmanager
@@ -480,14 +504,16 @@ def _keep_out_of_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
 
 def _remove_checkpoint(lab: Lab, nodes: Sequence[str]) -> None:
     lab.say("remove the checkpoint")
-    script = f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint"
+    stop_timer = f"systemctl disable --quiet --now {CHECKPOINT_TIMER}"
+    script = f"{stop_timer}; rm -r {SELFHOSTING_DIRECTORY}/checkpoint"
     for node in nodes:
         lab.node(node).run(["sh", "-c", script])
 
 
 def _await_end_of_checkpoints(lab: Lab, nodes: Sequence[str]) -> None:
     """Wait until the DaemonSets' pods have taken over from the checkpoint's static pods."""
-    command = ["sh", "-c", f"ls {MANIFESTS} | grep -x -E '({'|'.join(hosted.COMPONENTS)})[.]yaml'"]
+    any_component = "|".join(hosted.COMPONENTS)
+    command = ["sh", "-c", f"ls {MANIFESTS} | grep -x -E '({any_component})[.]yaml'"]
 
     def list_manifests() -> list[str]:
         files_by_node = {
@@ -530,7 +556,7 @@ def _await_hosted_pods(lab: Lab, nodes: Sequence[str], *, within: float, predict
     for component in reversed(hosted.COMPONENTS):
         for node in nodes:
             expectation = f"the DaemonSet's {component} serves on {node}"
-            command = [AGENT, "own-serves", component]
+            command = [CHECKPOINT_SCRIPT, "own-serves", component]
             _await_command(lab, expectation, node, command, within=within, predicted=predicted)
 
 
@@ -559,7 +585,7 @@ def _list_hosted_pods(lab: Lab, component: str = "") -> Sequence[PodSnapshot]:
     return lab.api.pods("kube-system", f"{hosted.LABEL}={component}" if component else hosted.LABEL)
 
 
-def _does_one_serve_on_each(
+def _does_one_pod_serve_on_each_node(
     nodes: Sequence[str], pods: Sequence[PodSnapshot], old_uids: Collection[str] = ()
 ) -> CheckResult:
     """Check that one new pod serves on each node, and that no other pod is left."""
@@ -568,10 +594,10 @@ def _does_one_serve_on_each(
     ]
     served_nodes = sorted(pod.node for pod in serving_pods)
     is_complete = served_nodes == sorted(nodes) and len(pods) == len(nodes)
-    return is_complete, f"{len(serving_pods)} of {len(nodes)} serve ({_describe(pods)})"
+    return is_complete, f"{len(serving_pods)} of {len(nodes)} serve ({_describe_pods(pods)})"
 
 
-def _describe(pods: Sequence[PodSnapshot]) -> str:
+def _describe_pods(pods: Sequence[PodSnapshot]) -> str:
     """List the names of pods, and mark those that are terminating or not ready."""
     descriptions = []
     for pod in pods:

@@ -51,17 +51,17 @@ from kubedrill.api import (
     workload,
 )
 
-OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
+OUT_OF_SERVICE_TAINT = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
 # Name of a StatefulSet with one pod. Without the taint, Kubernetes would not replace that pod.
-STATEFUL = "stateful"
+STATEFUL_SET = "stateful"
 # Seconds from a change of a pod until kube-proxy on each node has followed it.
 PROXY_SECONDS = 5
 # Seconds for which the drill keeps measuring after a clean death would have been over.
 OBSERVE_SECONDS = 8
 # Seconds from the taint until requests must stop failing, and until the pods must run elsewhere.
 # The controller manager deletes the dead pods in a round that comes every 20 s.
-RECOVERY_LIMIT = 10
-REPLACEMENT_LIMIT = 45
+RECOVERY_LIMIT_SECONDS = 10
+REPLACEMENT_LIMIT_SECONDS = 45
 
 
 @dataclass(frozen=True)
@@ -96,25 +96,22 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
     lab.baseline(seconds=5, inside=survivors[-1], dense=True)
 
     with lab.fault(StopUnit(victim, "containerd"), role=victim.role):
-        is_sick = partial(_is_not_ready, victim.node)
-        lab.expect(
-            f"{victim.node} reports NotReady", lab.api.nodes, is_sick, within=90, predicted=35
-        )
+        await_not_ready(lab, victim.node)
         eviction_due_at = lab.now() + timers.toleration
         with lab.fault(KillNode(victim), role="is NotReady"):
-            aftermath = outwait_a_clean_death(lab, victim.node, timers, eviction_due_at)
+            aftermath = observe_dead_pods(lab, victim.node, timers, eviction_due_at)
             tainted_window = declare_out_of_service(lab, victim.node, tainted=tainted)
     recovery.await_nodes(lab, within=120)
-    lab.await_watched()
+    lab.await_watched()  # the pods of the watched Services
     recovery.await_requests(lab)
 
     lab.verify()
     when = "after the taint" if tainted else "after a clean death would have been over"
     recovery_seconds = lab.require_recovery(
-        "pod-service", RECOVERY_LIMIT, between=tainted_window, when=when
+        "pod-service", RECOVERY_LIMIT_SECONDS, between=tainted_window, when=when
     )
     lab.note("the probe from outside also calls the dead worker's node port, which no taint cures")
-    lab.summary = sum_up(lab, aftermath, recovery_seconds)
+    lab.summary = format_summary(lab, aftermath, recovery_seconds)
 
 
 def run_pods(lab: Lab) -> Target:
@@ -122,21 +119,30 @@ def run_pods(lab: Lab) -> Target:
     workers = names(lab.workers())
     victim = lab.aim(workers) or Target(workers[0], "runs a pod of hello")
     bystanders.assume_drainable(lab, victim.node)  # the taint evicts all pods
-    lab.apply(workload.stateful_set(STATEFUL, near=victim.node))
+    lab.apply(workload.stateful_set(STATEFUL_SET, near=victim.node))
     pods = workload.run_hello(lab, replicas=2, near=victim.node)
     is_ready = partial(checks.pods_running, count=1)
-    pods += lab.assume("the StatefulSet is ready", partial(lab.pods, STATEFUL), is_ready)
+    pods += lab.assume("the StatefulSet is ready", partial(lab.pods, STATEFUL_SET), is_ready)
     victims_pods = [pod for pod in pods if pod.node == victim.node]
-    lab.assume_true(f"{victim.node} runs one pod of each", len(victims_pods) == 2, _locate(pods))
+    lab.assume_true(
+        f"{victim.node} runs one pod of each", len(victims_pods) == 2, _describe_placement(pods)
+    )
     return lab.target(victim)
 
 
-def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction_due_at: float) -> Aftermath:
+def await_not_ready(lab: Lab, node: str) -> None:
+    """Wait until the node's kubelet reports that its runtime is down."""
+    is_not_ready = partial(_is_not_ready, node)
+    lab.expect(f"{node} reports NotReady", lab.api.nodes, is_not_ready, within=90, predicted=35)
+
+
+def observe_dead_pods(lab: Lab, node: str, timers: Timers, eviction_due_at: float) -> Aftermath:
     """Wait for longer than Kubernetes needs to stop using the pods of a healthy node that dies."""
     died_at = lab.now()
     clean_death_seconds = timers.node_grace + timers.node_monitor + PROXY_SECONDS
     lab.say(f"after a clean death, requests would stop failing within {clean_death_seconds:g} s")
-    # `hold` multiplies by the slowness of the nodes, but Kubernetes' timers do not. Cancel that.
+    # `lab.hold` multiplies its seconds by `lab.cluster.slow`, the slowness of the nodes.
+    # Kubernetes' timers do not depend on that, so divide first.
     lab.hold((clean_death_seconds + OBSERVE_SECONDS) / lab.cluster.slow)
     pods = lab.read(partial(lab.pods, "hello"))
     is_routed = any(pod.node == node and pod.ready and not pod.deleting for pod in pods)
@@ -147,20 +153,21 @@ def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction_due_at: 
 
 def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float, float]:
     """Taint the dead node until its pods run elsewhere. Return the (start, end) of that period."""
-    taint = Taint(node, OUT_OF_SERVICE, delete_data=True)
+    taint = Taint(node, OUT_OF_SERVICE_TAINT, delete_data=True)
     start = lab.from_now()
-    with lab.fault(taint, role="is dead") if tainted else contextlib.nullcontext():
+    optional_taint = lab.fault(taint, role="is dead") if tainted else contextlib.nullcontext()
+    with optional_taint:
         lab.require_seen(
             "the dead node's pods run elsewhere, also the StatefulSet's",
-            lambda: [*lab.pods("hello"), *lab.pods(STATEFUL)],
+            lambda: [*lab.pods("hello"), *lab.pods(STATEFUL_SET)],
             partial(_do_all_run_elsewhere, node),
-            within=REPLACEMENT_LIMIT,
+            within=REPLACEMENT_LIMIT_SECONDS,
         )
         recovery.await_requests(lab)
         return start, lab.now()
 
 
-def sum_up(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> str:
+def format_summary(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> str:
     """Return the report's summary: how long requests failed, and how soon the taint helped."""
     start, end = aftermath.window
     samples = lab.monitor.samples()["pod-service"]
@@ -187,8 +194,9 @@ def _is_not_ready(name: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:
 
 def _do_all_run_elsewhere(node: str, pods: Sequence[PodSnapshot]) -> CheckResult:
     has_left = all(pod.node != node for pod in pods)
-    return has_left and checks.pods_running(pods, 3)[0], _locate(pods)
+    are_running, _ = checks.pods_running(pods, 3)  # two of hello, and one of the StatefulSet
+    return has_left and are_running, _describe_placement(pods)
 
 
-def _locate(pods: Sequence[PodSnapshot]) -> str:
+def _describe_placement(pods: Sequence[PodSnapshot]) -> str:
     return ", ".join(f"{pod.name} on {pod.node or 'no node'}" for pod in pods)

@@ -2,8 +2,8 @@
 
 `DiskCheck.play` delays the syncs of some members for a while, and records the effects.
 `lab.endpoint.swapped` is set if the user's own load balancer configuration (`--endpoint`) is in
-front of the API. The drill then also checks that its health checks do not take every API server out
-of service when etcd is slow.
+front of the API. The drill then also checks that the load balancer does not take every API server
+out of service when etcd is slow.
 
 A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
 must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
@@ -22,26 +22,43 @@ from kubedrill.api import DiskCheck, Lab, recovery, scenario, workload
 
 # Milliseconds per sync: a busy network disk, a throttled disk, and a stall that exceeds etcd's
 # election timeout.
-DELAYS = (100, 500, 3000)
+DELAYS_MS = (100, 500, 3000)
 # Seconds for which the user's load balancer may reach no API server, although all are running.
-UNREACHABLE_LIMIT = 3
+UNREACHABLE_LIMIT_SECONDS = 3
 
 
 @scenario(control_planes=3, workers=1, etcd="stacked", endpoint=True)
-def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) -> None:
+def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS_MS, healed: bool = True) -> None:
     """Delay etcd's syncs ever longer, and see what gives way: no acknowledged write may be lost.
 
     Args:
         healed: whether the last delay ends; False is a negative control.
     """
     workload.run_hello(lab, replicas=1)
-    lab.baseline(seconds=3, inside=None, every=0.5 if lab.endpoint.swapped else 0.25)
+    request_interval = 0.5 if lab.endpoint.swapped else 0.25
+    lab.baseline(seconds=3, inside=None, every=request_interval)
     check = DiskCheck(lab)
     if lab.endpoint.swapped:
         check.watch_endpoint()
     # Measure a sync without a delay, to learn the overhead of the tool that injects it (strace).
     check.calibrate()
 
+    play_all_delays(check, delays, healed=healed)
+    check.await_quick_syncs()
+    recovery.await_apis(lab, within=120)
+    recovery.await_balancer(lab, within=30)
+    recovery.require(lab, within=60)  # API reads and writes succeed again
+
+    lab.verify()
+    check.sum_up()  # writes the report's summary
+    if lab.endpoint.swapped:
+        check.require_endpoint(UNREACHABLE_LIMIT_SECONDS)
+    lab.require_writes()
+    lab.require_linearizable()
+
+
+def play_all_delays(check: DiskCheck, delays: Sequence[int], *, healed: bool) -> None:
+    """Apply each delay to a follower, then to the leader, and then to all members."""
     # Before each step, `choose_leader` moves etcd's leadership to the node of the active controller
     # manager, so that the result does not depend on where the two happen to be.
     for delay in delays:
@@ -53,15 +70,5 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS, healed: bool = True) 
     for delay in delays:
         check.choose_leader()
         is_last = delay == delays[-1]
-        check.play("all members", check.members, delay, healed=healed or not is_last)
-    check.await_quick_syncs()
-    recovery.await_apis(lab, within=120)
-    recovery.await_balancer(lab, within=30)
-    recovery.require(lab, within=60)  # API reads and writes succeed again
-
-    lab.verify()
-    check.sum_up()  # writes the report's summary
-    if lab.endpoint.swapped:
-        check.require_endpoint(UNREACHABLE_LIMIT)
-    lab.require_writes()
-    lab.require_linearizable()
+        ends_delay = healed or not is_last  # the negative control leaves the last delay in place
+        check.play("all members", check.members, delay, healed=ends_delay)

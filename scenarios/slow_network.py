@@ -72,19 +72,19 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
     lab.baseline(seconds=5)
 
     delay_between_nodes(lab, healed=healed)
-    slow_service = delay_the_service(lab)
-    fatal_delay, slow_leader = delay_the_leader(lab, leader_delays)
+    slow_service_window = delay_the_service(lab)
+    election_delay, writable_window = delay_the_leader(lab, leader_delays)
     recovery.await_members(lab, within=60)
     recovery.await_apis(lab, within=60)
     recovery.await_balancer(lab, within=30)
 
     lab.verify()
-    require_election(lab, fatal_delay, tolerated=leader_delays[0], certain=leader_delays[-1])
-    require_slow_but_working_service(lab, slow_service)
+    require_election(lab, election_delay, tolerated=leader_delays[0], certain=leader_delays[-1])
+    require_slow_but_working_service(lab, slow_service_window)
     # Judge the writes only if the leader survived the step with that delay.
-    if fatal_delay > WRITABLE_DELAY_MS:
+    if election_delay > WRITABLE_DELAY_MS:
         when = f"while etcd's leader is {WRITABLE_DELAY_MS} ms away"
-        lab.require_downtime("api-write", 5, between=slow_leader, when=when)
+        lab.require_downtime("api-write", 5, between=writable_window, when=when)
     lab.require_writes()
 
 
@@ -114,9 +114,8 @@ def delay_the_service(lab: Lab) -> Window:
     fault = SlowService.of(lab.cluster, f"{lab.namespace}/hello", DELAY_MS, JITTER_MS)
     with lab.fault(fault, role="the drill's Service"):
         began_at = lab.now()
-        lab.hold(
-            seconds=15
-        )  # enough requests for a percentile, even if a busy host sends two a second
+        # This gives enough requests for a percentile, even if a busy host sends only two a second.
+        lab.hold(seconds=15)
         # Leave out the last half second, whose requests may still be in flight during the undo.
         return began_at, lab.now() - 0.5
 
@@ -137,28 +136,30 @@ def delay_the_leader(lab: Lab, delays: Sequence[int]) -> tuple[int, Window]:
     return 0, writable_window
 
 
-def require_election(lab: Lab, fatal_delay: int, *, tolerated: int, certain: int) -> None:
+def require_election(lab: Lab, election_delay: int, *, tolerated: int, certain: int) -> None:
     """Require that etcd elected another leader between two delays, in milliseconds.
 
     Args:
-        fatal_delay: the delay that caused an election; 0 if none did.
+        election_delay: the delay that caused an election; 0 if none did.
         tolerated: a delay that must not cause an election.
         certain: a delay that must cause one.
     """
     longest_delay = min(certain, LONGEST_DELAY_MS)
     lab.fact(
         "etcd lost its leader at a delay of",
-        f"{fatal_delay} ms" if fatal_delay else f"more than {longest_delay} ms",
+        f"{election_delay} ms" if election_delay else f"more than {longest_delay} ms",
     )
     outcome = (
-        f"it lost its leader at {fatal_delay} ms" if fatal_delay else "it never elected another"
+        f"it lost its leader at {election_delay} ms"
+        if election_delay
+        else "it never elected another"
     )
     requirement = f"etcd keeps its leader up to {min(tolerated, longest_delay)} ms"
     if certain <= LONGEST_DELAY_MS:
         requirement += f", and elects another by {certain} ms"
-        lab.require(requirement, fatal_delay > tolerated, outcome)
+        lab.require(requirement, election_delay > tolerated, outcome)
     else:
-        lab.require(requirement, not fatal_delay or fatal_delay > tolerated, outcome)
+        lab.require(requirement, not election_delay or election_delay > tolerated, outcome)
         lab.note(
             "with this --election-timeout, "
             f"no delay of up to {LONGEST_DELAY_MS} ms is sure to cause an election"

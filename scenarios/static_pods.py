@@ -50,22 +50,22 @@ MANIFESTS = pod_faults.MANIFESTS
 # Seconds. The kubelet watches its manifest directory with inotify, and also lists it every 20 s
 # (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). A
 # directory that did not exist before is only listed, and kubeadm creates none on workers.
-LIST_INTERVAL = 20
+LIST_INTERVAL_SECONDS = 20
 NOTICE_SECONDS = 1
 START_SECONDS = 2
 # Seconds. A changed static pod starts only after the old pod of the same name has ended. The
 # kubelet checks that after 10 to 15 s (backOffPeriod and jitter, allowPodStart in
 # pkg/kubelet/pod_workers.go).
-RECHECK_MIN = 10
-RECHECK_MAX = 15
-REPLACE_SECONDS = (RECHECK_MIN + RECHECK_MAX) / 2 + START_SECONDS
+RECHECK_MIN_SECONDS = 10
+RECHECK_MAX_SECONDS = 15
+REPLACE_SECONDS = (RECHECK_MIN_SECONDS + RECHECK_MAX_SECONDS) / 2 + START_SECONDS
 # Seconds. A kubelet syncs each pod again 60 to 90 s after the last time (syncFrequency, up to half
 # as much jitter).
-RESYNC_MIN = 60
-RESYNC_MAX = 90
-RESYNC_MEAN = (RESYNC_MIN + RESYNC_MAX) / 2
+RESYNC_MIN_SECONDS = 60
+RESYNC_MAX_SECONDS = 90
+RESYNC_MEAN_SECONDS = (RESYNC_MIN_SECONDS + RESYNC_MAX_SECONDS) / 2
 # Name of the main static pod, and the `app` label of all static pods of the drill.
-NAME = "by-file"
+STATIC_POD = "by-file"
 DAEMON_SET = "by-controller"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 HASH_ANNOTATION = "kubernetes.io/config.hash"
@@ -85,17 +85,22 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
         "(staticPodPath in its configuration)"
     )
     # Keep the probe pod off the worker. It has no controller, so a drain would remove it for good.
-    lab.baseline(seconds=5, inside=(lab.control_planes() or lab.workers())[-1].name)
+    probe_candidates = lab.control_planes() or lab.workers()
+    lab.baseline(seconds=5, inside=probe_candidates[-1].name)
     has_directory = worker.run(["test", "-d", MANIFESTS], check=False).status == 0
     if lab.shared:
         assume_usual_manifest_directory(lab, worker)
 
-    faults = [StaticPod(worker.name, NAME, manifest(NAME), lab.namespace)] if static else []
+    faults = (
+        [StaticPod(worker.name, STATIC_POD, render_manifest(STATIC_POD), lab.namespace)]
+        if static
+        else []
+    )
     with lab.fault(*faults):
         if not static:  # the negative control: an ordinary pod under the mirror pod's name
-            lab.apply(_pod(_mirror_name(worker), nodeName=worker.name))
+            lab.apply(_build_pod(_mirror_name(worker), nodeName=worker.name))
         pod = await_the_mirror_pod(lab, worker, had_directory=has_directory)
-        # Otherwise this slow check is a part of `compare_with_a_daemon_set`.
+        # A full run does this slow check later, as a part of `compare_with_a_daemon_set`.
         if lab.shared or not static:
             delete_the_mirror_pod(lab, worker, pod)
         require_no_scheduler(lab, worker)
@@ -105,7 +110,7 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
             drain_the_worker(lab, worker)
             start_without_the_api(lab, worker)
             compare_with_a_daemon_set(lab, worker)
-        lab.command(f"rm {MANIFESTS}/{NAME}.yaml     (on {worker.name})")
+        lab.command(f"rm {MANIFESTS}/{STATIC_POD}.yaml     (on {worker.name})")
     lab.say(
         "the undo of the fault removed the file, "
         "and waited until container and mirror pod were gone"
@@ -114,10 +119,7 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
     workload.await_hello(lab, replicas=1)
 
     lab.verify()
-    files = worker.run(["sh", "-c", f"ls -A {MANIFESTS}"], check=False).stdout.split()
-    lab.require(
-        "the directory of manifests is as before", not files, ", ".join(files) or "empty or missing"
-    )
+    require_no_manifests(lab, worker)
 
 
 def assume_usual_manifest_directory(lab: Lab, worker: Node) -> None:
@@ -133,28 +135,18 @@ def assume_usual_manifest_directory(lab: Lab, worker: Node) -> None:
 
 def await_the_mirror_pod(lab: Lab, worker: Node, *, had_directory: bool) -> PodSnapshot:
     """Wait until the API shows the static pod, check its name and owner, and return it."""
-    lab.command(f"cp {NAME}.yaml {MANIFESTS}/     (on {worker.name})")
-    if had_directory:
-        predicted_seconds: float = NOTICE_SECONDS + START_SECONDS
-        lab.say(
-            "prediction: the kubelet notices the file at once, "
-            f"and the pod is ready {predicted_seconds} s later"
-        )
-    else:
-        predicted_seconds = LIST_INTERVAL / 2 + START_SECONDS
-        lab.say(
-            f"prediction: {MANIFESTS} is a new directory, so the kubelet gets no notice, "
-            f"and lists it every {LIST_INTERVAL} s"
-        )
+    lab.command(f"cp {STATIC_POD}.yaml {MANIFESTS}/     (on {worker.name})")
+    predicted_seconds = _announce_start_time(lab, had_directory=had_directory)
     lab.command(f"kubectl get pods --namespace {lab.namespace} -o wide")
     mirror = _mirror_name(worker)
-    pod = lab.expect(
+    pods = lab.expect(
         f"the mirror pod {mirror} is Ready",
-        lambda: lab.pods(NAME),
+        lambda: lab.pods(STATIC_POD),
         _are_ready,
-        within=LIST_INTERVAL + 30,
+        within=LIST_INTERVAL_SECONDS + 30,
         predicted=predicted_seconds,
-    )[0]
+    )
+    pod = pods[0]
     lab.require(
         "the mirror pod is named after the file's pod and its node", pod.name == mirror, pod.name
     )
@@ -174,18 +166,19 @@ def delete_the_mirror_pod(lab: Lab, worker: Node, pod: PodSnapshot) -> None:
     lab.say(
         "prediction: the deletion only marks the mirror pod; "
         "the kubelet notices at its next sync of the static pod, "
-        f"{RESYNC_MIN} to {RESYNC_MAX} s after the last"
+        f"{RESYNC_MIN_SECONDS} to {RESYNC_MAX_SECONDS} s after the last"
     )
     lab.command(f"kubectl {' '.join(delete)}")
     lab.from_now()
     lab.kubectl(*delete)
-    new_pod = lab.expect(
+    pods = lab.expect(
         "kubectl says deleted, and the mirror pod is back",
-        lambda: lab.pods(NAME),
+        lambda: lab.pods(STATIC_POD),
         lambda pods: _is_new_pod_ready(pods, pod.uid),
-        within=RESYNC_MAX + 15,
-        predicted=RESYNC_MEAN / 2,
-    )[0]
+        within=RESYNC_MAX_SECONDS + 15,
+        predicted=RESYNC_MEAN_SECONDS / 2,
+    )
+    new_pod = pods[0]
     lab.command(f"crictl ps --name hello     (on {worker.name})")
     container = _find_container(lab, worker, new_pod.name)
     lab.require(
@@ -203,24 +196,25 @@ def change_the_file(lab: Lab, worker: Node) -> None:
     old_hash = _config_hash(_await_static_pod(lab))
     old_container = _find_container(lab, worker, _mirror_name(worker))
     lab.command(
-        f"sed -i s/0s/1s/ {MANIFESTS}/{NAME}.yaml     (on {worker.name}; "
+        f"sed -i s/0s/1s/ {MANIFESTS}/{STATIC_POD}.yaml     (on {worker.name}; "
         "there is no rollout of a static pod)"
     )
     lab.say(
         "prediction: the kubelet stops the old pod at once, "
-        f"and checks {RECHECK_MIN} to {RECHECK_MAX} s later "
+        f"and checks {RECHECK_MIN_SECONDS} to {RECHECK_MAX_SECONDS} s later "
         "whether the new pod of the same name may start"
     )
     lab.from_now()
     # `linger` is a setting of `hello`. It serves only to make the file differ.
-    _write_manifest(worker, NAME, manifest(NAME, linger="1s"))
-    new_pod = lab.expect(
+    _write_manifest(worker, STATIC_POD, render_manifest(STATIC_POD, linger="1s"))
+    pods = lab.expect(
         "the kubelet has replaced the pod",
-        lambda: lab.pods(NAME),
+        lambda: lab.pods(STATIC_POD),
         lambda pods: _is_changed_pod_ready(pods, old_hash),
         within=60,
         predicted=REPLACE_SECONDS,
-    )[0]
+    )
+    new_pod = pods[0]
     new_container = _find_container(lab, worker, new_pod.name)
     lab.require(
         "a changed file gives a new pod: another uid, another hash, another container",
@@ -251,23 +245,14 @@ def drain_the_worker(lab: Lab, worker: Node) -> None:
     mirror = _mirror_name(worker)
     old_container = _find_container(lab, worker, mirror)
     drain = ("drain", worker.name, "--force", "--delete-emptydir-data", "--timeout=60s")
-    with lab.fault(Cordon(worker.name)):
-        lab.command(f"kubectl {' '.join(drain)}")
-        output = lab.kubectl(*drain, check=False).output
-        daemon_set_lines = [line for line in output.splitlines() if "DaemonSet" in line]
-        reason = daemon_set_lines[0] if daemon_set_lines else output.strip()[-120:]
-        lab.require(
-            "a drain stops at pods of DaemonSets, and says so",
-            "DaemonSet" in reason,
-            reason.strip()[:160],
-        )
+    _require_drain_stops_at_daemon_sets(lab, worker, drain)
 
     dry_run_output = lab.kubectl(*drain, "--ignore-daemonsets", "--dry-run=client").output
     lab.command(f"kubectl drain {worker.name} --force --delete-emptydir-data --ignore-daemonsets")
     with lab.fault(Drain(worker.name)):
         pods = lab.read(lambda: lab.api.pods(lab.namespace))
         remaining_pods = [pod.name for pod in pods if pod.node == worker.name and not pod.deleting]
-        is_mentioned = NAME in dry_run_output
+        is_mentioned = STATIC_POD in dry_run_output
         lab.require(
             "the drain skips the static pod without a message",
             not is_mentioned and remaining_pods == [mirror],
@@ -288,7 +273,7 @@ def add_a_malformed_file(lab: Lab, worker: Node) -> None:
             "the kubelet logs an error",
             lambda: _find_kubelet_error(worker, "malformed.yaml"),
             lambda line: (bool(line), line or "nothing yet"),
-            within=LIST_INTERVAL + 10,
+            within=LIST_INTERVAL_SECONDS + 10,
             predicted=NOTICE_SECONDS,
         )
         lab.require("the error names the file and the reason", "yaml" in error, error[-200:])
@@ -306,7 +291,7 @@ def start_without_the_api(lab: Lab, worker: Node) -> None:
     mirror = _mirror_name(worker, name)
     stop_api = [RemoveStaticPod(node.name, "kube-apiserver") for node in lab.control_planes()]
     # The pod is added while the API is down, and stays until the API is back.
-    with contextlib.ExitStack() as until_the_end:
+    with contextlib.ExitStack() as outer_faults:
         with lab.fault(*stop_api):
             lab.expect(
                 "the API does not respond",
@@ -315,28 +300,16 @@ def start_without_the_api(lab: Lab, worker: Node) -> None:
                 within=40,
                 predicted=3,
             )
-            add_pod = StaticPod(worker.name, name, manifest(name), lab.namespace)
-            until_the_end.enter_context(lab.fault(add_pod))
-            lab.command(f"crictl ps     (on {worker.name}; kubectl needs an API server)")
-            lab.expect(
-                "a static pod starts without an API server",
-                lambda: containers(worker, mirror),
-                lambda running: (bool(running), f"{len(running)} containers"),
-                within=40,
-                predicted=NOTICE_SECONDS + START_SECONDS,
-            )
-            lab.require(
-                "still no API server responds",
-                not _read_readyz(lab),
-                _read_readyz(lab) or "connection refused",
-            )
+            add_pod = StaticPod(worker.name, name, render_manifest(name), lab.namespace)
+            outer_faults.enter_context(lab.fault(add_pod))
+            _await_container_without_api(lab, worker, mirror)
         lab.expect(
             "the API is back, and has the mirror pod after the kubelet's next sync "
-            f"({RESYNC_MIN} to {RESYNC_MAX} s after the last)",
-            lambda: _filter_by_name(lab.pods(NAME), mirror),
+            f"({RESYNC_MIN_SECONDS} to {RESYNC_MAX_SECONDS} s after the last)",
+            lambda: _filter_by_name(lab.pods(STATIC_POD), mirror),
             _are_ready,
-            within=RESYNC_MAX + 40,
-            predicted=RESYNC_MEAN - 10,
+            within=RESYNC_MAX_SECONDS + 40,
+            predicted=RESYNC_MEAN_SECONDS - 10,
         )
 
 
@@ -355,18 +328,18 @@ def time_a_removal(lab: Lab, worker: Node) -> None:
     mirror = _mirror_name(worker, name)
 
     def count_remains() -> tuple[int, int]:
-        return len(containers(worker, mirror)), len(_filter_by_name(lab.pods(NAME), mirror))
+        return len(containers(worker, mirror)), len(_filter_by_name(lab.pods(STATIC_POD), mirror))
 
     def is_gone(counts: tuple[int, int]) -> CheckResult:
         container_count, pod_count = counts
         return not any(counts), f"{container_count} containers, {pod_count} mirror pods"
 
-    with lab.fault(StaticPod(worker.name, name, manifest(name), lab.namespace)):
+    with lab.fault(StaticPod(worker.name, name, render_manifest(name), lab.namespace)):
         lab.expect(
             "another static pod is Ready",
-            lambda: _filter_by_name(lab.pods(NAME), mirror),
+            lambda: _filter_by_name(lab.pods(STATIC_POD), mirror),
             _are_ready,
-            within=LIST_INTERVAL + 30,
+            within=LIST_INTERVAL_SECONDS + 30,
         )
         lab.command(f"rm {MANIFESTS}/{name}.yaml     (on {worker.name})")
         lab.from_now()
@@ -375,9 +348,65 @@ def time_a_removal(lab: Lab, worker: Node) -> None:
             "the file is removed: container and mirror pod are gone",
             count_remains,
             is_gone,
-            within=LIST_INTERVAL + 20,
+            within=LIST_INTERVAL_SECONDS + 20,
             predicted=NOTICE_SECONDS + START_SECONDS,
         )
+
+
+def require_no_manifests(lab: Lab, worker: Node) -> None:
+    """Require that the drill has left no file in the worker's directory of manifests."""
+    files = worker.run(["sh", "-c", f"ls -A {MANIFESTS}"], check=False).stdout.split()
+    lab.require(
+        "the directory of manifests is as before", not files, ", ".join(files) or "empty or missing"
+    )
+
+
+def _announce_start_time(lab: Lab, *, had_directory: bool) -> float:
+    """Print how the kubelet will find a new file. Return the seconds until its pod is ready."""
+    if had_directory:
+        predicted_seconds: float = NOTICE_SECONDS + START_SECONDS
+        lab.say(
+            "prediction: the kubelet notices the file at once, "
+            f"and the pod is ready {predicted_seconds} s later"
+        )
+    else:
+        predicted_seconds = LIST_INTERVAL_SECONDS / 2 + START_SECONDS
+        lab.say(
+            f"prediction: {MANIFESTS} is a new directory, so the kubelet gets no notice, "
+            f"and lists it every {LIST_INTERVAL_SECONDS} s"
+        )
+    return predicted_seconds
+
+
+def _require_drain_stops_at_daemon_sets(lab: Lab, worker: Node, drain: Sequence[str]) -> None:
+    """Run kubectl with the arguments `drain`, which lack --ignore-daemonsets."""
+    with lab.fault(Cordon(worker.name)):
+        lab.command(f"kubectl {' '.join(drain)}")
+        output = lab.kubectl(*drain, check=False).output
+        daemon_set_lines = [line for line in output.splitlines() if "DaemonSet" in line]
+        reason = daemon_set_lines[0] if daemon_set_lines else output.strip()[-120:]
+        lab.require(
+            "a drain stops at pods of DaemonSets, and says so",
+            "DaemonSet" in reason,
+            reason.strip()[:160],
+        )
+
+
+def _await_container_without_api(lab: Lab, worker: Node, pod: str) -> None:
+    """Wait for a pod's container on the worker, and require that the API is still down."""
+    lab.command(f"crictl ps     (on {worker.name}; kubectl needs an API server)")
+    lab.expect(
+        "a static pod starts without an API server",
+        lambda: containers(worker, pod),
+        lambda running: (bool(running), f"{len(running)} containers"),
+        within=40,
+        predicted=NOTICE_SECONDS + START_SECONDS,
+    )
+    lab.require(
+        "still no API server responds",
+        not _read_readyz(lab),
+        _read_readyz(lab) or "connection refused",
+    )
 
 
 def _delete_daemon_pod(lab: Lab) -> None:
@@ -414,10 +443,10 @@ def _compare_under_a_taint(lab: Lab, worker: Node) -> None:
     with lab.fault(Taint(worker.name, "drill=yes:NoSchedule")):
         lab.kubectl("delete", "pod", "--namespace", lab.namespace, daemon_pod.name)
         lab.from_now()
-        _write_manifest(worker, NAME, manifest(NAME, linger="2s"))
+        _write_manifest(worker, STATIC_POD, render_manifest(STATIC_POD, linger="2s"))
         lab.expect(
             "a new static pod starts despite the taint NoSchedule",
-            lambda: lab.pods(NAME),
+            lambda: lab.pods(STATIC_POD),
             lambda pods: _is_changed_pod_ready(pods, old_hash),
             within=60,
             predicted=REPLACE_SECONDS,
@@ -427,7 +456,7 @@ def _compare_under_a_taint(lab: Lab, worker: Node) -> None:
         lab.require(
             "the DaemonSet does not tolerate the taint, and creates no pod",
             not daemon_pods,
-            _describe(daemon_pods),
+            _describe_pods(daemon_pods),
         )
     _await_daemon_pod(lab, "without the taint the DaemonSet creates its pod")
 
@@ -453,7 +482,7 @@ def _compare_without_controller_manager(lab: Lab, worker: Node) -> None:
             "without a controller manager a DaemonSet's pod is not replaced, "
             "while a static pod's mirror is",
             not daemon_pods,
-            f"DaemonSet: {_describe(daemon_pods)}",
+            f"DaemonSet: {_describe_pods(daemon_pods)}",
         )
     # Seconds until a restarted controller manager has taken over the Lease.
     takeover = recovery.read_timers(lab).manager.takeover
@@ -483,19 +512,19 @@ def _await_daemon_pod(
     return pods[0]
 
 
-def manifest(name: str, linger: str = "0s") -> str:
+def render_manifest(name: str, linger: str = "0s") -> str:
     """Return the manifest of a static pod of `hello`, in the namespace of drills."""
-    return to_yaml([_pod(name, linger=linger)])
+    return to_yaml([_build_pod(name, linger=linger)])
 
 
-def _pod(name: str, *, linger: str = "0s", **extra_spec: str) -> dict[str, Any]:
+def _build_pod(name: str, *, linger: str = "0s", **extra_spec: str) -> dict[str, Any]:
     deployment = workload.deployment(name, 1, spread=False, linger=linger, grace=2)
     spec = {**deployment["spec"]["template"]["spec"], **extra_spec}
-    metadata = {"name": name, "namespace": workload.NAMESPACE, "labels": {"app": NAME}}
+    metadata = {"name": name, "namespace": workload.NAMESPACE, "labels": {"app": STATIC_POD}}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
-def _mirror_name(worker: Node, name: str = NAME) -> str:
+def _mirror_name(worker: Node, name: str = STATIC_POD) -> str:
     """Return the name under which the API shows a static pod."""
     return f"{name}-{worker.name}"
 
@@ -519,7 +548,9 @@ def _write_manifest(worker: Node, name: str, text: str) -> None:
 
 
 def _await_static_pod(lab: Lab) -> PodSnapshot:
-    return lab.expect("the static pod is Ready", lambda: lab.pods(NAME), _are_ready, within=30)[0]
+    return lab.expect(
+        "the static pod is Ready", lambda: lab.pods(STATIC_POD), _are_ready, within=30
+    )[0]
 
 
 def _find_container(lab: Lab, worker: Node, pod: str) -> Container:
@@ -540,7 +571,7 @@ def _filter_by_name(pods: Sequence[PodSnapshot], name: str) -> list[PodSnapshot]
 
 
 def _are_ready(pods: Sequence[PodSnapshot]) -> CheckResult:
-    return bool(pods) and all(pod.ready and not pod.deleting for pod in pods), _describe(pods)
+    return bool(pods) and all(pod.ready and not pod.deleting for pod in pods), _describe_pods(pods)
 
 
 def _is_new_pod_ready(pods: Sequence[PodSnapshot], old_uid: str) -> CheckResult:
@@ -557,7 +588,7 @@ def _is_changed_pod_ready(pods: Sequence[PodSnapshot], old_hash: str) -> CheckRe
     return is_changed and are_ready, detail
 
 
-def _describe(pods: Sequence[PodSnapshot]) -> str:
+def _describe_pods(pods: Sequence[PodSnapshot]) -> str:
     descriptions = []
     for pod in pods:
         if pod.deleting:

@@ -27,6 +27,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from kubedrill.api import (
     CheckResult,
@@ -57,16 +58,17 @@ from kubedrill.api import (
 )
 
 CHECKPOINT = "before-upgrade"
-CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+CONTROL_PLANE_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # The constants up to WORKER_SECONDS are predictions for the log, in seconds, and no limits.
 # A terminating API server keeps running for 30 s while clients watch through it. The kubelet checks
 # every 10 to 15 s (12.5 s on average) whether the new one may start, which then needs about 5 s
 # (see configuration_change.py). With one control plane, the API is down for this time. With
 # several, the load balancer uses the others.
-API_SERVER_SECONDS = 30 + 12.5 / 2 + 5
+KUBELET_WAIT_SECONDS = 12.5 / 2
+API_SERVER_SECONDS = 30 + KUBELET_WAIT_SECONDS + 5
 # etcd, the controller manager and the scheduler exit immediately, but each waits for the kubelet's
 # next check, too.
-OTHER_COMPONENTS_SECONDS = 3 * (12.5 / 2 + 3)
+OTHER_COMPONENTS_SECONDS = 3 * (KUBELET_WAIT_SECONDS + 3)
 # Seconds. A pod of CoreDNS still responds for 5 s (lameduck), and the second pod waits until the
 # first one is replaced.
 DRAIN_SECONDS = 12
@@ -84,9 +86,17 @@ PLANE_SECONDS = (
     + SECOND_RESTART_SECONDS
 )
 WORKER_SECONDS = DRAIN_SECONDS + KUBELET_SECONDS
-# Seconds that the longest outage of reads, and that of writes, may last.
-LIMITS_WITH_ONE_PLANE = (75, 75)
-LIMITS_WITH_SEVERAL_PLANES = (3, 6)
+
+
+class OutageLimits(NamedTuple):
+    """Seconds that the longest outage of API reads, and that of writes, may last."""
+
+    read: float
+    write: float
+
+
+LIMITS_WITH_ONE_PLANE = OutageLimits(read=75, write=75)
+LIMITS_WITH_SEVERAL_PLANES = OutageLimits(read=3, write=6)
 # Temporary file on a control plane, for the upgrade that kubeadm must refuse.
 REFUSED_CONFIG_FILE = "/root/kubeadm-upgrade-try.yaml"
 # Checksums of everything that a refused upgrade must not change.
@@ -190,7 +200,7 @@ def upgrade_under_load(
     lab.hold(seconds=3)
     lab.say("resume the upgrade: finished steps are not repeated")
     lab.from_now()
-    upgraded_cluster = _upgrade(lab, platform, console, version)
+    upgraded_cluster = _run_upgrade(lab, platform, console, version)
     lab.fact(f"from {lab.cluster.spec.version()} to {version} in", f"{lab.now() - began_at:.0f} s")
     lab.hold(seconds=3)
 
@@ -200,13 +210,7 @@ def upgrade_under_load(
     recovery.note_help_of_balancer(lab)
     settings.require_kept()
     require_complete_upgrade(lab, upgraded_cluster, version)
-    lab.require_no_failure("service")
-    lab.require_no_failure("pod-service")
-    read_limit, write_limit = (
-        LIMITS_WITH_SEVERAL_PLANES if has_several_planes else LIMITS_WITH_ONE_PLANE
-    )
-    lab.require_downtime("api-read", read_limit)
-    lab.require_downtime("api-write", write_limit)
+    require_short_outages(lab, has_several_planes=has_several_planes)
     lab.require_writes()
 
 
@@ -226,9 +230,9 @@ def try_to_skip_a_minor(lab: Lab, platform: cluster.Platform, old_minor: str) ->
     """Check that `invoke upgrade` and kubeadm refuse to skip a minor, and change nothing."""
     plane = lab.control_planes()[0]
     old_state = _read_upgradable_state(lab)
-    far_minor = versions.next_minor(versions.next_minor(old_minor))
-    _require_refusal_by_kubedrill(lab, platform, old_minor, far_minor)
-    _require_refusal_by_kubeadm(lab, plane, far_minor)
+    skipping_minor = versions.next_minor(versions.next_minor(old_minor))
+    _require_refusal_by_kubedrill(lab, platform, old_minor, skipping_minor)
+    _require_refusal_by_kubeadm(lab, plane, skipping_minor)
     lab.require(
         "nothing was changed",
         _read_upgradable_state(lab) == old_state,
@@ -246,7 +250,8 @@ def interrupt_the_upgrade(lab: Lab, platform: cluster.Platform, version: str) ->
     )
     began_at = lab.from_now()
     with contextlib.suppress(_UpgradeInterrupted):
-        _upgrade(lab, platform, _InterruptingConsole(f"{second_node}: kubelet {version}"), version)
+        console = _InterruptingConsole(step=f"{second_node}: kubelet {version}")
+        _run_upgrade(lab, platform, console, version)
 
     half_upgraded = cluster.attach(platform.provider, lab.cluster.spec.name)
     report = status.cluster_status(half_upgraded)
@@ -282,6 +287,15 @@ def require_complete_upgrade(lab: Lab, upgraded_cluster: Cluster, version: str) 
     )
 
 
+def require_short_outages(lab: Lab, *, has_several_planes: bool) -> None:
+    """Require that the Service lost no request, and limit the API's downtime."""
+    lab.require_no_failure("service")
+    lab.require_no_failure("pod-service")
+    limits = LIMITS_WITH_SEVERAL_PLANES if has_several_planes else LIMITS_WITH_ONE_PLANE
+    lab.require_downtime("api-read", limits.read)
+    lab.require_downtime("api-write", limits.write)
+
+
 def collect_logs_unless_passed(lab: Lab) -> None:
     """Save the nodes' logs if the drill has not passed. The restore will erase them."""
     has_passed = lab.requirements and all(requirement.ok for requirement in lab.requirements)
@@ -292,7 +306,7 @@ def collect_logs_unless_passed(lab: Lab) -> None:
     lab.fact("the logs of the nodes, before they were put back", directory)
 
 
-def _upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: str) -> Cluster:
+def _run_upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: str) -> Cluster:
     name = lab.cluster.spec.name
     target = versions.parse(version)
     lab.command(f"invoke upgrade --to {target} --name {name}")
@@ -316,27 +330,28 @@ def _upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: st
 
 
 def _require_refusal_by_kubedrill(
-    lab: Lab, platform: cluster.Platform, old_minor: str, far_minor: str
+    lab: Lab, platform: cluster.Platform, old_minor: str, skipping_minor: str
 ) -> None:
-    lab.command(f"invoke upgrade --to {far_minor} --name {lab.cluster.spec.name}")
+    lab.command(f"invoke upgrade --to {skipping_minor} --name {lab.cluster.spec.name}")
     reason = "the upgrade was not refused"
     try:
-        upgrades.upgrade(platform, lab.cluster, far_minor, Console())
+        upgrades.upgrade(platform, lab.cluster, skipping_minor, Console())
     except InvalidSpec as error:
         reason = error.what
     lab.require(
-        f"`invoke upgrade` refuses to go from {old_minor} to {far_minor}",
+        f"`invoke upgrade` refuses to go from {old_minor} to {skipping_minor}",
         "more than one minor version" in reason,
         reason,
     )
 
 
-def _require_refusal_by_kubeadm(lab: Lab, plane: Node, far_minor: str) -> None:
-    version = f"v{far_minor}.0"
+def _require_refusal_by_kubeadm(lab: Lab, plane: Node, skipping_minor: str) -> None:
+    version = f"v{skipping_minor}.0"
     lab.command(f"kubeadm upgrade apply {version}     (on {plane.name})")
     # The checks of CoreDNS are left out, because they would refuse first.
     config = kubeadm_config.upgrade_config(version, has_own_dns=True, is_control_plane=True)
     file = REFUSED_CONFIG_FILE
+    # The script removes the file again, and exits with kubeadm's status.
     script = f"cat >{file}; kubeadm upgrade apply --yes --config {file}; s=$?; rm {file}; exit $s"
     result = plane.run(["sh", "-c", script], stdin=config, check=False, timeout=180)
     refusals = [line.strip() for line in result.output.splitlines() if "too high" in line]
@@ -352,9 +367,11 @@ def _require_new_images(lab: Lab, version: str, *, has_kube_proxy: bool) -> None
     listing = lab.kubectl("--namespace", "kube-system", "get", "pods", "-o", IMAGES_JSONPATH).stdout
     images = set()
     for image in listing.splitlines():
-        if any(f"/{component}:" in image for component in (*CONTROL_PLANE, "kube-proxy")):
+        if any(
+            f"/{component}:" in image for component in (*CONTROL_PLANE_COMPONENTS, "kube-proxy")
+        ):
             images.add(image)
-    components = list(CONTROL_PLANE)
+    components = list(CONTROL_PLANE_COMPONENTS)
     if has_kube_proxy:
         components.append("kube-proxy")
         requirement = f"every control plane and kube-proxy has {version}"

@@ -56,7 +56,7 @@ from kubedrill.api import (
 # node is NotReady, and the time for which the drill's pods tolerate that.
 GRACE_SECONDS = 20
 TOLERATION_SECONDS = 5
-TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
+SHORT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
 REPLICAS = 3
 # Seconds from NotReady until kube-proxy has dropped the lost pods.
 PROXY_SECONDS = 5
@@ -65,7 +65,7 @@ Window = tuple[float, float]
 
 
 @dataclass(frozen=True)
-class DoomedZone:
+class FailingZone:
     """The zone that fails: a worker in it, and all nodes that fail with it."""
 
     name: str
@@ -76,7 +76,7 @@ class DoomedZone:
 @scenario(
     workers=3,
     zones=3,
-    extraArgs=TUNED,
+    extraArgs=SHORT_GRACE_FLAGS,
     prefers=["extraArgs", "zones", "workers"],
     kernel=["nft_rt"],
 )
@@ -105,54 +105,57 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     cut_off = cut_the_zone_off(lab, zone)
     move_pods_back(lab, zone)
     powerless = cut_the_power(lab, zone)
-    lab.await_watched()
+    lab.await_watched()  # the pods of the watched Services
 
     lab.verify()
     recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
     # Judge the partition from a pod in another zone, because the user's machine can still reach a
     # zone that is cut off.
-    for probe, limit, window, when in (
-        ("pod-service", 5 + dns_outage, cut_off, f"while {zone.name} is cut off"),
-        ("service", 5, powerless, f"while {zone.name} has no power"),
-    ):
-        # Until the nodes are NotReady, kube-proxy sends every third connection to the lost zone. So
-        # single requests fail at random (`by_chance`), but there must be no long outage.
-        lab.require_downtime(probe, limit, between=window, when=when, by_chance=True)
-        lab.require_recovery("pod-service", recovery_limit, between=window, when=when)
-        require_unspread_outage(lab, unspread_probe, window, when)
+    when = f"while {zone.name} is cut off"
+    require_survival(
+        lab,
+        "pod-service",
+        cut_off,
+        when,
+        outage_limit=5 + dns_outage,
+        recovery_limit=recovery_limit,
+    )
+    require_unspread_outage(lab, unspread_probe, cut_off, when)
+
+    when = f"while {zone.name} has no power"
+    require_survival(lab, "service", powerless, when, outage_limit=5, recovery_limit=recovery_limit)
+    require_unspread_outage(lab, unspread_probe, powerless, when)
     lab.require_writes()
 
 
-def choose_zone(lab: Lab) -> DoomedZone:
+def choose_zone(lab: Lab) -> FailingZone:
     """Choose the zone of the user's watched pods, or else preferably one without CoreDNS."""
-    zone_of = {node.name: node.zone for node in lab.read(lab.api.nodes)}
-    for node in lab.cluster.nodes:
-        if node.role == "etcd":  # Kubernetes does not know these nodes
-            zone_of[node.name] = lab.cluster.spec.zone_of(node.name)
-    workers = [name for name in names(lab.workers()) if zone_of.get(name)]
-    worker_zones = sorted({zone_of[name] for name in workers})
+    zone_by_node = _read_zones(lab)
+    workers = [name for name in names(lab.workers()) if zone_by_node.get(name)]
+    worker_zones = sorted({zone_by_node[name] for name in workers})
     lab.assume_true(
         "workers are in several zones",
         len(worker_zones) > 1,
         ", ".join(worker_zones) or "none has a zone (up --zones 3)",
     )
 
-    dns_zones = {zone_of.get(node) for node in _list_dns_nodes(lab)}
-    workers_without_dns = [name for name in workers if zone_of[name] not in dns_zones]
+    dns_zones = {zone_by_node.get(node) for node in _list_dns_nodes(lab)}
+    workers_without_dns = [name for name in workers if zone_by_node[name] not in dns_zones]
     if workers_without_dns:
         default_victim = Target(workers_without_dns[-1], "is in a zone without CoreDNS")
     else:
         default_victim = Target(workers[-1], "is the last worker")
-    victim = lab.target(lab.aim(workers[::-1]) or default_victim)
+    watched_worker = lab.aim(list(reversed(workers)))
+    victim = lab.target(watched_worker or default_victim)
 
-    zone = zone_of[victim.node]
-    zone_nodes = [node.name for node in lab.cluster.nodes if zone_of.get(node.name) == zone]
-    lost_nodes = _spare_the_control_plane(lab, zone, zone_nodes)
+    zone = zone_by_node[victim.node]
+    zone_nodes = [node.name for node in lab.cluster.nodes if zone_by_node.get(node.name) == zone]
+    lost_nodes = _select_expendable_nodes(lab, zone, zone_nodes)
     lab.fact(f"nodes of {zone}", ", ".join(lost_nodes))
-    return DoomedZone(zone, victim.node, lost_nodes)
+    return FailingZone(zone, victim.node, lost_nodes)
 
 
-def predict_dns_outage(lab: Lab, zone: DoomedZone) -> float:
+def predict_dns_outage(lab: Lab, zone: FailingZone) -> float:
     """Return the seconds for which names may fail if the zone is lost.
 
     Each lookup sends several queries. While half of them go to a lost pod of CoreDNS, nearly no
@@ -168,8 +171,8 @@ def predict_dns_outage(lab: Lab, zone: DoomedZone) -> float:
     return timers.node_grace + timers.node_monitor
 
 
-def run_both_applications(lab: Lab, zone: DoomedZone, *, spread: bool) -> None:
-    """Run hello across the zones, and the application `unspread` in the doomed zone alone."""
+def run_both_applications(lab: Lab, zone: FailingZone, *, spread: bool) -> None:
+    """Run hello across the zones, and the application `unspread` in the failing zone alone."""
     deployment = partial(workload.deployment, tolerate=TOLERATION_SECONDS, linger="2s", grace=5)
     hello_node = "" if spread else zone.worker
     # `over` is the node label to spread by, and `near` a node that the pods prefer.
@@ -178,17 +181,17 @@ def run_both_applications(lab: Lab, zone: DoomedZone, *, spread: bool) -> None:
     unspread = deployment("unspread", 2, spread=False, near=zone.worker)
     lab.apply(unspread, workload.service("unspread"))
     workload.await_hello(lab, REPLICAS)
-    _await_unspread(lab, zone.nodes)
+    _await_unspread_pods(lab, zone.nodes)
 
 
-def cut_the_zone_off(lab: Lab, zone: DoomedZone) -> Window:
+def cut_the_zone_off(lab: Lab, zone: FailingZone) -> Window:
     """Cut the zone's nodes off from all others until its pods are replaced."""
     other_nodes = tuple(node.name for node in lab.cluster.nodes if node.name not in zone.nodes)
     partitions = [Partition(node, other_nodes) for node in zone.nodes]
     return _lose_zone(lab, zone, partitions, "is cut off")
 
 
-def move_pods_back(lab: Lab, zone: DoomedZone) -> None:
+def move_pods_back(lab: Lab, zone: FailingZone) -> None:
     """Delete the pods that replaced those of the zone.
 
     Kubernetes does not move them back by itself.
@@ -206,14 +209,24 @@ def move_pods_back(lab: Lab, zone: DoomedZone) -> None:
     lab.assume_true(
         "hello has a pod in the zone again", bool(pods_in_zone), ", ".join(pods_in_zone) or "none"
     )
-    _await_unspread(lab, zone.nodes)
+    _await_unspread_pods(lab, zone.nodes)
     lab.hold(seconds=2)
 
 
-def cut_the_power(lab: Lab, zone: DoomedZone) -> Window:
+def cut_the_power(lab: Lab, zone: FailingZone) -> Window:
     """Cut the power of the zone's nodes until its pods are replaced."""
     power_off = PowerOff((tuple(zone.nodes),), orderly=False)
     return _lose_zone(lab, zone, [power_off], "has no power")
+
+
+def require_survival(
+    lab: Lab, probe: str, window: Window, when: str, *, outage_limit: float, recovery_limit: float
+) -> None:
+    """Require that hello had no long outage, and that its requests soon stopped failing."""
+    # Until the nodes are NotReady, kube-proxy sends every third connection to the lost zone. So
+    # single requests fail at random (`by_chance`), but there must be no long outage.
+    lab.require_downtime(probe, outage_limit, between=window, when=when, by_chance=True)
+    lab.require_recovery("pod-service", recovery_limit, between=window, when=when)
 
 
 def require_unspread_outage(lab: Lab, probe: str, window: Window, when: str) -> None:
@@ -225,7 +238,16 @@ def require_unspread_outage(lab: Lab, probe: str, window: Window, when: str) -> 
     lab.require(f"the application in one zone is down {when}", longest > 5, f"for {longest:.1f} s")
 
 
-def _spare_the_control_plane(lab: Lab, zone: str, zone_nodes: list[str]) -> list[str]:
+def _read_zones(lab: Lab) -> dict[str, str]:
+    """Return the zone of each node by the node's name."""
+    zone_by_node = {node.name: node.zone for node in lab.read(lab.api.nodes)}
+    for node in lab.cluster.nodes:
+        if node.role == "etcd":  # Kubernetes does not know these nodes
+            zone_by_node[node.name] = lab.cluster.spec.zone_of(node.name)
+    return zone_by_node
+
+
+def _select_expendable_nodes(lab: Lab, zone: str, zone_nodes: list[str]) -> list[str]:
     """Return the nodes of a zone that the drill may take down.
 
     The zone's control planes and etcd nodes are left out if etcd would lose its quorum, or no API
@@ -251,7 +273,7 @@ def _list_dns_nodes(lab: Lab) -> set[str]:
     return {pod.node for pod in pods if not pod.deleting}
 
 
-def _await_unspread(lab: Lab, lost_nodes: Sequence[str]) -> None:
+def _await_unspread_pods(lab: Lab, lost_nodes: Sequence[str]) -> None:
     pods = lab.assume(
         "the second application is ready",
         lambda: lab.pods("unspread"),
@@ -261,7 +283,7 @@ def _await_unspread(lab: Lab, lost_nodes: Sequence[str]) -> None:
     lab.assume_true("all its pods are in the zone", set(nodes) <= set(lost_nodes), ", ".join(nodes))
 
 
-def _lose_zone(lab: Lab, zone: DoomedZone, faults: Sequence[Fault], state: str) -> Window:
+def _lose_zone(lab: Lab, zone: FailingZone, faults: Sequence[Fault], state: str) -> Window:
     """Keep the faults in place until the zone's pods are replaced, then wait for its return.
 
     Return the window of the faults. `state` describes the zone meanwhile, for the report.

@@ -44,7 +44,7 @@ class ApiEndpoint:
     `now` returns the seconds since the test began.
 
     Attributes:
-        swapped: the set-up of `--endpoint`; None while the cluster has its own load balancer.
+        swapped: the set-up of `--endpoint`; None while the cluster's own HAProxy serves.
         holders: the periods in which each node held the floating address, for the report.
         failovers: the measured failovers, for the report. The test fills this list.
     """
