@@ -260,9 +260,8 @@ def break_the_syntax(lab: Lab, client_pod: str, corefile: str) -> Window:
         "     (a mistake: the last brace is missing)"
     )
     invalid_corefile = corefile.rstrip().removesuffix("}")
-    with lab.fault(
-        ChangeConfigMap(NAMESPACE, DEPLOYMENT, COREFILE_KEY, corefile, invalid_corefile)
-    ):
+    change = ChangeConfigMap(NAMESPACE, DEPLOYMENT, COREFILE_KEY, corefile, invalid_corefile)
+    with lab.fault(change):
         _refresh_corefile(lab)
         _await_parse_errors(lab, pods, since=began_at)
         addresses = [_resolve_hello(lab, client_pod, pod.ip) for pod in pods]
@@ -286,9 +285,8 @@ def serve_the_wrong_zone(
     began_at = lab.now()
     pods = list_coredns_pods(lab)
     # First the slowest kubelet must update the file, and then that pod must reload it.
-    predicted_seconds = _predict_slowest(KUBELET_SYNC, len(pods)) + _predict_slowest(
-        COREDNS_RELOAD, 1
-    )
+    sync_seconds = _predict_slowest(KUBELET_SYNC, len(pods))
+    predicted_seconds = sync_seconds + _predict_slowest(COREDNS_RELOAD, count=1)
     longest_seconds = KUBELET_SYNC.longest + COREDNS_RELOAD.longest
     lab.say(
         f"prediction: the kubelet updates the file within {KUBELET_SYNC.longest} s, "
@@ -393,7 +391,7 @@ def _await_crashing_pod(lab: Lab, *, old_names: set[str]) -> str:
     """Wait until a new pod of CoreDNS has crashed, and return its name."""
     pods = lab.expect(
         "the new pod crashes again and again",
-        lambda: _list_pods_with_terminating(lab),
+        lambda: _list_pods_including_terminating(lab),
         lambda pods: _has_new_pod_crashed(pods, old_names),
         within=60,
         predicted=NOTICE_SECONDS + 2,
@@ -444,7 +442,7 @@ def _longest_outage(lab: Lab, window: Window) -> float:
 def _await_pod_count(lab: Lab, count: int, predicted: float) -> None:
     lab.expect(
         f"CoreDNS has {count} pods, all ready, and none is terminating",
-        lambda: _list_pods_with_terminating(lab),
+        lambda: _list_pods_including_terminating(lab),
         lambda pods: checks.pods_running(pods, count),
         within=90,
         predicted=predicted,
@@ -459,10 +457,10 @@ def read_corefile(lab: Lab) -> str:
 
 def list_coredns_pods(lab: Lab) -> tuple[PodSnapshot, ...]:
     """Return the pods of CoreDNS, without those that are terminating."""
-    return tuple(pod for pod in _list_pods_with_terminating(lab) if not pod.deleting)
+    return tuple(pod for pod in _list_pods_including_terminating(lab) if not pod.deleting)
 
 
-def _list_pods_with_terminating(lab: Lab) -> tuple[PodSnapshot, ...]:
+def _list_pods_including_terminating(lab: Lab) -> tuple[PodSnapshot, ...]:
     return tuple(lab.read(lambda: lab.api.pods(NAMESPACE, SELECTOR)))
 
 

@@ -91,25 +91,15 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
     if lab.shared:
         assume_usual_manifest_directory(lab, worker)
 
-    faults = (
-        [StaticPod(worker.name, STATIC_POD, render_manifest(STATIC_POD), lab.namespace)]
-        if static
-        else []
-    )
+    faults = []
+    if static:
+        manifest = render_manifest(STATIC_POD)
+        faults.append(StaticPod(worker.name, STATIC_POD, manifest, lab.namespace))
     with lab.fault(*faults):
         if not static:  # the negative control: an ordinary pod under the mirror pod's name
             lab.apply(_build_pod(_mirror_name(worker), nodeName=worker.name))
         pod = await_the_mirror_pod(lab, worker, had_directory=has_directory)
-        # A full run does this slow check later, as a part of `compare_with_a_daemon_set`.
-        if lab.shared or not static:
-            delete_the_mirror_pod(lab, worker, pod)
-        require_no_scheduler(lab, worker)
-        add_a_malformed_file(lab, worker)
-        if not lab.shared:  # these parts evict other people's pods, or stop the control plane
-            change_the_file(lab, worker)
-            drain_the_worker(lab, worker)
-            start_without_the_api(lab, worker)
-            compare_with_a_daemon_set(lab, worker)
+        examine_the_static_pod(lab, worker, pod, is_static=static)
         lab.command(f"rm {MANIFESTS}/{STATIC_POD}.yaml     (on {worker.name})")
     lab.say(
         "the undo of the fault removed the file, "
@@ -157,6 +147,20 @@ def await_the_mirror_pod(lab: Lab, worker: Node, *, had_directory: bool) -> PodS
         f"{MIRROR_ANNOTATION}={annotation}, owner {pod.owner or 'none'}",
     )
     return pod
+
+
+def examine_the_static_pod(lab: Lab, worker: Node, pod: PodSnapshot, *, is_static: bool) -> None:
+    """Run the checks that need the running pod. `is_static` is False in the negative control."""
+    # A full run does this slow check later, as a part of `compare_with_a_daemon_set`.
+    if lab.shared or not is_static:
+        delete_the_mirror_pod(lab, worker, pod)
+    require_no_scheduler(lab, worker)
+    add_a_malformed_file(lab, worker)
+    if not lab.shared:  # these parts evict other people's pods, or stop the control plane
+        change_the_file(lab, worker)
+        drain_the_worker(lab, worker)
+        start_without_the_api(lab, worker)
+        compare_with_a_daemon_set(lab, worker)
 
 
 def delete_the_mirror_pod(lab: Lab, worker: Node, pod: PodSnapshot) -> None:
@@ -548,9 +552,10 @@ def _write_manifest(worker: Node, name: str, text: str) -> None:
 
 
 def _await_static_pod(lab: Lab) -> PodSnapshot:
-    return lab.expect(
+    pods = lab.expect(
         "the static pod is Ready", lambda: lab.pods(STATIC_POD), _are_ready, within=30
-    )[0]
+    )
+    return pods[0]
 
 
 def _find_container(lab: Lab, worker: Node, pod: str) -> Container:

@@ -365,11 +365,10 @@ def _require_refusal_by_kubeadm(lab: Lab, plane: Node, skipping_minor: str) -> N
 
 def _require_new_images(lab: Lab, version: str, *, has_kube_proxy: bool) -> None:
     listing = lab.kubectl("--namespace", "kube-system", "get", "pods", "-o", IMAGES_JSONPATH).stdout
+    known_components = (*CONTROL_PLANE_COMPONENTS, "kube-proxy")
     images = set()
     for image in listing.splitlines():
-        if any(
-            f"/{component}:" in image for component in (*CONTROL_PLANE_COMPONENTS, "kube-proxy")
-        ):
+        if any(f"/{component}:" in image for component in known_components):
             images.add(image)
     components = list(CONTROL_PLANE_COMPONENTS)
     if has_kube_proxy:

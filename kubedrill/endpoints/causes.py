@@ -28,9 +28,9 @@ from kubedrill.endpoints.proxies import PATH_THAT_NEEDS_ETCD, HealthCheck, Proxy
 from kubedrill.endpoints.syntax import NGINX
 from kubedrill.endpoints.vrrp import Instance, TrackedScript
 
-UNKNOWN = "kubedrill knows no setting that explains this"
+UNKNOWN_CAUSE = "kubedrill knows no setting that explains this"
 # A setting counts as the cause of an outage if it predicts at least this share of its duration.
-_EXPLAINING_SHARE = 0.6
+_MIN_EXPLAINED_SHARE = 0.6
 # Seconds after which kubedrill's test clients give up a request.
 _PROBE_TIMEOUT = 1
 # The VRRP priority of an address's owner. No weight lowers it.
@@ -70,16 +70,16 @@ class SlowFailover:
     """A failover that took too long. Times are seconds from the fault.
 
     Args:
-        failing: for how long requests failed.
+        outage_seconds: for how long requests failed.
         was_holder: whether the harmed node had the floating address.
-        moved: when another node took the address; None if none did.
+        moved_after: when another node took the address; None if none did.
     """
 
     harm: Harm
     node: str
-    failing: float
+    outage_seconds: float
     was_holder: bool = False
-    moved: float | None = None
+    moved_after: float | None = None
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ def list_causes(layout: Layout) -> list[str]:
     if layout.floating:
         causes.append(explain_multiple_holders(layout))
     causes += explain_outage_after_partition(layout) + explain_slow_etcd_outage(layout)
-    return [cause for cause in dict.fromkeys(causes) if cause not in ("", UNKNOWN)]
+    return [cause for cause in dict.fromkeys(causes) if cause not in ("", UNKNOWN_CAUSE)]
 
 
 def predict(layout: Layout, harm: Harm) -> list[FailoverTime]:
@@ -138,31 +138,28 @@ def _harms_api_server(layout: Layout, holder: str, harm: Harm) -> bool:
 
 
 def explain(layout: Layout, failover: SlowFailover) -> list[str]:
-    """Return the causes whose predictions agree with a slow failover, or UNKNOWN."""
+    """Return the causes whose predictions agree with a slow failover, or UNKNOWN_CAUSE."""
     times = []
-    most_of_outage = _EXPLAINING_SHARE * failover.failing
+    most_of_outage = _MIN_EXPLAINED_SHARE * failover.outage_seconds
     # keepalived is a suspect only if the address moved late in the outage, or not at all.
-    is_late = failover.moved is None or failover.moved >= most_of_outage
-    if failover.was_holder and _must_move_address(layout, failover.harm) and is_late:
+    has_moved_late = failover.moved_after is None or failover.moved_after >= most_of_outage
+    if failover.was_holder and _must_move_address(layout, failover.harm) and has_moved_late:
         move = _predict_address_move(layout, failover.node, failover.harm)
         # Drop a prediction of "never" if the address did move.
-        if failover.moved is None or move.seconds != math.inf:
+        if failover.moved_after is None or move.seconds != math.inf:
             times.append(move)
-    if (
-        layout.proxy
-        and failover.harm is not Harm.PROXY_DIES
-        and failover.node in layout.control_planes
-    ):
+    is_control_plane = failover.node in layout.control_planes
+    if layout.proxy and is_control_plane and failover.harm is not Harm.PROXY_DIES:
         times.append(_predict_server_removal(layout.proxy, failover.harm))
     causes = []
     for time in times:
         if time.cause and (time.seconds or 0) >= most_of_outage:
             causes.append(time.cause)
-    return causes or [UNKNOWN]
+    return causes or [UNKNOWN_CAUSE]
 
 
 def explain_multiple_holders(layout: Layout) -> str:
-    """Return why several nodes hold the address although no network fault is active, or UNKNOWN."""
+    """Return why several nodes hold the address without a network fault, or UNKNOWN_CAUSE."""
     first, *others = layout.instances.values()
     for other in others:
         # These settings, such as virtual_router_id, must be equal on all nodes.
@@ -173,9 +170,10 @@ def explain_multiple_holders(layout: Layout) -> str:
         if bool(first.peers) != bool(other.peers):
             return f"only one of {first.block.place} and {other.block.place} has unicast_peer"
     for instance in (first, *others):
-        if instance.peers and len(set(instance.peers) - {instance.own_address}) < len(others):
+        other_peers = set(instance.peers) - {instance.own_address}
+        if instance.peers and len(other_peers) < len(others):
             return f"{instance.block.locate('unicast_peer')}: unicast_peer lacks a node; list all"
-    return UNKNOWN
+    return UNKNOWN_CAUSE
 
 
 def explain_outage_after_partition(layout: Layout) -> list[str]:
@@ -197,11 +195,8 @@ def explain_slow_etcd_outage(layout: Layout) -> list[str]:
     first_instance = next(iter(layout.instances.values()), None)
     scripts = first_instance.scripts if first_instance else ()
     for script in scripts:
-        if (
-            PATH_THAT_NEEDS_ETCD.search(script.text)
-            and not script.weight
-            and not script.is_unpredictable
-        ):
+        needs_etcd = PATH_THAT_NEEDS_ETCD.search(script.text)
+        if needs_etcd and not script.weight and not script.is_unpredictable:
             fix = f"set {_advise_weight(layout, [])}"
             causes.append(f"{script.block.place}: {reason}, and none keeps the address; {fix}")
     return causes
@@ -225,9 +220,8 @@ def _predict_address_move(layout: Layout, holder: str, harm: Harm) -> FailoverTi
         return FailoverTime(instance.takeover_seconds, cause if interval > 1 else "")
     # The node itself is alive, so only a check can move the address. Some checks cannot be
     # predicted: a tracked process or file, or a script that waits or restarts programs.
-    if instance.tracks_process_or_file or any(
-        script.is_unpredictable for script in instance.scripts
-    ):
+    has_unpredictable_script = any(script.is_unpredictable for script in instance.scripts)
+    if instance.tracks_process_or_file or has_unpredictable_script:
         return FailoverTime(None)
     scripts = [script for script in instance.scripts if _detects_fault(script, layout.proxy, harm)]
     if scripts:
@@ -244,7 +238,9 @@ def _explain_missing_check(layout: Layout, instance: Instance) -> str:
     else:
         unchecked = "the API server with a request" if instance.scripts else "the API server"
         command = "/usr/bin/curl -skf -m 0.9 https://localhost:6443/readyz"
-    place = instance.scripts[0].block.locate("script") if instance.scripts else instance.block.place
+    place = instance.block.place
+    if instance.scripts:
+        place = instance.scripts[0].block.locate("script")
     settings = _advise_weight(layout, [f'script "{command}"', "interval 1", "timeout 2", "fall 3"])
     reason = f"nothing checks {unchecked}, so the address stays"
     return f"{place}: {reason}; track a new vrrp_script with {settings}"

@@ -59,9 +59,8 @@ def _match_senders(nodes: list[NodeHandle]) -> list[str]:
     """Return nftables conditions that match all packets sent by these nodes."""
     matches = []
     for node in nodes:
-        mac_address = node.run(
-            ["cat", f"/sys/class/net/{NODE_INTERFACE}/address"], show=False
-        ).stdout.strip()
+        address_file = f"/sys/class/net/{NODE_INTERFACE}/address"
+        mac_address = node.run(["cat", address_file], show=False).stdout.strip()
         # Match the IP address, too: with use_vmac, keepalived sends from another MAC address.
         matches += [f"ether saddr {mac_address}", f"ip saddr {node.address}"]
     return matches

@@ -113,7 +113,7 @@ class Layout:
         return {host.node: host.instance for host in self.hosts if host.instance}
 
     @property
-    def target(self) -> str:
+    def redirect_target(self) -> str:
         """The ADDRESS:PORT to which requests for the cluster's own load balancer are redirected."""
         if self.is_local:
             return f"{self.addresses.node(self.hosts[0].node)}:{API_PORT}"
@@ -155,7 +155,7 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int
         raise InvalidSpec(f"{setup.name} names more than {_MAX_NODES} API servers or peers")
 
     planes = {server: f"{CONTROL_PLANE}-{number}" for number, server in enumerate(servers, 1)}
-    mapper = _Mapper(addresses, proxy, planes, node_by_machine)
+    mapper = _AddressMapper(addresses, proxy, planes, node_by_machine)
     mapped_hosts = tuple(mapper.map_host(host) for host in hosts)
     port = mapper.ports.get(str(proxy.port), proxy.port) if proxy else API_PORT
 
@@ -174,7 +174,7 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int
 def _describe_mapping(
     setup: SetUp,
     hosts: Sequence[Host],
-    mapper: _Mapper,
+    mapper: _AddressMapper,
     proxy: Proxy | None,
     file_sets: Sequence[Files],
 ) -> tuple[str, ...]:
@@ -217,8 +217,9 @@ def _place_keepalived(
     # With multicast, no file lists the peers. Assume a pair of dedicated machines, or else one
     # machine for each API server (3 if unknown, and at least 2).
     if not first.peers and (has_common or len(file_sets) == 1):
-        machine_count = 2 if has_dedicated_machines else max(len(servers) or 3, 2)
-        without_files += map(str, range(len(hosts), machine_count))
+        server_count = len(servers) or 3
+        machine_count = 2 if has_dedicated_machines else max(server_count, 2)
+        without_files += [str(number) for number in range(len(hosts), machine_count)]
     last_host = list(hosts.values())[-1]
     hosts |= dict.fromkeys(without_files, last_host)
 
@@ -377,7 +378,7 @@ class _Replacement(NamedTuple):
     description: str
 
 
-class _Mapper:
+class _AddressMapper:
     """Rewrites the files of one node after the other, and keeps a line for each replacement.
 
     Args:

@@ -292,7 +292,9 @@ def _render_network_script(layout: Layout, host: Host) -> str:
     The user's scripts do not know the load balancer's address, so their own requests are never
     redirected. For clients outside the nodes, the load balancer's node acts as a router.
     """
-    target = f"127.0.0.1:{layout.port}" if layout.is_local and host.files else layout.target
+    target = (
+        f"127.0.0.1:{layout.port}" if layout.is_local and host.files else layout.redirect_target
+    )
     address = layout.addresses.balancer
     redirect = f"ip daddr {address} tcp dport {API_PORT} dnat to {target}"
     rules = {"output": redirect}

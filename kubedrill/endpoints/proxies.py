@@ -321,21 +321,12 @@ def _read_check(proxy: Proxy, connect_timeout: float) -> HealthCheck | None:
     uses_tls = "check-ssl" in check_words or "ssl" in check_words
 
     interval = parse_number(word_after(server_words, "inter"), default=2, unit="ms")
-    timeout = interval
-    hang_timeout = interval
-    # Without `timeout check`, a whole check may take one interval. With it, connecting and reading
-    # have separate limits.
-    read_timeout = word_after(_list_arguments(proxy, "timeout"), "check")
-    if read_timeout:
-        timeout = min(interval, connect_timeout)
-        # A TLS handshake counts as a part of connecting, but the hello of ssl-hello-chk does not.
-        if uses_tls:
-            hang_timeout = timeout
-        else:
-            hang_timeout = parse_number(read_timeout, default=interval, unit="ms")
-
+    timeout, hang_timeout = _read_check_timeouts(
+        proxy, interval, connect_timeout, uses_tls=uses_tls
+    )
     depth = _read_check_depth(proxy, uses_tls=uses_tls)
     request_words = _list_arguments(proxy, "option", "http-check")
+    has_etcd_path = any(PATH_THAT_NEEDS_ETCD.search(word) for word in request_words)
     return HealthCheck(
         interval=interval,
         retry_interval=parse_number(
@@ -346,9 +337,24 @@ def _read_check(proxy: Proxy, connect_timeout: float) -> HealthCheck | None:
         timeout=timeout,
         hang_timeout=hang_timeout,
         depth=depth,
-        needs_etcd=depth == "http"
-        and any(PATH_THAT_NEEDS_ETCD.search(word) for word in request_words),
+        needs_etcd=depth == "http" and has_etcd_path,
     )
+
+
+def _read_check_timeouts(
+    proxy: Proxy, interval: float, connect_timeout: float, *, uses_tls: bool
+) -> tuple[float, float]:
+    """Return the seconds that a check waits for a silent node, and for a hung server."""
+    read_timeout = word_after(_list_arguments(proxy, "timeout"), "check")
+    # Without `timeout check`, a whole check may take one interval. With it, connecting and reading
+    # have separate limits.
+    if not read_timeout:
+        return interval, interval
+    timeout = min(interval, connect_timeout)
+    # A TLS handshake counts as a part of connecting, but the hello of ssl-hello-chk does not.
+    if uses_tls:
+        return timeout, timeout
+    return timeout, parse_number(read_timeout, default=interval, unit="ms")
 
 
 def _read_check_depth(proxy: Proxy, *, uses_tls: bool) -> str:

@@ -59,7 +59,7 @@ class TrackedScript:
         rise: the number of successes in a row after which it counts as passed again.
         weight: the change of the node's priority. With 0, a node whose check fails gives up the
             address instead.
-        weight_place: the place where the weight is set.
+        weight_place: the FILE:LINE at which the weight is set.
     """
 
     name: str
@@ -81,11 +81,14 @@ class Instance:
     """The VRRP instance that manages the API's address, on one node.
 
     Args:
+        block: the vrrp_instance block in the configuration.
         addresses: the floating addresses of all instances, the API's first.
         own_address: the node's own address; '' if the file does not name it.
         peers: the addresses in unicast_peer; empty with multicast.
         interfaces: the network interfaces that the file names.
         advert_seconds: the seconds between two VRRP advertisements.
+        preempts: whether the node takes the address from a peer with a lower priority.
+        preempt_delay: the seconds for which it waits before it does so.
         tracks_process_or_file: whether the instance also tracks a process or a file.
         is_strict: whether vrrp_strict is on.
         announces_again: whether the remaining master sends gratuitous ARP again after two nodes
@@ -135,6 +138,7 @@ def find_api_instance(files: Files, preferred: Sequence[str] = ()) -> Instance |
         instance_name = _read_block_name(instances_by_address[address])
         return address in preferred, "api" in instance_name.lower()
 
+    # True sorts above False, so the best address comes first. Ties keep the order of the file.
     addresses = sorted(instances_by_address, key=is_preferred_and_named_api, reverse=True)
     api_instance = instances_by_address[addresses[0]]
     return _read_instance(config, api_instance, addresses, files)

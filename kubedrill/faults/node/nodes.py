@@ -61,7 +61,7 @@ class KillNode(OnNode):
     sentence = Text("kill the node {self.node}")
 
     def plan(self, node: str) -> Plan:
-        return outage([node], inject=[Power(node, "kill")], undo=[Power(node, "start")])
+        return plan_outage([node], inject=[Power(node, "kill")], undo=[Power(node, "start")])
 
 
 @dataclass(frozen=True)
@@ -76,7 +76,9 @@ class StopNode(OnNode):
 
     def plan(self, node: str) -> Plan:
         end_pods = Command.shell(node, _SHUT_DOWN_THROUGH_LOGIND, timeout=_LONGEST_SHUTDOWN)
-        return outage([node], inject=[end_pods, Power(node, "stop")], undo=[Power(node, "start")])
+        return plan_outage(
+            [node], inject=[end_pods, Power(node, "stop")], undo=[Power(node, "start")]
+        )
 
 
 @dataclass(frozen=True)
@@ -90,7 +92,7 @@ class PauseNode(OnNode):
     sentence = Text("pause the node {self.node}")
 
     def plan(self, node: str) -> Plan:
-        return outage([node], inject=[Power(node, "pause")], undo=[Power(node, "resume")])
+        return plan_outage([node], inject=[Power(node, "pause")], undo=[Power(node, "resume")])
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return a plan for VMs and one for containers. The first possible plan is used.
@@ -147,7 +149,7 @@ class PowerOff:
             nodes += names
             switch_off.append(Together(tuple(Power(name, change) for name in names)))
         switch_on = [Power(name, "start") for name in reversed(nodes)]
-        return (outage(nodes, switch_off, switch_on),)
+        return (plan_outage(nodes, switch_off, switch_on),)
 
     # Name of earlier releases.
     ways = OldName("plans")
@@ -170,10 +172,10 @@ class StopDocker(OnNodes):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node_ref) for node_ref in self.nodes]
-        return (outage(nodes, inject=[], undo=[Power(name, "start") for name in nodes]),)
+        return (plan_outage(nodes, inject=[], undo=[Power(name, "start") for name in nodes]),)
 
 
-def outage(
+def plan_outage(
     nodes: Sequence[str], inject: Sequence[Command | Power | Together], undo: Sequence[Power]
 ) -> Plan:
     """Return the plan of a fault after which all nodes must run and respond again."""
@@ -193,5 +195,6 @@ def list_affected_nodes(fault: OnNode | OnNodes | PowerOff) -> list[str]:
     return [join_names(node_ref) for node_ref in chain.from_iterable(fault.groups)]
 
 
-# Name of earlier releases.
+# Names of earlier releases.
 EngineOff = StopDocker
+outage = plan_outage

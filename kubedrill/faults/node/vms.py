@@ -26,7 +26,7 @@ from kubedrill.faults.model import (
     node_name,
 )
 from kubedrill.faults.needs import OWN_MACHINE
-from kubedrill.faults.node.nodes import outage
+from kubedrill.faults.node.nodes import plan_outage
 
 # The hardware clock. The hypervisor keeps it right, whatever the VM's own clock says.
 _HARDWARE_CLOCK = "/sys/class/rtc/rtc0/since_epoch"
@@ -121,7 +121,7 @@ class PowerCut(OnNode):
     sentence = Text("cut the power of {self.node}")
 
     def plan(self, node: str) -> Plan:
-        plan = outage([node], inject=[Power(node, "kill")], undo=[Power(node, "start")])
+        plan = plan_outage([node], inject=[Power(node, "kill")], undo=[Power(node, "start")])
         return replace(plan, needs=((node, OWN_MACHINE),))
 
 
