@@ -16,14 +16,14 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.preparation import HOME
 
 # The copy of the directory that contains the user's playbook.
-FILES = f"{HOME}/files"
+FILES_DIR = f"{HOME}/files"
 # The values of the flag `--variable`.
-VARIABLES = f"{HOME}/variables.json"
+VARIABLES_FILE = f"{HOME}/variables.json"
 # The directory into which the roles and collections of requirements.yml are installed.
-REQUIRED = "/root/.ansible"
+REQUIREMENTS_DIR = "/root/.ansible"
 # A dummy vault password file, which opens no vault. Ansible does not start if the password file
 # that ansible.cfg names is missing.
-NO_PASSWORD = "/etc/hostname"
+DUMMY_PASSWORD_FILE = "/etc/hostname"
 # Environment variables take precedence over the user's ansible.cfg.
 ENVIRONMENT = (
     "LANG=C.UTF-8",
@@ -37,8 +37,8 @@ ENVIRONMENT = (
     "ANSIBLE_ASK_PASS=0",
     "ANSIBLE_BECOME_ASK_PASS=0",
     "ANSIBLE_ASK_VAULT_PASS=0",
-    f"ANSIBLE_VAULT_PASSWORD_FILE={NO_PASSWORD}",
-    f"ANSIBLE_VAULT_IDENTITY_LIST={NO_PASSWORD}",
+    f"ANSIBLE_VAULT_PASSWORD_FILE={DUMMY_PASSWORD_FILE}",
+    f"ANSIBLE_VAULT_IDENTITY_LIST={DUMMY_PASSWORD_FILE}",
 )
 _INVENTORY_FILE_NAME = "kubedrill-inventory.json"
 
@@ -62,9 +62,9 @@ def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
 
 
 def list_arguments(main: str, inventories: Sequence[str], others: Sequence[str]) -> list[str]:
-    """Return the arguments of `ansible-playbook`. `main` is the playbook's path within FILES."""
+    """Return the arguments of `ansible-playbook`. `main` is the playbook's path in FILES_DIR."""
     options = [f"--inventory={inventory}" for inventory in inventories]
-    return [*options, f"--extra-vars=@{VARIABLES}", f"./{main}", *others]
+    return [*options, f"--extra-vars=@{VARIABLES_FILE}", f"./{main}", *others]
 
 
 def place_inventories(sources: Sequence[str], paths: Sequence[str]) -> list[str]:
@@ -74,14 +74,14 @@ def place_inventories(sources: Sequence[str], paths: Sequence[str]) -> list[str]
 
     Args:
         sources: absolute paths of the user's inventories. They need not exist.
-        paths: all files of the playbook's directory, relative to FILES.
+        paths: all files of the playbook's directory, relative to FILES_DIR.
     """
-    full_paths = [posixpath.join(FILES, path) for path in paths]
+    full_paths = [posixpath.join(FILES_DIR, path) for path in paths]
     places = []
     for source in sources:
         # A source is either a directory or a file. For a file, use its parent directory.
         for directory in (source, posixpath.dirname(source)):
-            is_inside = f"{directory}/".startswith(f"{FILES}/")
+            is_inside = f"{directory}/".startswith(f"{FILES_DIR}/")
             if is_inside and any(path.startswith(f"{directory}/") for path in full_paths):
                 places.append(f"{directory}/{_INVENTORY_FILE_NAME}")
                 break

@@ -23,11 +23,12 @@ from kubedrill.system import dry_run, paths, shell
 
 IMAGE = "kubedrill/ansible"
 # The version of ansible-core.
-CORE = "2.18.19"
+CORE_VERSION = "2.18.19"
+_CORE_SHA256 = "00f53c10d97ce001f6e49857820901b3e8d2f234cb9f5fd9fdf8092c14109fa0"
 # Requirements for pip. The package `ansible` is upstream's selection of collections for this
 # version of ansible-core. Later versions lack the `yaml` callback plugin.
 _PIP_REQUIREMENTS = f"""\
-ansible-core=={CORE} --hash=sha256:00f53c10d97ce001f6e49857820901b3e8d2f234cb9f5fd9fdf8092c14109fa0
+ansible-core=={CORE_VERSION} --hash=sha256:{_CORE_SHA256}
 ansible==11.13.0 --hash=sha256:7f1c9c6a6026ff214d9240647e4d2b019b2a9d4c7a2bc733932bcf92af80ab04
 """
 _PACKAGES = (
@@ -42,20 +43,23 @@ _DOWNLOAD_TIMEOUT = 1800
 def ensure(docker: Docker, say: Callable[[str], None]) -> str:
     """Return the name of the image, and build it if it is missing. `say` prints progress."""
     script = read_asset("install_ansible.sh")
-    name = (
-        f"{IMAGE}:{digest.content_address(_PIP_REQUIREMENTS, _PACKAGES, script, *processor.mark())}"
-    )
-    if docker.has_image(name):
-        return name
+    tag = digest.content_address(_PIP_REQUIREMENTS, _PACKAGES, script, *processor.mark())
+    name = f"{IMAGE}:{tag}"
+    if not docker.has_image(name):
+        _build_image(docker, name, script, say)
+    return name
 
+
+def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], None]) -> None:
+    """Download Ansible and its dependencies, and install them with `script` into a new image."""
     # With --dry, this raises, and so ends the command before anything is built.
     dry_run.stop_before_change("fetch Ansible, and let it check the runbook")
     base_image = build.ensure_base(docker, say)
-    fetch_script = preparation.FETCH.format(packages=_PACKAGES)
+    fetch_script = preparation.FETCH_SCRIPT.format(packages=_PACKAGES)
     packages_tar = programs.fetch_in_image(
         base_image, say, "ansible", fetch_script, "Python and ssh for Ansible"
     )
-    progress = cache.timed(say, f"fetching ansible-core {CORE}", "fetched Ansible")
+    progress = cache.timed(say, f"fetching ansible-core {CORE_VERSION}", "fetched Ansible")
     # `workplace` is a temporary directory.
     with progress, cache.workplace(paths.cache()) as directory:
         wheels = _download_wheels(directory)
@@ -72,8 +76,7 @@ def ensure(docker: Docker, say: Callable[[str], None]) -> str:
             keep=name,
         )
         if result.status:
-            raise _build_error("Ansible could not be installed", result.output)
-    return name
+            raise _make_build_error("Ansible could not be installed", result.output)
 
 
 def _download_wheels(directory: Path) -> list[Path]:
@@ -87,13 +90,13 @@ def _download_wheels(directory: Path) -> list[Path]:
             timeout=_DOWNLOAD_TIMEOUT,
         )
     except CommandFailed as error:
-        raise _build_error("pip could not fetch Ansible", error.output) from error
+        raise _make_build_error("pip could not fetch Ansible", error.output) from error
     return sorted(directory.glob("*.whl"))
 
 
-def _build_error(what: str, output: str) -> BuildFailed:
+def _make_build_error(what: str, output: str) -> BuildFailed:
     return BuildFailed(
         f"{what}; nothing was changed",
         evidence=output.splitlines()[-5:],
-        todo=[f"check that this works: pip download --no-deps ansible-core=={CORE}"],
+        todo=[f"check that this works: pip download --no-deps ansible-core=={CORE_VERSION}"],
     )

@@ -6,7 +6,7 @@ a service on each node, logs reboots and the starts and ends of processes. Toget
 task caused an outage.
 
 Parsed times are in seconds since the start of the run, and a `Window` is a pair (start, end). The
-parameter `zero` is the start of the run as a timestamp of the log's clock. This module does no I/O.
+parameter `run_start` is a timestamp of the log's own clock. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -55,18 +55,18 @@ class TaskLog:
         return "early"
 
 
-def parse_tasks(text: str, zero: float, end: float) -> TaskLog:
+def parse_tasks(text: str, run_start: float, end: float) -> TaskLog:
     """Parse the task log, which assets/callback.py writes. `end` is when the runbook ended."""
     log = TaskLog()
     task_starts: list[tuple[float, str]] = []
     current_task = ""
-    # The subject is a task, a play or a node. The detail is a play's hosts, or an error. Bash may
-    # write the timestamp with a decimal comma.
+    # A line has four fields, separated by tabs. The subject is a task, a play or a node. The detail
+    # is a play's hosts, or an error. Bash may write the timestamp with a decimal comma.
     lines = re.findall(r"(?m)^(\d+[.,]\d+)\t(\w+)\t(.*?)\t(.*)", text)
     for timestamp, kind, subject, detail in lines:
         if kind == "task" and subject != current_task:
             current_task = subject
-            start = float(timestamp.replace(",", ".")) - zero
+            start = float(timestamp.replace(",", ".")) - run_start
             task_starts.append((start, current_task))
         elif kind == "play":
             log.plays.append((subject, detail))
@@ -128,56 +128,80 @@ class NodeHistory:
             yield "stop etcd on", stop
 
 
-def parse_history(text: str, zero: float) -> NodeHistory:
+def parse_history(text: str, run_start: float) -> NodeHistory:
     """Parse the log of assets/witness.py, which watches the processes of one node.
 
     A line is `TIME boot BOOT_ID`, `TIME witness ends`, or `TIME PROGRAM PID`, with the PID `none`
     if the program does not run. Each time is one at which the state was certain.
     """
-    history = NodeHistory(runs=_parse_runs(text, zero))
-    last_states: dict[str, str] = {}
-    started_since_boot: set[str] = set()
-    shutdown_at: float | None = None
-    etcd_down_since: float | None = None
+    builder = _HistoryBuilder(NodeHistory(runs=_parse_runs(text, run_start)))
     for timestamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (\S+)$", text):
-        time = float(timestamp) - zero
-        has_changed = state != last_states.get(subject, state)
-        last_states[subject] = state
-        # The witness ends only when its node shuts down.
+        builder.add_line(float(timestamp) - run_start, subject, state)
+    return builder.finish()
+
+
+class _HistoryBuilder:
+    """Adds reboots, restarts and stops of etcd to a history, from the lines of a witness's log."""
+
+    def __init__(self, history: NodeHistory) -> None:
+        self._history = history
+        # By subject ('boot', or a program): the state in its previous line.
+        self._last_states: dict[str, str] = {}
+        self._started_since_boot: set[str] = set()
+        # These two are None while the node, or its etcd, is up.
+        self._shutdown_at: float | None = None
+        self._etcd_down_since: float | None = None
+
+    def add_line(self, time: float, subject: str, state: str) -> None:
+        """Process the next line of the log."""
+        has_changed = state != self._last_states.get(subject, state)
+        self._last_states[subject] = state
         if subject == "witness":
-            shutdown_at = time
+            # The witness ends only when its node shuts down.
+            self._shutdown_at = time
         elif subject == "boot":
             # A new boot ID means a reboot. With the same ID, only the witness has restarted.
             if has_changed:
-                # Without an orderly shutdown, the start of the reboot is unknown.
-                reboot_start = time if shutdown_at is None else shutdown_at
-                history.reboots.append((reboot_start, time))
-                if "etcd" in last_states and etcd_down_since is None:
-                    etcd_down_since = reboot_start
-                started_since_boot.clear()
-            shutdown_at = None
+                self._add_reboot(time)
+            self._shutdown_at = None
         elif state == "none":
-            if subject == "etcd" and etcd_down_since is None:
-                etcd_down_since = time
-        else:  # the program runs, and `state` is its PID
-            if subject in started_since_boot and has_changed:
-                history.restarted.add(subject)
-            started_since_boot.add(subject)
-            if subject == "etcd" and etcd_down_since is not None:
-                history.without_etcd.append((etcd_down_since, max(etcd_down_since, time)))
-                etcd_down_since = None
+            if subject == "etcd":
+                self._mark_etcd_down(time)
+        else:
+            self._add_process(time, subject, has_new_pid=has_changed)
 
-    # The node, or its etcd, may still be down at the end of the log.
-    if shutdown_at is not None:
-        history.reboots.append((shutdown_at, math.inf))
-        if "etcd" in last_states and etcd_down_since is None:
-            etcd_down_since = shutdown_at
-    if etcd_down_since is not None:
-        history.without_etcd.append((etcd_down_since, math.inf))
-    return history
+    def finish(self) -> NodeHistory:
+        """Return the history. The node, or its etcd, may still be down at the end of the log."""
+        if self._shutdown_at is not None:
+            self._history.reboots.append((self._shutdown_at, math.inf))
+            self._mark_etcd_down(self._shutdown_at)
+        if self._etcd_down_since is not None:
+            self._history.without_etcd.append((self._etcd_down_since, math.inf))
+        return self._history
+
+    def _add_reboot(self, booted_at: float) -> None:
+        # Without an orderly shutdown, the start of the reboot is unknown.
+        start = booted_at if self._shutdown_at is None else self._shutdown_at
+        self._history.reboots.append((start, booted_at))
+        self._mark_etcd_down(start)
+        self._started_since_boot.clear()
+
+    def _add_process(self, time: float, program: str, *, has_new_pid: bool) -> None:
+        if program in self._started_since_boot and has_new_pid:
+            self._history.restarted.add(program)
+        self._started_since_boot.add(program)
+        down_since = self._etcd_down_since
+        if program == "etcd" and down_since is not None:
+            self._history.without_etcd.append((down_since, max(down_since, time)))
+            self._etcd_down_since = None
+
+    def _mark_etcd_down(self, time: float) -> None:
+        has_etcd = "etcd" in self._last_states
+        if has_etcd and self._etcd_down_since is None:
+            self._etcd_down_since = time
 
 
-def _parse_runs(text: str, zero: float) -> list[ProgramRun]:
+def _parse_runs(text: str, run_start: float) -> list[ProgramRun]:
     """Return the processes for which the witness has logged `TIME PROGRAM PID VERSION SERVER`."""
     runs: list[ProgramRun] = []
     # By program: the PID and the start of its latest process.
@@ -185,7 +209,7 @@ def _parse_runs(text: str, zero: float) -> list[ProgramRun]:
     # By program: the index in `runs` of the process that has not ended.
     open_runs: dict[str, int] = {}
     for timestamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (.+)$", text):
-        time = float(timestamp) - zero
+        time = float(timestamp) - run_start
         pid, *details = state.split()
         # A line with a version. It may come late, after its process was replaced.
         if details:

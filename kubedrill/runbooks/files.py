@@ -19,18 +19,25 @@ from itertools import product
 from pathlib import Path
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.runbooks.runbook import GUIDE, Runbook
+from kubedrill.runbooks.runbook import SEE_THE_GUIDE, Runbook
 
 # Limits on the size of the directory.
-MOST_FILES = 20_000
-MOST_MIB = 100
+MAX_FILES = 20_000
+MAX_MIB = 100
 _USE_OWN_DIRECTORY = "copy the runbook and what it needs into a directory of their own"
 # A reason in `RunbookFiles.left_out`. The test cluster's kubeconfig replaces such a file.
 KUBECONFIG = "a kubeconfig"
-# Patterns for file contents, by the kind of secret. LS0tLS1CRUdJTi is "-----BEGIN" in base64.
+_PRIVATE_KEY_FORMATS = (
+    # PEM: the first line, followed by a header or by the key's data.
+    rb"PRIVATE KEY( BLOCK)?-----(\s|\\n)+(Proc-Type|[A-Za-z0-9+/]{40})",
+    rb"PuTTY-User-Key-File-\d:",
+    rb"AGE-SECRET-KEY-1\w{40}",
+    # PEM that is encoded in base64 once more: "-----BEGIN", and "PRIVATE" in its three alignments.
+    rb"LS0tLS1CRUdJTi\w{0,16}(UFJJVkFURS|QUklWQVRF|BSSVZBVE)",
+)
+# Patterns for file contents, by the kind of secret.
 _SECRETS = {
-    "a private key": rb"PRIVATE KEY( BLOCK)?-----(\s|\\n)+(Proc-Type|[A-Za-z0-9+/]{40})"
-    rb"|PuTTY-User-Key-File-\d:|AGE-SECRET-KEY-1\w{40}|LS0tLS1CRUdJTi\w{0,16}(UFJJVkFURS|QUklWQVRF|BSSVZBVE)",
+    "a private key": b"|".join(_PRIVATE_KEY_FORMATS),
     KUBECONFIG: rb"""(?m)^kind: *["']?Config["']?\s*$|"kind": *"Config"|^current-context:""",
 }
 _KEY_FILE_SUFFIXES = (".key", ".p12", ".pfx", ".jks")
@@ -106,7 +113,7 @@ def collect(runbook: Runbook) -> RunbookFiles:
         file = runbook.file.resolve()
         if not file.is_file():
             problem = "is no regular file" if file.exists() else "does not exist"
-            raise InvalidSpec(f"the runbook {runbook.file} {problem}", todo=[GUIDE])
+            raise InvalidSpec(f"the runbook {runbook.file} {problem}", todo=[SEE_THE_GUIDE])
         directory = _find_directory(file, is_playbook=runbook.is_playbook)
         main = file.relative_to(directory).as_posix()
         files = RunbookFiles(directory, main, contents={}, links={}, left_out={})
@@ -152,13 +159,14 @@ def _read_directory(files: RunbookFiles) -> None:
     size = 0
     for count, file in enumerate(_walk(files.directory), 1):
         size += file.lstat().st_size
-        if count > MOST_FILES or size > MOST_MIB * 2**20:
-            limits = f"{MOST_FILES} files or {MOST_MIB} MiB"
+        if count > MAX_FILES or size > MAX_MIB * 2**20:
+            limits = f"{MAX_FILES} files or {MAX_MIB} MiB"
             raise InvalidSpec(
                 f"{files.directory} has more than {limits}", todo=[_USE_OWN_DIRECTORY]
             )
         path = file.relative_to(files.directory).as_posix()
-        if reason := _find_reason_to_leave_out(file, files.directory):
+        reason = _find_reason_to_leave_out(file, files.directory)
+        if reason:
             files.left_out[path] = reason
         elif file.is_symlink():
             files.links[path] = os.path.relpath(file.resolve(), file.parent)

@@ -23,7 +23,7 @@ from kubedrill.runbooks.runbook import USUAL_GROUPS, list_usual_groups
 
 # These variables replace the user's connection settings. They are set for each node, since host
 # variables take precedence over all group variables.
-_CONNECTION = {
+_CONNECTION_VARIABLES = {
     "ansible_connection": "ssh",
     **dict.fromkeys(("ansible_port", "ansible_ssh_port"), 22),
     **dict.fromkeys(("ansible_password", "ansible_ssh_pass", "ansible_ssh_password"), ""),
@@ -42,7 +42,7 @@ _GROUP_NAME_PATTERNS = {
 }
 # Hosts in such groups count as workers only if no host is clearly a worker. These names are
 # ambiguous: they may also mean hypervisors.
-_PERHAPS_WORKERS = re.compile(r"node|data.?plane|agent|compute", re.IGNORECASE)
+_AMBIGUOUS_WORKER_GROUPS = re.compile(r"node|data.?plane|agent|compute", re.IGNORECASE)
 _LOCALHOST_NAMES = ("localhost", "127.0.0.1")
 _IMPLICIT_GROUPS = ("all", "ungrouped")
 
@@ -138,7 +138,8 @@ class InventoryMap:
                 for group in [host_name, *host.groups]:
                     groups.setdefault(group, [])
         for node in self._nodes:
-            if host_name := self.hosts.get(node.key, ""):
+            host_name = self.hosts.get(node.key, "")
+            if host_name:
                 for group in self._inventory.hosts[host_name].groups:
                     groups[group].append(node)
         for host_name, node in self.list_aliases().items():
@@ -169,7 +170,7 @@ class InventoryMap:
             names.update(self._inventory.hosts[host].variables)
         for group in self._inventory.groups.values():
             names.update(group.variables)
-        return sorted(names & {*_CONNECTION, *_ADDRESS_VARIABLES})
+        return sorted(names & {*_CONNECTION_VARIABLES, *_ADDRESS_VARIABLES})
 
     def list_unknown_groups(self, hosts: str, made_groups: Sequence[str] = ()) -> list[str]:
         """Return the names in a play's host pattern that match no known group and no node.
@@ -217,7 +218,7 @@ class InventoryMap:
                 is_exempt = name in self._nodes_from_flag or name in _LOCALHOST_NAMES
                 is_unassigned = not roles[name] and not is_exempt
                 unmapped = [group for group in host.groups if group not in self._nodes_from_flag]
-                if is_unassigned and any(map(_PERHAPS_WORKERS.search, unmapped)):
+                if is_unassigned and any(map(_AMBIGUOUS_WORKER_GROUPS.search, unmapped)):
                     roles[name] = "worker"
         return roles
 
@@ -226,7 +227,8 @@ class InventoryMap:
         if name in _LOCALHOST_NAMES:
             return ""
         if name in self._nodes_from_flag:
-            return self._nodes_from_flag[name][0].role if self._nodes_from_flag[name] else ""
+            nodes = self._nodes_from_flag[name]
+            return nodes[0].role if nodes else ""
         groups = self._inventory.hosts[name].groups
         kinds = {self._kind_by_group[group] for group in groups if group in self._kind_by_group}
         # If no group has a known kind, guess the kind from the group names.
@@ -263,12 +265,14 @@ class InventoryMap:
     def _list_variables(self, node: InventoryNode) -> dict[str, Any]:
         """Return a node's variables: those of its host, with the node's own name and address."""
         variables = {}
-        if name := self.hosts.get(node.key, ""):
-            variables = dict(self._inventory.hosts[name].variables)
-            addresses = [variables[key] for key in _ADDRESS_VARIABLES if key in variables]
+        host_name = self.hosts.get(node.key, "")
+        if host_name:
+            variables = dict(self._inventory.hosts[host_name].variables)
+            host_addresses = [variables[key] for key in _ADDRESS_VARIABLES if key in variables]
+            is_name_an_address = re.fullmatch(r"[\d.]+", host_name)
             for key, value in variables.items():
-                if value == name and not re.fullmatch(r"[\d.]+", name):
+                if value == host_name and not is_name_an_address:
                     variables[key] = node.name
-                elif value in (name, *addresses):
+                elif value in (host_name, *host_addresses):
                     variables[key] = node.address
-        return variables | _CONNECTION | dict.fromkeys(_ADDRESS_VARIABLES, node.address)
+        return variables | _CONNECTION_VARIABLES | dict.fromkeys(_ADDRESS_VARIABLES, node.address)

@@ -27,7 +27,7 @@ from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import STORES, stores_of
 from kubedrill.providers.nodes import of_role
 from kubedrill.runbooks import ansible_call, placeholders, preparation, work
-from kubedrill.runbooks.ansible_call import FILES
+from kubedrill.runbooks.ansible_call import FILES_DIR
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.files import KUBECONFIG
 from kubedrill.runbooks.loading import LoadedRunbook
@@ -73,8 +73,8 @@ _kubedrill() {{ printf '%s\\ttask\\t%s\\t\\n' "$EPOCHREALTIME" "$1" >>{HOME}/tas
 trap '_kubedrill "${{BASH_SOURCE##*/}}:$LINENO" "$_"' DEBUG
 """
 # Limits on the runbook's output: the lines shown per poll, and the bytes kept at the end.
-_MOST_LINES = 2000
-_MOST_BYTES = 2**20
+_MAX_LINES = 2000
+_MAX_BYTES = 2**20
 
 
 class JumpHost:
@@ -122,6 +122,13 @@ class JumpHost:
             entrypoint=["sh", "-c", _RUN_UNTIL_HEARTBEAT_STOPS],
         )
         self._docker.act("start", self.node.name)
+        own_store = f"{STORES}/{next(iter(cluster_stores))}"
+        self._set_up(own_store, other_names)
+        return {name: self.read(name) for name in ("key", "key.pub", "kubeconfig")}
+
+    def _set_up(self, store: str, other_names: Mapping[str, str]) -> None:
+        """Write the container's configuration, and run _SETUP_SCRIPT with the cluster's store."""
+        control_plane = self._control_planes[0]
         kubeconfig = logs.text_of(control_plane.read_tree("/etc/kubernetes/admin.conf"))
         files = [
             File(f"{HOME}/kubeconfig", kubeconfig, 0o600),
@@ -130,9 +137,7 @@ class JumpHost:
             File("/etc/ssh/ssh_config", _SSH_CONFIG),
         ]
         self.node.write([*preparation.list_guard_files(self._cluster, other_names), *files])
-        store = f"{STORES}/{next(iter(cluster_stores))}"
         self.node.run(["sh", "-c", _SETUP_SCRIPT, "sh", store], timeout=self._cluster.limit(120))
-        return {name: self.read(name) for name in ("key", "key.pub", "kubeconfig")}
 
     def remove(self) -> None:
         """Remove the container, which ends the runbook and deletes its files."""
@@ -144,7 +149,7 @@ class JumpHost:
         """Return the text of a file in the container's HOME."""
         return self.node.run(["cat", f"{HOME}/{name}"], timeout=60).stdout
 
-    def spread_file(self, path: str, source: Node, targets: Sequence[Node]) -> None:
+    def copy_to_nodes(self, path: str, source: Node, targets: Sequence[Node]) -> None:
         """Copy a file from one node to the same path on the jump host and on other nodes."""
         copy = ["rsync", "--archive", "--mkpath"]
         self.node.run([*copy, f"{source.name}:{path}", path], timeout=600)
@@ -153,7 +158,7 @@ class JumpHost:
 
     def read_output(self) -> str:
         """Return the end of what the runbook has printed. It may hold secrets."""
-        command = ["tail", f"--bytes={_MOST_BYTES}", f"{HOME}/output"]
+        command = ["tail", f"--bytes={_MAX_BYTES}", f"{HOME}/output"]
         return self.node.run(command, show=False, timeout=60).stdout
 
     def list_work(self) -> list[work.Work]:
@@ -177,26 +182,27 @@ class JumpHost:
         texts = {
             **loaded.texts,
             f"{HOME}/trace.sh": _BASH_TRACE_SCRIPT,
-            f"{HOME}/run.sh": f"set -e\ncd {FILES}\n{call}\n",
+            f"{HOME}/run.sh": f"set -e\ncd {FILES_DIR}\n{call}\n",
         }
         # The user's kubeconfigs were not copied. Put the test cluster's kubeconfig in their place.
         for path, reason in loaded.files.left_out.items():
             if reason == KUBECONFIG:
-                texts[f"{FILES}/{path}"] = self.read("kubeconfig")
+                texts[f"{FILES_DIR}/{path}"] = self.read("kubeconfig")
         self.node.write([File(path, text) for path, text in texts.items()])
+        # Run in a new session, whose ID is saved so that `list_leftovers` can find its processes.
         script = f"cd {HOME}; echo $$ >session; sh run.sh </dev/null >output 2>&1; echo $? >status"
         self.node.run(["sh", "-c", f"setsid --fork sh -c '{script}' >/dev/null 2>&1"], timeout=60)
 
     def follow(self, show: Callable[[str], None]) -> int | None:
         """Pass new output lines to `show`. Return the exit status, or None before the end."""
-        new_lines = f"tail -n +{self._lines_read + 1} output | head -n {_MOST_LINES}"
+        new_lines = f"tail -n +{self._lines_read + 1} output | head -n {_MAX_LINES}"
         script = f"cd {HOME}; touch {_HEARTBEAT_FILE}; echo $(cat status); {new_lines}"
         text = self.node.run(["sh", "-c", script], timeout=60).stdout
         # The first line is the exit status, which is empty while the runbook runs.
         status, *lines, unfinished = text.split("\n")
         self._lines_read += len(lines)
         # After a full batch of lines, more output may be left for the next call.
-        has_ended = status and len(lines) < _MOST_LINES
+        has_ended = status and len(lines) < _MAX_LINES
         if has_ended and unfinished:
             lines.append(unfinished)
         for line in lines:
@@ -227,9 +233,9 @@ class JumpHost:
         lines = []
         for control_plane in self._control_planes:
             lines.append(_build_task_marker(f"{main} on {control_plane.name}"))
-            lines.append(f"rsync --archive --delete ./ {control_plane.name}:{FILES}")
+            lines.append(f"rsync --archive --delete ./ {control_plane.name}:{FILES_DIR}")
             remote_call = shlex.join(
-                ["ssh", control_plane.name, f"cd {FILES} && {call_on(control_plane)}"]
+                ["ssh", control_plane.name, f"cd {FILES_DIR} && {call_on(control_plane)}"]
             )
             lines.append(answers + remote_call)
         return "\n".join(lines)

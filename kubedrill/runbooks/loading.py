@@ -22,10 +22,12 @@ from kubedrill.runbooks import ansible_call, ansible_image, offline_ansible, pla
 from kubedrill.runbooks.files import RunbookFiles
 from kubedrill.runbooks.inventory import InventoryMap, InventoryNode, UserInventory
 from kubedrill.runbooks.offline_ansible import LoadedPlay, LoadedTask, OfflineAnsible
-from kubedrill.runbooks.runbook import GUIDE, Runbook
+from kubedrill.runbooks.runbook import SEE_THE_GUIDE, Runbook
 from kubedrill.runbooks.work import PlannedWork, Work
 
 _ADD_ANSWER = "say what to type: --answer yes, or --answer '' for the key Enter"
+# A line of shell that is not indented, and waits for input: `read -p` or `select`.
+_SHELL_PROMPT = re.compile(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)")
 
 
 @dataclass(frozen=True)
@@ -68,7 +70,7 @@ def load(
     """
     text = files.contents[files.main].decode(errors="replace")
     if runbook.file.suffix == ".j2" or "\0" in text:
-        raise InvalidSpec(f"{files.main} is a template or a binary", todo=[GUIDE])
+        raise InvalidSpec(f"{files.main} is a template or a binary", todo=[SEE_THE_GUIDE])
     placeholders.require_known_nodes(runbook, [node.key for node in nodes])
     if runbook.is_playbook:
         docker = Docker()
@@ -80,7 +82,7 @@ def load(
     return LoadedRunbook(
         files,
         InventoryMap(UserInventory(), nodes, runbook.groups),
-        [("/", files.pack(ansible_call.FILES))],
+        [("/", files.pack(ansible_call.FILES_DIR))],
         users=files.list_users(runbook),
         warnings=_require_checked(planned_work, checked_work),
     )
@@ -97,23 +99,16 @@ def load_playbook(
     # In the user's variables, {address} means the address of the node on which a task runs.
     runbook = placeholders.fill(runbook, {placeholders.ADDRESS: "{{ansible_host}}"})
     notes = []
-    if error := ansible.fetch_requirements():
+    error = ansible.fetch_requirements()
+    if error:
         notes.append(f"requirements.yml could not be installed: {error}")
-    # First, read the user's own inventory. Its paths must be relative to the copied directory.
     sources, other_arguments = ansible_call.split_arguments(runbook.arguments)
-    sources = [source.removeprefix(f"{files.directory}/") for source in sources]
-    texts = {ansible_call.VARIABLES: json.dumps(dict(runbook.variables))}
-    inventory_arguments = ansible_call.list_arguments(files.main, sources, [])
-    user_inventory = ansible.read_inventory(inventory_arguments, texts)
-    if sources and not user_inventory.hosts:
-        todo = [f"name an existing file with hosts, in {files.directory}"]
-        raise InvalidSpec(f"Ansible finds no host in {', '.join(sources)}", todo=todo)
+    texts = {ansible_call.VARIABLES_FILE: json.dumps(dict(runbook.variables))}
+    user_inventory = _read_user_inventory(ansible, files, sources, texts)
 
-    # Then generate an inventory of the nodes, and load the playbook with it.
+    # Generate an inventory of the nodes, and load the playbook with it.
     inventory = InventoryMap(user_inventory, nodes, runbook.groups)
-    for host in inventory.hosts.values():
-        if error := user_inventory.hosts[host].error:
-            raise offline_ansible.as_refusal(files.main, error)
+    _require_readable_hosts(files.main, user_inventory, inventory)
     inventory_paths = ansible_call.place_inventories(user_inventory.sources, list(files.contents))
     texts |= dict.fromkeys(inventory_paths, json.dumps(inventory.build()))
     arguments = ansible_call.list_arguments(files.main, inventory_paths, other_arguments)
@@ -124,7 +119,7 @@ def load_playbook(
         evidence = [*refusal.evidence, *notes]
         raise InvalidSpec(refusal.what, evidence=evidence, todo=refusal.todo) from None
 
-    # Finally, check the plays. Each `_require_*` function raises if the run cannot pass.
+    # Check the plays. Each `_require_*` function raises if the run cannot pass.
     tasks = [task for play in playbook.plays for task in play.tasks]
     made_groups = [_to_group_pattern(task) for task in tasks if task.module == "group_by"]
     _require_answers(runbook, playbook.plays, tasks)
@@ -146,6 +141,30 @@ def load_playbook(
     )
 
 
+def _read_user_inventory(
+    ansible: OfflineAnsible, files: RunbookFiles, sources: Sequence[str], texts: Mapping[str, str]
+) -> UserInventory:
+    """Let Ansible read the user's own inventory. Raise if `sources` name one without hosts."""
+    # The paths must be relative to the copied directory.
+    sources = [source.removeprefix(f"{files.directory}/") for source in sources]
+    arguments = ansible_call.list_arguments(files.main, sources, [])
+    user_inventory = ansible.read_inventory(arguments, texts)
+    if sources and not user_inventory.hosts:
+        todo = [f"name an existing file with hosts, in {files.directory}"]
+        raise InvalidSpec(f"Ansible finds no host in {', '.join(sources)}", todo=todo)
+    return user_inventory
+
+
+def _require_readable_hosts(
+    main: str, user_inventory: UserInventory, inventory: InventoryMap
+) -> None:
+    """Raise if Ansible could not read the variables of a host that a node stands in for."""
+    for host in inventory.hosts.values():
+        error = user_inventory.hosts[host].error
+        if error:
+            raise offline_ansible.as_refusal(main, error)
+
+
 def advise_on_group(group: str) -> str:
     """Return advice on how to assign nodes to an inventory group or host with `--group`."""
     return f"add --group {group}=control-planes, =workers, =all, =none or a node, such as =worker-1"
@@ -155,7 +174,7 @@ def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
     """Raise if a script has Windows line endings, or prompts for input without `--answer`."""
     if text.partition("\n")[0].endswith("\r"):
         raise InvalidSpec(f"{name} has the line endings of Windows", todo=["save it with LF"])
-    prompt = re.search(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)", text)
+    prompt = _SHELL_PROMPT.search(text)
     if prompt and runbook.answer is None:
         line = text.count("\n", 0, prompt.start()) + 1
         raise InvalidSpec(f"{name}:{line} prompts for input", todo=[_ADD_ANSWER])
@@ -166,7 +185,8 @@ def _require_answers(
 ) -> None:
     """Raise if the playbook would wait for input that the user has not supplied."""
     for play in plays:
-        for name in play.prompts:
+        if play.prompts:
+            name = play.prompts[0]
             todo = [f"give its value: --variable {name}=VALUE"]
             raise InvalidSpec(f'the play "{play.name}" prompts for {name}', todo=todo)
     if runbook.answer is not None:
@@ -249,6 +269,7 @@ def _describe_inventory(
         notes.append(f"nodes stand for your hosts: {', '.join(pairs)}")
     elif user_inventory.hosts:
         notes.append("no node stands for a host of yours, so the hosts' own variables are left out")
-    if replaced := inventory.list_replaced_settings(group_variables):
+    replaced = inventory.list_replaced_settings(group_variables)
+    if replaced:
         notes.append(f"your connection settings are replaced: {', '.join(replaced)}")
     return notes

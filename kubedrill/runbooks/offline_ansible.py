@@ -4,8 +4,8 @@
 the user's plugins, so it happens in a throwaway container without a network. There, the script
 `assets/load.py` writes a summary as JSON, which this module turns into dataclasses.
 
-FILES is the container's copy of the playbook's directory, and REQUIRED is the directory for the
-roles and collections of requirements.yml.
+FILES_DIR is the container's copy of the playbook's directory. The roles and collections of
+requirements.yml are installed in REQUIREMENTS_DIR.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.files import tar_of
-from kubedrill.runbooks.ansible_call import ENVIRONMENT, FILES, REQUIRED
+from kubedrill.runbooks.ansible_call import ENVIRONMENT, FILES_DIR, REQUIREMENTS_DIR
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.files import RunbookFiles
 from kubedrill.runbooks.inventory import UserInventory
 from kubedrill.runbooks.preparation import HOME
-from kubedrill.runbooks.runbook import GUIDE
+from kubedrill.runbooks.runbook import SEE_THE_GUIDE
 from kubedrill.system import redaction
 from kubedrill.terminal.terminal_text import printable
 
@@ -39,17 +39,17 @@ _LOADER = f"{HOME}/load.py"
 # The loader's own output goes to stderr, so that what the user's plugins print cannot mix with the
 # JSON result.
 _LOAD_SCRIPT = f"""\
-cd {FILES}; subject=$1; shift
+cd {FILES_DIR}; subject=$1; shift
 timeout {_TIMEOUT} python3 -P {_LOADER} "$subject" /tmp/result "$@" </dev/null >&2 &&
     cat /tmp/result"""
-_REQUIREMENTS = re.compile(r"((roles|collections)/)?requirements\.ya?ml")
+_REQUIREMENTS_FILE_NAME = re.compile(r"((roles|collections)/)?requirements\.ya?ml")
 _INSTALL_SCRIPT = f"""\
-mkdir -p {REQUIRED}
+mkdir -p {REQUIREMENTS_DIR}
 for file in /build/*.yml; do
     timeout {_TIMEOUT} ansible-galaxy install --timeout 10 --role-file "$file" </dev/null 2>&1 ||
         echo "ERROR! not all of it is installed"
 done
-rm -rf {REQUIRED}/tmp {REQUIRED}/galaxy_*"""
+rm -rf {REQUIREMENTS_DIR}/tmp {REQUIREMENTS_DIR}/galaxy_*"""
 _VAULT_ADVICE = "use a copy without that file, and give harmless values with --variable"
 _MISSING_ROLE_ADVICE = (
     "list it in requirements.yml, or put it into roles/ or collections/ beside the playbook"
@@ -99,7 +99,7 @@ class OfflineAnsible:
         self._docker = docker
         self._image = image
         self._files = files
-        self.archives = [("/", files.pack(FILES))]
+        self.archives = [("/", files.pack(FILES_DIR))]
 
     def fetch_requirements(self) -> str:
         """Install the roles and collections of requirements.yml. Return the first error, or ''.
@@ -110,7 +110,10 @@ class OfflineAnsible:
         texts: dict[str, tuple[bytes, int]] = {}
         directories = (".", posixpath.dirname(self._files.main) or ".")
         for path, content in self._files.contents.items():
-            if any(_REQUIREMENTS.fullmatch(posixpath.relpath(path, base)) for base in directories):
+            if any(
+                _REQUIREMENTS_FILE_NAME.fullmatch(posixpath.relpath(path, base))
+                for base in directories
+            ):
                 texts[f"/build/{len(texts)}.yml"] = (content, 0o644)
         if not texts:
             return ""
@@ -120,9 +123,9 @@ class OfflineAnsible:
             host=isolation.ONLINE,
             labels={BUILDER: "ansible"},
             archives=[("/", tar_of(texts))],
-            fetch=REQUIRED,
+            fetch=REQUIREMENTS_DIR,
         )
-        self.archives.append((posixpath.dirname(REQUIRED), archive))
+        self.archives.append((posixpath.dirname(REQUIREMENTS_DIR), archive))
         errors = re.findall(r"(?m)^ERROR! (.*)", result.stdout)
         return printable(redaction.without_logins(errors[0])[:200]) if errors else ""
 
@@ -154,7 +157,8 @@ class OfflineAnsible:
         if result.status == _TIMEOUT_EXIT_STATUS:
             raise as_refusal(self._files.main, f"loading took more than {_TIMEOUT} s")
         if result.status:
-            raise as_refusal(self._files.main, result.stderr.strip().rpartition("\n")[2] or "?")
+            _, _, last_line = result.stderr.strip().rpartition("\n")
+            raise as_refusal(self._files.main, last_line or "?")
         summary = json.loads(result.stdout)
         if "error" in summary:
             raise as_refusal(self._files.main, summary["error"])
@@ -166,8 +170,9 @@ def as_refusal(main: str, message: str) -> InvalidSpec:
 
     `main` is the playbook's file name.
     """
-    message = message.replace(f"{FILES}/", "")
-    if encrypted := re.search(r"Decryption failed \(.*?\)(?: on (\S+))?", message):
+    message = message.replace(f"{FILES_DIR}/", "")
+    encrypted = re.search(r"Decryption failed \(.*?\)(?: on (\S+))?", message)
+    if encrypted:
         file = encrypted[1] or "a file"
         return InvalidSpec(f"{main} needs {file}, which is encrypted", todo=[_VAULT_ADVICE])
 
@@ -176,16 +181,19 @@ def as_refusal(main: str, message: str) -> InvalidSpec:
     # Drop the search path: the container's directories mean nothing to the user.
     reason = re.sub(r"( was not found) in \S+", r"\1", reason)
     evidence = [reason.partition(" on the Ansible Controller")[0][:400]]
-    if place := re.search(r"appears to be in '(.*?)': line (\d+)", message):
-        evidence.append(f"in {place[1]}, line {place[2]}")
-    is_missing = re.search(r"the role '.*' was not found|couldn't resolve module", reason)
-    advice = GUIDE
-    if is_missing:
-        advice = f"if a role or a collection is missing, {_MISSING_ROLE_ADVICE}"
-    elif re.search(r"(?i)vault (format|envelope)", message):
-        advice = f"an encrypted file is damaged; {_VAULT_ADVICE}"
+    place = re.search(r"appears to be in '(?P<file>.*?)': line (?P<line>\d+)", message)
+    if place:
+        evidence.append(f"in {place['file']}, line {place['line']}")
     return InvalidSpec(
         f"Ansible cannot load {main}",
         evidence=[printable(line) for line in evidence],
-        todo=[advice],
+        todo=[_choose_advice(reason, message)],
     )
+
+
+def _choose_advice(reason: str, whole_message: str) -> str:
+    if re.search(r"the role '.*' was not found|couldn't resolve module", reason):
+        return f"if a role or a collection is missing, {_MISSING_ROLE_ADVICE}"
+    if re.search(r"(?i)vault (format|envelope)", whole_message):
+        return f"an encrypted file is damaged; {_VAULT_ADVICE}"
+    return SEE_THE_GUIDE

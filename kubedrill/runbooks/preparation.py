@@ -15,6 +15,7 @@ import contextlib
 import re
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
 
@@ -37,7 +38,7 @@ _UNIT_DIRECTORY = "/etc/systemd/system"
 # Nodes that an older kubedrill created lack this file, and cannot reboot as a server does.
 _LOGIND_CONFIG_FILE = "/etc/systemd/logind.conf.d/container.conf"
 # The Debian revision of the official Kubernetes packages (1.34.3-1.1), in all but a few releases.
-REVISION = "1.1"
+PACKAGE_REVISION = "1.1"
 _FETCHED_PACKAGES = "gpg openssh-server python3 python3-apt python3-debian python3-kubernetes rsync"
 # Packages that runbooks often install. The nodes already have these programs, but dpkg does not
 # know that until they are registered.
@@ -47,7 +48,7 @@ _PRESENT_PACKAGES = (
 # A script that installs packages, and packs the new files into a tar archive for the nodes. That
 # way Python's modules are compiled only once, and unpacking takes a second. apt verifies all
 # downloads.
-FETCH = """\
+FETCH_SCRIPT = """\
 set -eu
 export DEBIAN_FRONTEND=noninteractive
 apt="apt-get --quiet -o Acquire::Retries=3 -o Acquire::Languages=none"
@@ -119,7 +120,7 @@ _END_SESSIONS = (
 )
 
 
-def require_possible(spec: ClusterSpec) -> None:
+def require_confinable(spec: ClusterSpec) -> None:
     """Raise FaultRefused if a runbook could not be confined to a cluster with these settings."""
     # Hollow nodes are simulated nodes, which run no real containers.
     if spec.kind is not KINDS[CONTAINERS] or spec.ip_family != "ipv4" or spec.hollow:
@@ -134,7 +135,7 @@ def require_possible(spec: ClusterSpec) -> None:
 
 def fetch_programs(node: Node, say: Callable[[str], None]) -> Path:
     """Return the path of a tar archive with sshd, Python and other tools for the nodes."""
-    script = FETCH.format(packages=_FETCHED_PACKAGES)
+    script = FETCH_SCRIPT.format(packages=_FETCHED_PACKAGES)
     return programs.fetch_tar(node, say, "runbook", script, "sshd and Python")
 
 
@@ -161,9 +162,23 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
 
     Raise FaultRefused if traffic could get past it. `other_names` is as in `list_guard_files`.
     """
+    _require_guardable(cluster)
+    files = [
+        *list_guard_files(cluster, other_names or {}),
+        *(File(f"{HOME}/{name}", read_asset(name)) for name in _GUARD_SCRIPTS),
+        File(f"{_UNIT_DIRECTORY}/kubedrill-guard.service", _GUARD_UNIT),
+        File(f"{_UNIT_DIRECTORY}/service.d/zz-kubedrill-runbook.conf", _DROP_CAPABILITIES),
+    ]
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(partial(_start_guard, cluster, files), cluster.nodes))
+
+
+def _require_guardable(cluster: Cluster) -> None:
+    """Raise FaultRefused if the network plugin or the nodes of a cluster do not suit a runbook."""
     # An eBPF network plugin can bypass the firewall. Its network devices give it away.
     devices = () if cluster.spec.has_flannel else bypass.list_devices(cluster)
-    if plugin := bypass.name_ebpf_plugin(devices):
+    plugin = bypass.name_ebpf_plugin(devices)
+    if plugin:
         message = (
             f"{plugin} can forward the packets of pods past the firewall that confines a runbook"
         )
@@ -174,27 +189,20 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
                 f"an older kubedrill created {node.name}, which cannot reboot as a server does"
             )
             raise FaultRefused(message, todo=["leave out --name, to get a new cluster"])
-    files = [
-        *list_guard_files(cluster, other_names or {}),
-        *(File(f"{HOME}/{name}", read_asset(name)) for name in _GUARD_SCRIPTS),
-        File(f"{_UNIT_DIRECTORY}/kubedrill-guard.service", _GUARD_UNIT),
-        File(f"{_UNIT_DIRECTORY}/service.d/zz-kubedrill-runbook.conf", _DROP_CAPABILITIES),
-    ]
 
-    def guard_node(node: Node) -> None:
-        node.write(files)
-        script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
-        node.run(["sh", "-c", script], timeout=cluster.limit(60))
-        # Flush the firewall on purpose, and check that its rules come back.
-        trial = ["sh", f"{HOME}/try_rules.sh", *guard.LASTING_TABLE.split()]
-        if node.run(trial, check=False, timeout=cluster.limit(60)).status:
-            raise FaultRefused(
-                f"the firewall of {node.name} does not return after a flush, so no runbook starts",
-                todo=[f"see why: invoke exec {node.name} 'journalctl --unit kubedrill-guard'"],
-            )
 
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(guard_node, cluster.nodes))
+def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:
+    """Install and start the guard on one node, and test it."""
+    node.write(files)
+    script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
+    node.run(["sh", "-c", script], timeout=cluster.limit(60))
+    # Flush the firewall on purpose, and check that its rules come back.
+    trial = ["sh", f"{HOME}/try_rules.sh", *guard.LASTING_TABLE.split()]
+    if node.run(trial, check=False, timeout=cluster.limit(60)).status:
+        raise FaultRefused(
+            f"the firewall of {node.name} does not return after a flush, so no runbook starts",
+            todo=[f"see why: invoke exec {node.name} 'journalctl --unit kubedrill-guard'"],
+        )
 
 
 def prepare_servers(
@@ -212,7 +220,7 @@ def prepare_servers(
     for name, text in secrets.items():
         files.append(File(f"{HOME}/{name}", text, 0o644 if name == "key.pub" else 0o600))
 
-    version = f"{cluster.spec.version().removeprefix('v')}-{REVISION}"
+    version = f"{cluster.spec.version().removeprefix('v')}-{PACKAGE_REVISION}"
     packages = [*_FETCHED_PACKAGES.split(), *_PRESENT_PACKAGES.split()]
     register = ["sh", f"{HOME}/register_packages.sh", version, *packages]
 
@@ -233,6 +241,7 @@ def prepare_servers(
 def list_leftovers(node: Node) -> list[str]:
     """Return the programs that the runbook still runs on a node, and all that it has scheduled."""
     lines = node.run(["ps", "-e", "-o", "unit=,comm="], show=False, timeout=30).stdout
+    # Programs that were started through ssh are in the unit of sshd.
     running = re.findall(r"(?m)^ssh\.service +(?!sshd)(\S+)", lines)
     # Read the schedule after the processes: a program may schedule a reboot just before it ends.
     command = ["sh", "-c", scheduled_jobs.SCRIPT, "sh", f"{HOME}/units-before"]
@@ -257,5 +266,6 @@ def list_blocked(node: Node) -> list[str]:
     """Return the addresses and ports that the guard has refused on a node."""
     script = f"cat {HOME}/blocked; nft list set {guard.LASTING_TABLE} blocked"
     listed = node.run(["sh", "-c", script], check=False, show=False, timeout=30).stdout
+    # nft prints each element of the set as "ADDRESS . PORT".
     targets = [f"{address}:{port}" for address, port in re.findall(r"([\d.]+) \. (\d+)", listed)]
     return ["a name server" if guard.DOCKER_RESOLVER in target else target for target in targets]

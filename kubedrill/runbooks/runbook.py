@@ -20,7 +20,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 
 # The suggestion in errors that have no better one.
-GUIDE = "see docs/test-your-runbook.md"
+SEE_THE_GUIDE = "see docs/test-your-runbook.md"
 # For each kind of node that `--group` accepts: the common names of such inventory groups, separated
 # by spaces. Groups with these names need no `--group`.
 USUAL_GROUPS = {
@@ -31,6 +31,7 @@ USUAL_GROUPS = {
     "all": "cluster k8s k8s_cluster k8s-cluster kubernetes",
     "none": "",
 }
+# A list of node keys, separated by commas: 'control-plane-1,worker-2'.
 _NODE_KEYS = re.compile(r"((control-plane|worker|etcd)-\d+(,|$))+", re.ASCII)
 
 
@@ -103,13 +104,9 @@ def from_flags(
     if file is None:
         has_value = upgrade_to is not None or answer is not None
         if arguments or variables or groups or on_control_planes or reports_output or has_value:
-            raise InvalidSpec("a flag for runbooks lacks --runbook", todo=[GUIDE])
+            raise InvalidSpec("a flag for runbooks lacks --runbook", todo=[SEE_THE_GUIDE])
         return None
-    try:
-        words = tuple(shlex.split(arguments))
-    except ValueError as error:
-        message = f"--arguments cannot be split into words: {error}"
-        raise InvalidSpec(message, todo=["quote them as in a shell"]) from error
+    words = _split_arguments(arguments)
     runbook = Runbook(
         file=Path(file).expanduser().absolute(),
         arguments=words,
@@ -117,10 +114,26 @@ def from_flags(
         groups=_parse_pairs("--group", groups, r"\w[\w.-]*"),
         on_control_planes=on_control_planes,
         reports_output=reports_output,
-        upgrade_to="" if upgrade_to is None else _parse_target(upgrade_to),
+        upgrade_to="" if upgrade_to is None else _parse_version(upgrade_to),
         answer=answer,
     )
-    for name, kind in runbook.groups.items():
+    _require_valid_groups(runbook.groups)
+    if runbook.is_playbook and on_control_planes:
+        message = "--on-control-planes is for scripts; a playbook names its own hosts"
+        raise InvalidSpec(message, todo=["leave out --on-control-planes"])
+    return runbook
+
+
+def _split_arguments(arguments: str) -> tuple[str, ...]:
+    try:
+        return tuple(shlex.split(arguments))
+    except ValueError as error:
+        message = f"--arguments cannot be split into words: {error}"
+        raise InvalidSpec(message, todo=["quote them as in a shell"]) from error
+
+
+def _require_valid_groups(groups: Mapping[str, str]) -> None:
+    for name, kind in groups.items():
         if name == "all":
             raise InvalidSpec(
                 "the group 'all' always has all nodes", todo=["leave out --group all"]
@@ -129,13 +142,9 @@ def from_flags(
             choices = f"{', '.join(USUAL_GROUPS)}, or a node such as worker-1"
             todo = [f"after {name}=, write one of these: {choices}"]
             raise InvalidSpec(f"--group knows no nodes named '{kind}'", todo=todo)
-    if runbook.is_playbook and on_control_planes:
-        message = "--on-control-planes is for scripts; a playbook names its own hosts"
-        raise InvalidSpec(message, todo=["leave out --on-control-planes"])
-    return runbook
 
 
-def _parse_target(written: str) -> str:
+def _parse_version(written: str) -> str:
     """Return the value of `--upgrade-to` as 1.34 or 1.34.3."""
     if not re.fullmatch(r"v?1\.\d{1,3}(\.\d{1,3})?", written, re.ASCII):
         todo = ["write a version such as 1.34 or 1.34.3"]

@@ -30,7 +30,7 @@ systemctl show --property=SystemState
 sed 's/^/Before=/; s/ .*//' "$1"
 """
 # Values of SubState: a timer that has yet to fire, or a timer or job that is running.
-_UNFINISHED = ("waiting", "running", "start")
+_UNFINISHED_STATES = ("waiting", "running", "start")
 
 
 def parse(output: str) -> list[str]:
@@ -62,11 +62,12 @@ def _parse_values(paragraph: str) -> dict[str, str]:
 
 def _is_unfinished_job(unit: Mapping[str, str]) -> bool:
     """Return whether a unit is a pending one-off job. Recurring timers do not count."""
-    if unit["SubState"] not in _UNFINISHED:
+    if unit["SubState"] not in _UNFINISHED_STATES:
         return False
     # systemd-run creates transient units.
     if unit["Transient"] == "yes":
         return True
     triggers = unit.get("TimersMonotonic", "") + unit.get("TimersCalendar", "")
+    # A timer recurs if it is relative to its unit's last run, or has a wildcard in its date.
     is_repeated = re.search(r"OnUnit|OnCalendar=[^;]*\*", triggers)
     return not is_repeated and ("OnActive" in triggers or "OnCalendar" in triggers)

@@ -32,7 +32,7 @@ class Work(Enum):
 
 
 # The work that `--upgrade-to` checks.
-OF_UPGRADE = (Work.UPGRADE, Work.INSTALL)
+UPGRADE_WORK = (Work.UPGRADE, Work.INSTALL)
 
 
 @dataclass(frozen=True)
@@ -62,6 +62,9 @@ _PATTERNS = {
 }
 # A line that calls the program itself and is not indented, so probably not inside an `if`.
 _DIRECT_CALL = re.compile(r"(sudo +|\w+=\S* +)*(\S*/)?(kubeadm|etcdctl|etcdutl) ")
+_UNESCAPED_NEWLINE = re.compile(r"(?<!\\)\n")
+_COMMENT_OR_ECHO = re.compile(r"\s*(#|(echo|printf)\b[^;|&]*$)")
+# Modules of Ansible that run commands, and those that install packages.
 _COMMAND_MODULES = ("command", "shell", "raw", "expect")
 _PACKAGE_MODULES = ("apt", "package", "dnf", "yum")
 
@@ -95,7 +98,7 @@ def _list_lines(text: str) -> Iterator[tuple[int, str]]:
     Lines that end with a backslash are joined with the next line.
     """
     number = 1
-    for line in re.split(r"(?<!\\)\n", text):
-        if not re.match(r"\s*(#|(echo|printf)\b[^;|&]*$)", line):
+    for line in _UNESCAPED_NEWLINE.split(text):
+        if not _COMMENT_OR_ECHO.match(line):
             yield number, line.replace("\\\n", " ")
         number += line.count("\n") + 1

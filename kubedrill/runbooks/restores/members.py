@@ -60,13 +60,15 @@ def read(node: Node, prefix: str) -> MemberView:
     """Return the state of a node's etcd member, with its keys below a prefix."""
     view = MemberView(node.name, etcd_peer(node.address))
     with contextlib.suppress(KubedrillError):  # the runbook may have moved or broken the manifest
-        if manifest := static_manifest.find(node, "etcd"):
+        manifest = static_manifest.find(node, "etcd")
+        if manifest:
             view = replace(view, directory=etcd.DataDirectory.of(manifest).on_node)
     try:
         status = _read_status(node)
         # A serializable read (--consistency=s) is answered locally, even without a quorum.
         listing = ["get", "--consistency=s", "--prefix", "--keys-only", prefix]
         keys = _run(node, *_ETCDCTL, *_SHORT_TIMEOUTS, *listing).split()
+        # ASK_PEER is a command that sends a request to etcd's peer port.
         members = json.loads(_run(node, *etcd.ASK_PEER, f"{view.url}/members"))
     except (KubedrillError, ValueError):
         # The member does not respond, so `keys` stays None.
@@ -83,6 +85,7 @@ def read(node: Node, prefix: str) -> MemberView:
 
 def save_snapshot(node: Node, path: str) -> None:
     """Save an etcd snapshot at a path on the node, and make it readable for all users."""
+    # In the script, $0 is the path, and "$@" is etcdctl with its flags.
     script = 'mkdir -p "${0%/*}" && "$@" snapshot save "$0" && chmod 644 "$0"'
     node.run(["sh", "-c", script, path, *_ETCDCTL], timeout=120)
 

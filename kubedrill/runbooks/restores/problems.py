@@ -1,8 +1,8 @@
 """Diagnose what went wrong when a user's script restored etcd from a snapshot.
 
 Before the restore, the drill `etcd-disaster` writes two markers, which are ConfigMaps. IN_SNAPSHOT
-exists only in the snapshot, and LATER only in the live cluster. After a correct restore, every etcd
-member and every API server shows IN_SNAPSHOT, and none shows LATER.
+exists only in the snapshot, and AFTER_SNAPSHOT only in the live cluster. After a correct restore,
+every etcd member and every API server shows IN_SNAPSHOT, and none shows AFTER_SNAPSHOT.
 
 A `MemberView` is what one etcd member reports. Its `keys` are the markers that it has, or None if
 it does not respond. A `Flaw` is a problem in words, with advice on how to fix it. This module does
@@ -20,9 +20,9 @@ from kubedrill.runbooks.restores.members import MemberView
 
 # The names of the two markers.
 IN_SNAPSHOT = "in-the-snapshot"
-LATER = "after-the-snapshot"
+AFTER_SNAPSHOT = "after-the-snapshot"
 # Advice for flaws.
-RAISE_REVISION = "add --bump-revision 1000000000 --mark-compacted to etcdutl snapshot restore"
+BUMP_REVISION_ADVICE = "add --bump-revision 1000000000 --mark-compacted to etcdutl snapshot restore"
 _RESTORE_ALL_ADVICE = (
     "stop etcd on all members, restore the same snapshot on each, and give each its --name, its "
     "--initial-advertise-peer-urls, and the --initial-cluster of all"
@@ -48,16 +48,11 @@ def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace
     responding = [member for member in members if member.keys is not None]
     restored = [member.node for member in responding if is_restored(member.keys)]
     restored += _list_restored_but_silent(members, traces)
-    unchanged = [member for member in responding if LATER in (member.keys or ())]
+    unchanged = [member for member in responding if AFTER_SNAPSHOT in (member.keys or ())]
     empty = [member for member in responding if not member.keys]
     flaws = []
     if unchanged and restored:
-        share = f"only {len(restored)} of {len(members)} members"
-        unchanged_nodes = ", ".join(member.node for member in unchanged)
-        verb = "was" if len(restored) == 1 else "were"
-        detail = f"etcd on {unchanged_nodes} still has the data of after the snapshot"
-        problem = f"{share} {verb} restored: {detail}"
-        flaws.append(Flaw(problem, _RESTORE_ALL_ADVICE))
+        flaws.append(_describe_partial_restore(len(restored), len(members), unchanged))
     elif unchanged:
         flaws.append(_explain_old_data(unchanged, traces))
     if empty:
@@ -65,6 +60,16 @@ def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace
         advice = f"restore into the directory that etcd reads, {empty[0].directory}"
         flaws.append(Flaw(f"etcd on {names} has started without any data", advice))
     return flaws
+
+
+def _describe_partial_restore(
+    restored_count: int, member_count: int, unchanged: Sequence[MemberView]
+) -> Flaw:
+    share = f"only {restored_count} of {member_count} members"
+    unchanged_nodes = ", ".join(member.node for member in unchanged)
+    verb = "was" if restored_count == 1 else "were"
+    detail = f"etcd on {unchanged_nodes} still has the data of after the snapshot"
+    return Flaw(f"{share} {verb} restored: {detail}", _RESTORE_ALL_ADVICE)
 
 
 def _list_restored_but_silent(
@@ -92,7 +97,8 @@ def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTra
             )
     # ... or the snapshot went into a directory that etcd does not use.
     for trace in traces:
-        if in_use := directories.get(trace.node):
+        in_use = directories.get(trace.node)
+        if in_use:
             return Flaw(
                 f"nothing was restored: {trace.directory} on {trace.node} was written "
                 f"{trace.moment}, but etcd reads {in_use}",
@@ -109,11 +115,8 @@ def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
     responding = [member for member in members if member.keys is not None]
     count = _count_clusters(responding)
     if count > 1:
-        return [
-            Flaw(
-                f"etcd is {_NUMBER_WORDS.get(count, count)} separate clusters", _RESTORE_ALL_ADVICE
-            )
-        ]
+        count_word = _NUMBER_WORDS.get(count, count)
+        return [Flaw(f"etcd is {count_word} separate clusters", _RESTORE_ALL_ADVICE)]
 
     nodes = {member.url: member.node for member in members}
     peers = dict.fromkeys(peer for member in responding for peer in member.peers)
@@ -175,7 +178,9 @@ def list_wrong_servers(shown: Mapping[str, Sequence[Collection[str]] | None]) ->
     flaws = []
     if stale:
         problem = f"the API server on {', '.join(stale)} still shows data of after the snapshot"
-        flaws.append(Flaw(problem, f"stop all API servers during the restore, or {RAISE_REVISION}"))
+        flaws.append(
+            Flaw(problem, f"stop all API servers during the restore, or {BUMP_REVISION_ADVICE}")
+        )
     if silent:
         advice = "put its manifest back, and start the kubelet; the report has its log"
         flaws.append(Flaw(f"the API server does not respond on {', '.join(silent)}", advice))
@@ -184,7 +189,7 @@ def list_wrong_servers(shown: Mapping[str, Sequence[Collection[str]] | None]) ->
 
 def is_restored(markers: Collection[str] | None) -> bool:
     """Return whether these are the markers of the snapshot."""
-    return markers is not None and IN_SNAPSHOT in markers and LATER not in markers
+    return markers is not None and IN_SNAPSHOT in markers and AFTER_SNAPSHOT not in markers
 
 
 def list_removed_commands(commands: str, version: str) -> list[str]:

@@ -59,18 +59,27 @@ def with_directories(layer: bytes) -> bytes:
     """
     buffer = io.BytesIO()
     listed: set[str] = {"."}
-    with tarfile.open(fileobj=io.BytesIO(layer)) as old, tarfile.open(None, "w", buffer) as new:
+    with (
+        tarfile.open(fileobj=io.BytesIO(layer)) as old,
+        tarfile.open(fileobj=buffer, mode="w") as new,
+    ):
         for entry in old:
-            for parent in map(str, reversed(PurePosixPath(entry.name).parents)):
+            outermost_first = reversed(PurePosixPath(entry.name).parents)
+            for parent in map(str, outermost_first):
                 if parent not in listed:
-                    directory = tarfile.TarInfo(parent)
-                    directory.type = tarfile.DIRTYPE
-                    directory.mode = 0o755
-                    new.addfile(directory)
+                    new.addfile(_build_directory_entry(parent))
                     listed.add(parent)
-            new.addfile(entry, old.extractfile(entry) if entry.isreg() else None)
+            content = old.extractfile(entry) if entry.isreg() else None
+            new.addfile(entry, content)
             listed.add(entry.name)
     return buffer.getvalue()
+
+
+def _build_directory_entry(path: str) -> tarfile.TarInfo:
+    entry = tarfile.TarInfo(path)
+    entry.type = tarfile.DIRTYPE
+    entry.mode = 0o755
+    return entry
 
 
 def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> list[str]:
@@ -121,6 +130,7 @@ def _list_digests(node: Node) -> Mapping[str, str]:
     """Return {image name: digest} for the node's images from registry.k8s.io."""
     rows = node.run([*CTR_IMAGES, "list"], show=False, timeout=60).stdout.splitlines()
     digests = {}
+    # The first columns are REF, TYPE and DIGEST.
     for name, _, digest, *_ in map(str.split, rows):
         if name.startswith(f"{_REGISTRY}/") and "@" not in name:
             digests[name] = digest

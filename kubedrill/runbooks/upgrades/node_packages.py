@@ -16,6 +16,8 @@ PACKAGES = ("kubeadm", "kubelet", "kubectl")
 # The key in `NodePackages.written` for the kubelet's config.yaml, which `kubeadm upgrade` rewrites.
 # The key for a static pod's manifest is the component's name.
 KUBELET_SETTINGS = "config"
+# Prints three kinds of lines: `package NAME SELECTION VERSION`, `source 'URL' ...` for each file
+# that apt would fetch, and `written TIMESTAMP PATH`.
 _READ_SCRIPT = f"""\
 dpkg-query --show --showformat='package ${{Package}} ${{db:Status-Want}} ${{Version}}\\n' \\
     {" ".join(PACKAGES)}
@@ -42,20 +44,19 @@ class NodePackages:
     written: Mapping[str, float] = field(default_factory=dict)
 
 
-def read(node: Node, zero: float) -> NodePackages:
-    """Query a running node. `zero` is the start of the run, as a timestamp of the node's clock."""
-    return parse(
-        node.run(["sh", "-c", _READ_SCRIPT], check=False, show=False, timeout=60).stdout, zero
-    )
+def read(node: Node, run_start: float) -> NodePackages:
+    """Query a running node. `run_start` is a timestamp of the node's clock."""
+    result = node.run(["sh", "-c", _READ_SCRIPT], check=False, show=False, timeout=60)
+    return parse(result.stdout, run_start)
 
 
-def parse(output: str, zero: float) -> NodePackages:
-    """Parse the output of _READ_SCRIPT. `zero` is as in `read`."""
+def parse(output: str, run_start: float) -> NodePackages:
+    """Parse the output of _READ_SCRIPT. `run_start` is a timestamp of the node's clock."""
     packages = re.findall(r"(?m)^package (\S+) (\S+) ([\d.]+)", output)
     files = re.findall(r"(?m)^written ([\d.]+) \S*/([\w-]+)", output)
     return NodePackages(
         installed={name: version for name, _, version in packages},
         unheld=[name for name, selection, _ in packages if selection != "hold"],
         sources=re.findall(r"(?m)^source '(\S+/)InRelease'", output),
-        written={name: float(stamp) - zero for stamp, name in files},
+        written={name: float(stamp) - run_start for stamp, name in files},
     )

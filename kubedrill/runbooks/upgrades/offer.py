@@ -18,7 +18,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.images import build
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.nodes.store import Store
-from kubedrill.runbooks.preparation import REVISION
+from kubedrill.runbooks.preparation import PACKAGE_REVISION
 
 # From this version on, kubeadm refuses cgroup v1: kubernetes/kubernetes pull 134744.
 _NEEDS_CGROUP_2 = (1, 35)
@@ -49,7 +49,7 @@ class UpgradeOffer:
         return self.new_store.kubernetes.removeprefix("v")
 
 
-def choose_start(target: str) -> str:
+def choose_start_version(target: str) -> str:
     """Return the version at which a new cluster starts: one minor version below the target."""
     start = versions.minor_before(target)
     if versions.number(start) < versions.number(versions.OLDEST_MINOR):
@@ -60,7 +60,7 @@ def choose_start(target: str) -> str:
     return start
 
 
-def require_next(start: str, target: str) -> None:
+def require_valid_step(start: str, target: str) -> None:
     """Raise InvalidSpec unless the target is newer, by one minor version at most.
 
     Either version may lack its patch version.
@@ -84,18 +84,21 @@ def find(
 ) -> UpgradeOffer:
     """Build or fetch what is missing of both versions. Raise if the cluster cannot be upgraded."""
     docker = platform.docker
-    # The Linux capabilities that Docker lacks on this host.
-    missing = platform.missing
-    require_next(cluster.spec.version(), target)
-    old = build.ensure(docker, cluster.spec.kubernetes, missing, say, prefer=cluster.source)
-    new, bundle = build.upgrade_bundle(docker, target, missing, say, prefer=cluster.source)
+    missing_capabilities = platform.missing
+    require_valid_step(cluster.spec.version(), target)
+    old = build.ensure(
+        docker, cluster.spec.kubernetes, missing_capabilities, say, prefer=cluster.source
+    )
+    new, bundle = build.upgrade_bundle(
+        docker, target, missing_capabilities, say, prefer=cluster.source
+    )
     offer = UpgradeOffer(old.store, new.store, bundle)
     # Check again, since the patch versions are known only after the build.
-    require_next(offer.old, offer.new)
-    # Raise if the cluster's etcd or its images do not fit the new version. The text ends the
-    # advice.
+    require_valid_step(offer.old, offer.new)
+    # Raise if the cluster's etcd or its images do not fit the new version.
     upgrade_parts.require_etcd_serves(cluster, offer.new)
-    upgrade_parts.require_official(cluster, new, "run the drill again")
+    last_step_of_advice = "run the drill again"
+    upgrade_parts.require_official(cluster, new, last_step_of_advice)
     return offer
 
 
@@ -120,5 +123,7 @@ def list_warnings(version: str, texts: Iterable[str], *, cgroup: int) -> list[st
         named_versions.update(patch_version.findall(text))
     others = sorted(named_versions - {version})
     if others:
-        warnings.append(f"your flags name {', '.join(others)}, but apt has {version}-{REVISION}")
+        warnings.append(
+            f"your flags name {', '.join(others)}, but apt has {version}-{PACKAGE_REVISION}"
+        )
     return warnings

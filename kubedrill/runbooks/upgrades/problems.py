@@ -21,14 +21,14 @@ from kubedrill.config import versions
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks import excuses
 from kubedrill.runbooks.evidence import NodeHistory, ProgramRun, TaskLog
-from kubedrill.runbooks.preparation import REVISION
+from kubedrill.runbooks.preparation import PACKAGE_REVISION
 from kubedrill.runbooks.upgrades import repository
 from kubedrill.runbooks.upgrades.node_packages import NodePackages
 
 _KUBELET = "kubelet"
 _API_SERVER = "kube-apiserver"
 # The programs that must run the new version, by node role.
-_PROGRAMS = {
+_PROGRAMS_BY_ROLE = {
     "control-plane": (
         _KUBELET,
         _API_SERVER,
@@ -86,11 +86,12 @@ def diagnose(output: str, nodes: Sequence[UpgradedNode], old: str, new: str) -> 
     mistakes = [
         flaw for pattern, flaw in _MISTAKES_BY_PATTERN.items() if re.search(pattern, output)
     ]
-    if missing := _NO_SUCH_VERSION.search(output):
+    missing = _NO_SUCH_VERSION.search(output)
+    if missing:
         requested = missing[1] or missing[2]
         apt_mistakes = list(_explain_missing_version(requested, nodes, old, new))
         if not apt_mistakes:
-            excuse = f"it asks apt for {requested}, and apt has {new}-{REVISION} here"
+            excuse = f"it asks apt for {requested}, and apt has {new}-{PACKAGE_REVISION} here"
         mistakes = apt_mistakes or mistakes
     # An excuse overrides all mistakes: what looks like a mistake may be its consequence.
     return FailureCauses(excuse=excuse) if excuse else FailureCauses(mistakes)
@@ -100,8 +101,8 @@ def _explain_missing_version(
     requested: str, nodes: Sequence[UpgradedNode], old: str, new: str
 ) -> Iterator[Flaw]:
     """Yield the mistakes that explain why apt does not find the requested package version."""
-    old_source = repository.url_of(old)
-    new_source = repository.url_of(new)
+    old_source = repository.url_for_version(old)
+    new_source = repository.url_for_version(new)
     unswitched = [node.name for node in nodes if list(node.packages.sources) == [old_source]]
     if unswitched and old_source != new_source and requested.startswith(versions.minor_of(new)):
         yield Flaw(
@@ -111,7 +112,8 @@ def _explain_missing_version(
     if requested.endswith("-00"):
         yield Flaw(
             f"no official package has the version {requested}",
-            f"write {new}-{REVISION}, or {new}-*: the suffix -00 ended with Kubernetes 1.28",
+            f"write {new}-{PACKAGE_REVISION}, or {new}-*: "
+            "the suffix -00 ended with Kubernetes 1.28",
         )
 
 
@@ -128,7 +130,7 @@ def list_old_programs(
     not_restarted: dict[tuple[str, str], list[str]] = {}
     outdated: dict[str, list[str]] = {}
     for node in nodes:
-        for program in _PROGRAMS.get(node.role, (_KUBELET,)):
+        for program in _PROGRAMS_BY_ROLE.get(node.role, (_KUBELET,)):
             running = _find_running(node.history, program)
             if running and running.version == new:
                 continue
@@ -167,7 +169,7 @@ def list_skews(nodes: Sequence[UpgradedNode], log: TaskLog) -> list[Flaw]:
     advice = "upgrade each control plane before its kubelet, and all before any worker"
     flaws = []
     for node in nodes:
-        if node.role not in _PROGRAMS:
+        if node.role not in _PROGRAMS_BY_ROLE:
             continue
         first_skew = next(_find_skews(node, control_planes), None)
         if first_skew:
@@ -190,7 +192,7 @@ def _find_skews(
             for server in _list_runs(control_plane, _API_SERVER):
                 overlap_start = max(kubelet.start, server.start)
                 overlaps = overlap_start < min(kubelet.end, server.end)
-                if overlaps and _minor(kubelet) > _minor(server):
+                if overlaps and _read_minor_version(kubelet) > _read_minor_version(server):
                     newer = f"the kubelet on {node.name} ran {kubelet.version}"
                     older = f"the API server on {control_plane.name} ran {server.version}"
                     yield overlap_start, f"{newer} while {older}"
@@ -200,6 +202,6 @@ def _list_runs(node: UpgradedNode, program: str) -> list[ProgramRun]:
     return [run for run in node.history.runs if run.program == program]
 
 
-def _minor(run: ProgramRun) -> tuple[int, ...]:
+def _read_minor_version(run: ProgramRun) -> tuple[int, ...]:
     """Return the (major, minor) version of a process."""
     return versions.number(run.version)[:2]

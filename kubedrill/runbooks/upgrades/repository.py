@@ -24,7 +24,7 @@ _CERTIFICATE = "/usr/local/share/ca-certificates/kubedrill-runbook.crt"
 _TIMEOUT = 600
 
 
-def url_of(version: str) -> str:
+def url_for_version(version: str) -> str:
     """Return the official repository URL for a version. Each minor version has its own."""
     return f"https://{HOST}/core:/stable:/v{versions.minor_of(version)}/deb/"
 
@@ -37,7 +37,7 @@ def serve(jump_host: Node, nodes: Sequence[Node], offer: UpgradeOffer) -> None:
     jump_host.run(["sh", "-c", script, "sh", HOST, STORES, offer.old, offer.new], timeout=_TIMEOUT)
     certificate = File(_CERTIFICATE, jump_host.run(["cat", "/srv/work/server.crt"]).stdout)
     keyring = File(f"{HOME}/keyring", jump_host.run(["base64", "/srv/work/keyring.gpg"]).stdout)
-    command = ["sh", "-c", read_asset("use_repository.sh"), "sh", url_of(offer.old)]
+    command = ["sh", "-c", read_asset("use_repository.sh"), "sh", url_for_version(offer.old)]
 
     def configure_apt(node: Node) -> None:
         node.write([certificate, keyring])
