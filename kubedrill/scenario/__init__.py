@@ -66,7 +66,7 @@ class Scenario:
     endpoint: bool = False
     runbook: bool = False
 
-    def lenient(self) -> Scenario:
+    def without_preferred_settings(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
         needs = {key: value for key, value in self.needs.items() if key not in self.prefers}
         return replace(self, needs=needs)
@@ -86,7 +86,7 @@ class Scenario:
             if key in COUNTS:
                 if actual[key] < wanted[key]:
                     reasons.append(f"{key}: {actual[key]}, at least {wanted[key]} needed")
-            elif key == "kubernetes" and _is_version(actual[key], wanted[key]):
+            elif key == "kubernetes" and _matches_version(actual[key], wanted[key]):
                 continue
             elif not _contains(actual[key], wanted[key]):
                 reasons.append(f"{key}: {actual[key]}, needed {wanted[key]}")
@@ -96,26 +96,29 @@ class Scenario:
         """Return the conflicts between the user's settings and the drill's needs."""
         reasons = []
         for key in sorted(settings.keys() & self.needs.keys()):
-            given = settings[key]
-            needed = self.needs[key]
-            if key == "kubernetes":
-                # PREVIOUS means that the drill upgrades the cluster. Any version will do if a newer
-                # version exists.
-                if needed == versions.PREVIOUS and given not in versions.FIXED:
-                    reasons += _list_upgrade_conflicts(given)
-                    continue
-                # Resolve an alias such as 'default' to a version number.
-                needed = versions.in_components(needed) or needed
-            if key in COUNTS:
-                if needed > given:
-                    reasons.append(f"needs {key} {needed} or more")
-            elif isinstance(needed, Mapping):
-                # A nested setting conflicts if merging it with the needs loses a given value.
-                if not _contains(self.within(settings).needs[key], given):
-                    reasons.append(f"needs {key} {needed}")
-            elif needed != given:
-                reasons.append(f"needs {key} {needed}")
+            reasons += self._list_conflicts_in(key, settings)
         return reasons
+
+    def _list_conflicts_in(self, key: str, settings: Mapping[str, Any]) -> list[str]:
+        """Return the conflict in one setting that both the user and the drill name, if any."""
+        given = settings[key]
+        needed = self.needs[key]
+        if key == "kubernetes":
+            # PREVIOUS means that the drill upgrades the cluster. Any version will do if a newer
+            # version exists.
+            if needed == versions.PREVIOUS and given not in versions.FIXED:
+                return _list_upgrade_conflicts(given)
+            # Resolve an alias such as 'default' to a version number.
+            needed = versions.in_components(needed) or needed
+        if key in COUNTS:
+            return [f"needs {key} {needed} or more"] if needed > given else []
+        if isinstance(needed, Mapping):
+            # A nested setting conflicts if merging it with the needs loses a given value.
+            merged = self.within(settings).needs[key]
+            is_compatible = _contains(merged, given)
+        else:
+            is_compatible = needed == given
+        return [] if is_compatible else [f"needs {key} {needed}"]
 
     def within(self, settings: Mapping[str, Any]) -> Scenario:
         """Return a copy of the drill whose needs also include the user's settings.
@@ -123,6 +126,7 @@ class Scenario:
         For node counts, the larger number wins. For other settings, the drill's value wins, except
         for nested settings (component flags) that the drill lists in `prefers`.
         """
+        # Three layers are merged: the user's settings, the drill's settings, and the exceptions.
         drill_settings = {}
         for key, value in self.needs.items():
             # Drop the need for 'the previous version' if the user has named a version.
@@ -217,7 +221,7 @@ def _list_upgrade_conflicts(version: str) -> list[str]:
     return []
 
 
-def _is_version(actual: str, wanted: str) -> bool:
+def _matches_version(actual: str, wanted: str) -> bool:
     """Return whether a cluster has the Kubernetes version that a drill needs, in any patch."""
     if wanted == versions.PREVIOUS and actual != versions.PREVIOUS:
         from kubedrill.images.selection import releases

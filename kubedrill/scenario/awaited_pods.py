@@ -40,11 +40,12 @@ def explain(
     if not workloads:
         return None
     nodes = [node.name for node in cluster.nodes if node.role in KUBERNETES]
-    # `starting` is the time in which an unscheduled pod may still get a node. `since=0` makes
-    # events of any age count.
-    starting = math.inf if is_shared and waited < _AUTOSCALER_GRACE_SECONDS else 0
+    may_get_new_node = is_shared and waited < _AUTOSCALER_GRACE_SECONDS
+    # The seconds for which an unscheduled pod does not count as hopeless.
+    scheduling_grace = math.inf if may_get_new_node else 0
     name = cluster.spec.name
+    # With `since=0`, events of any age count.
     missing_pods = MissingPods(
-        api, name, nodes, [namespace], since=0, starting=starting, foreign=is_shared
+        api, name, nodes, [namespace], since=0, starting=scheduling_grace, foreign=is_shared
     )
     return missing_pods.why(workloads)

@@ -48,7 +48,168 @@ _REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits", "missing_plugin"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
 
-def tell_of_probes(cluster: Cluster, console: Console) -> None:
+class Caretaker:
+    """Prepares and cleans up a cluster that kubedrill created."""
+
+    def __init__(self, cluster: Cluster, console: Console) -> None:
+        self.cluster = cluster
+        self.console = console
+        # The namespaces that `clear` may delete. Empty until `prepare` has checked their labels.
+        self._own_namespaces: list[str] = []
+        self._is_cleanup_stuck = False
+        # The user's network plugin with its version, once `prepare` has found one.
+        self.plugin = ""
+
+    def settings(self) -> Mapping[str, Any]:
+        """Return the cluster's settings for the report."""
+        spec = self.cluster.spec
+        settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported"})
+        if not spec.extra_volumes:
+            del settings["extraVolumes"]
+        if isinstance(spec.network, NetworkPlugin):
+            # Leave out the file paths and URLs from which the plugin is installed.
+            settings["network"] = spec.network.without_places().model_dump(mode="json")
+        imported = spec.imported.model_dump(mode="json", by_alias=True, include=_REPORTED_IMPORTS)
+        imported = {key: value for key, value in imported.items() if value}
+        if imported:
+            settings["imported"] = imported
+        return settings
+
+    def unhealthy(self, lab: Lab) -> list[str]:
+        """Return why the cluster is not healthy after the drill; empty if it is healthy."""
+        within = recovery.PLUGIN_RESTART if self.plugin else 60
+        try:
+            lab.expect_quietly(
+                lambda: status.cluster_status(self.cluster),
+                lambda health: (health.healthy, health.summary),
+                within=within,
+            )
+        except KubedrillError as error:
+            return [f"the cluster is not healthy after the drill: {'; '.join(error.evidence)}"]
+        return []
+
+    def keep_logs(self, folder: Path) -> None:
+        """Save the logs of all nodes in a directory. Called for runs that have not passed."""
+        logs.collect(self.cluster.nodes, folder)
+
+    def record(self, run: Run, taken: Taken) -> None:
+        """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""
+        record = history.of_run(run, self.cluster.made, taken)
+        history.append(replace(record, judged=judged_figures.list_figures(run)))
+
+    def prepare(self, lab: Lab) -> None:
+        """Remove what earlier runs left, and find out which namespaces are the user's.
+
+        Raises:
+            KubedrillError: the user has a namespace with the name of the drill's, or the API does
+                not respond.
+            NamespaceStuck: a namespace of an earlier run stays Terminating.
+        """
+        self._report_imported_settings(lab)
+        if not self.cluster.spec.has_flannel:
+            self.plugin = str(lab.read(lab.api.plugin) or "")
+
+        namespaces = _read_namespaces(lab)
+        user_namespaces = [item["metadata"]["name"] for item in namespaces if not _is_ours(item)]
+        if workload.NAMESPACE in user_namespaces:
+            raise self._build_name_clash_error()
+        self._own_namespaces = [name for name in _NAMESPACES if name not in user_namespaces]
+        terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
+        self._clear_leftovers(lab, terminating)
+        nodes = of_role(self.cluster.nodes, "control-plane", "worker")
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes))
+        if manifest.NAMESPACE in self._own_namespaces:
+            _create_probe_namespace(lab)
+
+    def _report_imported_settings(self, lab: Lab) -> None:
+        """Report how the cluster differs from the settings that the user has imported."""
+        spec = self.cluster.spec
+        if spec.imported.changes:
+            lab.fact("left out of your settings, or changed", "\n".join(spec.imported.changes))
+        edits = twin_edits.describe(spec.imported, spec.node_keys())
+        if edits:
+            lab.fact("settings that are in no ConfigMap", "\n".join(edits))
+
+    def _build_name_clash_error(self) -> KubedrillError:
+        return KubedrillError(
+            f"drills delete the namespace {workload.NAMESPACE}, "
+            "and kubedrill did not create the one that exists",
+            evidence=["nothing was changed"],
+            todo=[
+                "run the drill on a new cluster: invoke scenario NAME --fresh",
+                "if a killed drill left it, delete it: "
+                f"kubectl --context {PREFIX}{self.cluster.spec.name} "
+                f"delete namespace {workload.NAMESPACE}",
+            ],
+        )
+
+    def clear(self, lab: Lab) -> None:
+        """Remove everything that a drill created, so that the next drill finds nothing of it."""
+        if self._is_cleanup_stuck:
+            return
+        try:
+            self._remove_objects(lab)
+        except NamespaceStuck as error:
+            self.console.say(str(error))
+
+    def _clear_leftovers(self, lab: Lab, namespaces: Sequence[str]) -> None:
+        """Wait for terminating namespaces to disappear, and remove what earlier runs left.
+
+        If this raises, `_is_cleanup_stuck` stays set. `clear` then does nothing, since it would
+        only run into the same timeout.
+        """
+        self._is_cleanup_stuck = True
+        if namespaces:
+            with contextlib.suppress(CommandFailed):  # the user may lack the permission to look
+                self._make_remover(lab).await_deletions(*namespaces)
+        self._remove_objects(lab)
+        self._is_cleanup_stuck = False
+
+    def _make_remover(self, lab: Lab) -> NamespaceRemover:
+        return NamespaceRemover(lab.kubectl, self.console.say, lab.patience)
+
+    def _remove_objects(self, lab: Lab) -> None:
+        """Delete the drill's objects and namespaces. Raise NamespaceStuck if one of these stays.
+
+        Pods are deleted first. If a pod is left when its namespace is deleted, the namespace
+        controller looks again only after half of the pods' grace period (ResourcesRemainingError in
+        pkg/controller/namespace). On slow nodes each look takes a minute.
+        """
+        if not self._own_namespaces:
+            return
+        timeout_flag = f"--timeout={lab.cluster.limit(30):g}s"
+        kinds = "deployments,daemonsets,statefulsets,replicasets,pods"
+        deletions: list[tuple[str, ...]] = [
+            (kinds, "--all", "--namespace", name) for name in self._own_namespaces
+        ]
+        # If kubedrill did not create the probes' namespace, delete only the probes in it. An
+        # administrator may have created it, for `invoke measure` or for a pull Secret.
+        if manifest.NAMESPACE not in self._own_namespaces:
+            deletions += _list_probe_deletions()
+        for arguments in deletions:
+            # This may fail: only the removal of the namespace matters.
+            with contextlib.suppress(KubedrillError):
+                lab.kubectl("delete", *arguments, "--now", timeout_flag, timeout=60)
+        try:
+            self._make_remover(lab).remove(*self._own_namespaces)
+        except NamespaceStuck:
+            raise
+        except KubedrillError as error:
+            self.console.say(
+                f"the objects of the drill could not be removed: {error.what}; remove them later: "
+                f"kubectl delete namespace {' '.join(self._own_namespaces)}"
+            )
+
+
+class NoCleanUp(Caretaker):
+    """A caretaker for a new cluster that is deleted after one drill, and so needs no cleanup."""
+
+    def _remove_objects(self, lab: Lab) -> None:
+        """Leave the drill's objects where they are."""
+
+
+def warn_of_running_probe_pods(cluster: Cluster, console: Console) -> None:
     """Tell the user how to remove probe pods that are still running, if there are any.
 
     kubedrill does not remove them itself. `invoke measure` holds no lock, so they may still be in
@@ -130,157 +291,3 @@ def _list_probe_deletions() -> list[tuple[str, ...]]:
         (*named_objects, "--ignore-not-found", "--namespace", manifest.NAMESPACE),
         ("configmaps", f"--selector={manifest.RUN_LABEL}", "--namespace", manifest.NAMESPACE),
     ]
-
-
-class Caretaker:
-    """Prepares and cleans up a cluster that kubedrill created."""
-
-    def __init__(self, cluster: Cluster, console: Console) -> None:
-        self.cluster = cluster
-        self.console = console
-        # The namespaces that `clear` may delete. Empty until `prepare` has checked their labels.
-        self._own_namespaces: list[str] = []
-        self._is_cleanup_stuck = False
-        # The user's network plugin with its version, once `prepare` has found one.
-        self.plugin = ""
-
-    def settings(self) -> Mapping[str, Any]:
-        """Return the cluster's settings for the report."""
-        spec = self.cluster.spec
-        settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported"})
-        if not spec.extra_volumes:
-            del settings["extraVolumes"]
-        if isinstance(spec.network, NetworkPlugin):
-            # Leave out the file paths and URLs from which the plugin is installed.
-            settings["network"] = spec.network.without_places().model_dump(mode="json")
-        imported = spec.imported.model_dump(mode="json", by_alias=True, include=_REPORTED_IMPORTS)
-        imported = {key: value for key, value in imported.items() if value}
-        if imported:
-            settings["imported"] = imported
-        return settings
-
-    def unhealthy(self, lab: Lab) -> list[str]:
-        """Return why the cluster is not healthy after the drill; empty if it is healthy."""
-        within = recovery.PLUGIN_RESTART if self.plugin else 60
-        try:
-            lab.expect_quietly(
-                lambda: status.cluster_status(self.cluster),
-                lambda health: (health.healthy, health.summary),
-                within=within,
-            )
-        except KubedrillError as error:
-            return [f"the cluster is not healthy after the drill: {'; '.join(error.evidence)}"]
-        return []
-
-    def keep_logs(self, folder: Path) -> None:
-        """Save the logs of all nodes in a directory. Called for runs that have not passed."""
-        logs.collect(self.cluster.nodes, folder)
-
-    def record(self, run: Run, taken: Taken) -> None:
-        """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""
-        record = history.of_run(run, self.cluster.made, taken)
-        history.append(replace(record, judged=judged_figures.list_figures(run)))
-
-    def prepare(self, lab: Lab) -> None:
-        """Remove what earlier runs left, and find out which namespaces are the user's.
-
-        Raises:
-            KubedrillError: the user has a namespace with the name of the drill's, or the API does
-                not respond.
-            NamespaceStuck: a namespace of an earlier run stays Terminating.
-        """
-        spec = self.cluster.spec
-        # Report how the cluster differs from the settings that the user has imported.
-        if changes := spec.imported.changes:
-            lab.fact("left out of your settings, or changed", "\n".join(changes))
-        if edits := twin_edits.describe(spec.imported, spec.node_keys()):
-            lab.fact("settings that are in no ConfigMap", "\n".join(edits))
-        if not spec.has_flannel:
-            self.plugin = str(lab.read(lab.api.plugin) or "")
-
-        namespaces = _read_namespaces(lab)
-        user_namespaces = [item["metadata"]["name"] for item in namespaces if not _is_ours(item)]
-        if workload.NAMESPACE in user_namespaces:
-            raise KubedrillError(
-                f"drills delete the namespace {workload.NAMESPACE}, "
-                "and kubedrill did not create the one that exists",
-                evidence=["nothing was changed"],
-                todo=[
-                    "run the drill on a new cluster: invoke scenario NAME --fresh",
-                    "if a killed drill left it, delete it: "
-                    f"kubectl --context {PREFIX}{self.cluster.spec.name} "
-                    f"delete namespace {workload.NAMESPACE}",
-                ],
-            )
-        self._own_namespaces = [name for name in _NAMESPACES if name not in user_namespaces]
-        terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
-        self._clear_leftovers(lab, terminating)
-        nodes = of_role(self.cluster.nodes, "control-plane", "worker")
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes))
-        if manifest.NAMESPACE in self._own_namespaces:
-            _create_probe_namespace(lab)
-
-    def clear(self, lab: Lab) -> None:
-        """Remove everything that a drill created, so that the next drill finds nothing of it."""
-        if self._is_cleanup_stuck:
-            return
-        try:
-            self._remove_objects(lab)
-        except NamespaceStuck as error:
-            self.console.say(str(error))
-
-    def _clear_leftovers(self, lab: Lab, namespaces: Sequence[str]) -> None:
-        """Wait for terminating namespaces to disappear, and remove what earlier runs left.
-
-        If this raises, `_is_cleanup_stuck` stays set. `clear` then does nothing, since it would
-        only run into the same timeout.
-        """
-        self._is_cleanup_stuck = True
-        if namespaces:
-            with contextlib.suppress(CommandFailed):  # the user may lack the permission to look
-                self._make_remover(lab).await_deletions(*namespaces)
-        self._remove_objects(lab)
-        self._is_cleanup_stuck = False
-
-    def _make_remover(self, lab: Lab) -> NamespaceRemover:
-        return NamespaceRemover(lab.kubectl, self.console.say, lab.patience)
-
-    def _remove_objects(self, lab: Lab) -> None:
-        """Delete the drill's objects and namespaces. Raise NamespaceStuck if one of these stays.
-
-        Pods are deleted first. If a pod is left when its namespace is deleted, the namespace
-        controller looks again only after half of the pods' grace period (ResourcesRemainingError in
-        pkg/controller/namespace). On slow nodes each look takes a minute.
-        """
-        if not self._own_namespaces:
-            return
-        timeout_flag = f"--timeout={lab.cluster.limit(30):g}s"
-        kinds = "deployments,daemonsets,statefulsets,replicasets,pods"
-        deletions: list[tuple[str, ...]] = [
-            (kinds, "--all", "--namespace", name) for name in self._own_namespaces
-        ]
-        # If kubedrill did not create the probes' namespace, delete only the probes in it. An
-        # administrator may have created it, for `invoke measure` or for a pull Secret.
-        if manifest.NAMESPACE not in self._own_namespaces:
-            deletions += _list_probe_deletions()
-        for arguments in deletions:
-            # This may fail: only the removal of the namespace matters.
-            with contextlib.suppress(KubedrillError):
-                lab.kubectl("delete", *arguments, "--now", timeout_flag, timeout=60)
-        try:
-            self._make_remover(lab).remove(*self._own_namespaces)
-        except NamespaceStuck:
-            raise
-        except KubedrillError as error:
-            self.console.say(
-                f"the objects of the drill could not be removed: {error.what}; remove them later: "
-                f"kubectl delete namespace {' '.join(self._own_namespaces)}"
-            )
-
-
-class NoCleanUp(Caretaker):
-    """A caretaker for a new cluster that is deleted after one drill, and so needs no cleanup."""
-
-    def _remove_objects(self, lab: Lab) -> None:
-        """Leave the drill's objects where they are."""

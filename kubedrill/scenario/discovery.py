@@ -23,7 +23,7 @@ from kubedrill.system import paths
 T = TypeVar("T")
 
 
-def own() -> Path:
+def built_in_directory() -> Path:
     """Return the directory of the built-in drills."""
     return paths.repository() / "scenarios"
 
@@ -35,9 +35,9 @@ def folders(here: Path | None = None) -> list[Path]:
         here: replaces the current directory.
     """
     user_directory = (here or Path.cwd()) / "scenarios"
-    if user_directory.is_dir() and not user_directory.samefile(own()):
-        return [own(), user_directory]
-    return [own()]
+    if user_directory.is_dir() and not user_directory.samefile(built_in_directory()):
+        return [built_in_directory(), user_directory]
+    return [built_in_directory()]
 
 
 def is_users(drill: Scenario) -> bool:
@@ -45,7 +45,7 @@ def is_users(drill: Scenario) -> bool:
     module = inspect.getmodule(drill.body)
     file = getattr(module, "__file__", None) or ""
     directory = Path(file).parent
-    return directory.name == own().name and directory != own()
+    return directory.name == built_in_directory().name and directory != built_in_directory()
 
 
 def allow_imports(directory: Path) -> None:
@@ -53,7 +53,7 @@ def allow_imports(directory: Path) -> None:
 
     It is appended at the end, since a drill's file may have the name of a library, such as dns.py.
     """
-    if directory != own() and str(directory) not in sys.path:
+    if directory != built_in_directory() and str(directory) not in sys.path:
         sys.path.append(str(directory))
 
 
@@ -129,7 +129,11 @@ def without_replaced(found: Sequence[T], drill: Callable[[T], Scenario]) -> list
 
     def is_built_in(item: T) -> bool:
         function = inspect.unwrap(drill(item).body)
-        return Path(inspect.getfile(function)).parent == own()
+        return Path(inspect.getfile(function)).parent == built_in_directory()
 
     user_names = {drill(item).name for item in found if not is_built_in(item)}
     return [item for item in found if not is_built_in(item) or drill(item).name not in user_names]
+
+
+# Names of earlier releases.
+own = built_in_directory

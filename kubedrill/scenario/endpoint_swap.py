@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial, wraps
-from itertools import compress
 
 from kubedrill.endpoints import causes, directory, guard, install, layout, programs
 from kubedrill.endpoints.directory import SetUp
@@ -38,7 +37,7 @@ _SYNC_COUNT_ABOVE_ZERO = re.compile(r"kubeproxy_sync_proxy_rules_duration_second
 _GUARD_HINT = "scripts reach only the cluster, and no name resolves; see the mapped files: --dry"
 
 
-def require_takers(drills: Sequence[Scenario], known: Sequence[Scenario]) -> None:
+def require_endpoint_support(drills: Sequence[Scenario], known: Sequence[Scenario]) -> None:
     """Raise InvalidSpec if a chosen drill does not support `--endpoint`.
 
     `known` are all drills. The error suggests those that do support it.
@@ -59,7 +58,7 @@ def with_fault(drill: Scenario, name: str) -> Scenario:
     return replace(drill, body=wraps(body)(body_with_fault))
 
 
-def behind(drill: Scenario, name: str) -> Scenario:
+def with_endpoint(drill: Scenario, name: str) -> Scenario:
     """Return a copy of a drill that runs behind the named set-up, and has enough nodes for it."""
     setup = directory.read(name)
     needs = layout.arrange(setup).needs
@@ -82,19 +81,7 @@ def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
     """Serve the API through a set-up, in place of the cluster's load balancer, during a block."""
     cluster = lab.cluster
     endpoint = lab.endpoint
-    install.require_possible(cluster.spec)
-    setup_layout = layout.arrange(setup, endpoint.addresses, len(lab.workers()))
-    lab.say(f"the API endpoint is {setup.name}:")
-    for line in setup_layout.mapping:
-        lab.say(f"  {line}")
-    first_host = setup_layout.hosts[0]
-    archive = None
-    # HAProxy alone needs no download. Any other program has to be fetched first.
-    if first_host.programs != [HAPROXY]:
-        archive = programs.fetch(cluster.node(first_host.node), lab.say)
-    swap = install.SwapEndpoint(cluster, setup_layout, archive)
-    endpoint.swapped = setup_layout
-    lab.fact("API endpoint", setup.name)
+    swap = _prepare_swap(lab, setup)
     # The stacks unwind in reverse order: first the swap is undone, and then `after_undo` runs.
     with contextlib.ExitStack() as after_undo, contextlib.ExitStack() as undo_stack:
         with live_line.running("the set-up to serve the API"):
@@ -118,12 +105,35 @@ def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
             lab.say("giving the cluster its own load balancer again")
 
 
+def _prepare_swap(lab: Lab, setup: SetUp) -> install.SwapEndpoint:
+    """Assign the set-up's programs to nodes, fetch them, and return the change to inject."""
+    cluster = lab.cluster
+    endpoint = lab.endpoint
+    install.require_possible(cluster.spec)
+    setup_layout = layout.arrange(setup, endpoint.addresses, len(lab.workers()))
+    lab.say(f"the API endpoint is {setup.name}:")
+    for line in setup_layout.mapping:
+        lab.say(f"  {line}")
+    first_host = setup_layout.hosts[0]
+    archive = None
+    # HAProxy alone needs no download. Any other program has to be fetched first.
+    if first_host.programs != [HAPROXY]:
+        archive = programs.fetch(cluster.node(first_host.node), lab.say)
+    swap = install.SwapEndpoint(cluster, setup_layout, archive)
+    endpoint.swapped = setup_layout
+    lab.fact("API endpoint", setup.name)
+    return swap
+
+
 def _await_working_endpoint(lab: Lab) -> None:
     """Raise Inconclusive unless the set-up serves the API, and its checks find it healthy."""
     endpoint = lab.endpoint
     lab.hold(recovery.seconds_to_settle(endpoint.layout))
-    for host, program in endpoint.list_stopped():
+    stopped_programs = endpoint.list_stopped()
+    if stopped_programs:
+        host, program = stopped_programs[0]
         log = endpoint.read_log(host, program)
+        # HAProxy marks fatal errors with ALERT, and nginx with emerg.
         alerts = [line for line in log if "ALERT" in line or "emerg" in line]
         evidence = alerts[:3] or [*log[-5:], *endpoint.run_checks(host)]
         raise _build_setup_error(f"{program} stopped on {host.node}", evidence)
@@ -154,7 +164,7 @@ def _restart_clients(lab: Lab) -> None:
     nodes = [*lab.control_planes(), *lab.workers()]
     with ThreadPoolExecutor() as pool:
         have_proxy = list(pool.map(_restart_node_clients, nodes))
-    proxy_nodes = list(compress(nodes, have_proxy))
+    proxy_nodes = [node for node, has_proxy in zip(nodes, have_proxy, strict=True) if has_proxy]
 
     def list_unsynced() -> list[str]:
         return [node.name for node in proxy_nodes if not _has_synced(node)]
@@ -188,6 +198,7 @@ def _restart_unready_kubelets(lab: Lab) -> None:
 
 
 def _has_synced(node: Node) -> bool:
+    """Return whether a node's kube-proxy has written its rules at least once."""
     request = ["curl", "--silent", "--max-time", "2", "--noproxy", "*", _PROXY_METRICS]
     response = node.run(request, check=False, show=False, timeout=30).stdout
     return bool(_SYNC_COUNT_ABOVE_ZERO.search(response))

@@ -19,7 +19,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import slow_nodes
@@ -51,13 +51,13 @@ from kubedrill.scenario import awaited_pods, timeouts, workload
 from kubedrill.scenario.checks import baseline, trust
 from kubedrill.scenario.checks import dns as dns_check
 from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.moments import HEARTBEAT, Moments
+from kubedrill.scenario.moments import HEARTBEAT_SECONDS, Moments
 from kubedrill.scenario.output.narrator import Narrator, WaitProgress, describe_target
 from kubedrill.scenario.probe_limits import ProbeLimits
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 from kubedrill.scenario.sampling import fault_effects, wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
-from kubedrill.scenario.sampling.trial import SHORTEST
+from kubedrill.scenario.sampling.trial import SHORTEST_INTERVAL
 from kubedrill.scenario.user_services.lab_services import Services
 from kubedrill.system import check_results, live_line, wait_words
 from kubedrill.system.shell import Result
@@ -69,6 +69,14 @@ _Window = tuple[float, float] | None
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
 # Seconds between two reads of `expect`, unless a drill sets another interval.
 LOOKS = 0.2
+
+
+class _Injection(NamedTuple):
+    """A fault that was injected, with its entry in the journal, and when its injection began."""
+
+    fault: Fault
+    entry: Entry
+    start: float
 
 
 class Lab:
@@ -139,9 +147,13 @@ class Lab:
         # The workloads whose pods the current wait has read. If the wait stalls, they are
         # diagnosed.
         self._awaited_workloads: set[str] = set()
-        if cluster.slow > 1:
-            self.fact("nodes are slower than real hardware", f"{cluster.slow:g} times")
-        if slowdown := speed.clock_slowdown():
+        self._report_slowness()
+
+    def _report_slowness(self) -> None:
+        if self.cluster.slow > 1:
+            self.fact("nodes are slower than real hardware", f"{self.cluster.slow:g} times")
+        slowdown = speed.clock_slowdown()
+        if slowdown:
             self.fact(
                 "the clock was slowed, so no figure is that of real hardware", f"{slowdown} times"
             )
@@ -189,15 +201,14 @@ class Lab:
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
         slowdown = self.cluster.slow
-        # `patient` relaxes readiness probes if the nodes are slow.
-        tuned_objects = [workload.patient(item, slowdown) for item in objects]
+        tuned_objects = [workload.tune_for_slow_nodes(item, slowdown) for item in objects]
         manifest = workload.manifest(*tuned_objects)
         try:
             self.kubectl_retrying(*slow_nodes.apply(slowdown), "-f", "-", stdin=manifest)
         except CommandFailed as error:
             # If another Service has the fixed node port, let the API choose one, and try again.
             if refusals.PORT_TAKEN in error.output:
-                without_ports = workload.on_any_port(objects)
+                without_ports = workload.without_node_ports(objects)
                 if without_ports != objects:
                     self.apply(*without_ports)
                     new_port = self.node_port(dns_check.SERVICE)
@@ -298,7 +309,7 @@ class Lab:
 
         If a drill calls this and then affects no pod of these Services, their limits are undecided.
         """
-        return self.services.aim(nodes)
+        return self.services.choose_target_node(nodes)
 
     def await_watched(self) -> None:
         """Wait until the watched Services have all their pods again.
@@ -312,7 +323,7 @@ class Lab:
         seconds: float,
         *,
         inside: str | None = "",
-        every: float = SHORTEST,
+        every: float = SHORTEST_INTERVAL,
         dense: bool = False,
     ) -> None:
         """Sample the healthy cluster for a while, before any fault.
@@ -332,28 +343,34 @@ class Lab:
             baseline.await_cluster(self, self.cluster)
         if inside == "":
             inside = (self.workers() or self.control_planes())[-1].name
-        self.monitor.recorder.services = self.services.list_selectors()
-        with live_line.running("an idle host, and a first response to each probe"):
-            pace = self.monitor.start(inside or "", every)
-        if pace:
-            self.fact("each probe is sampled", pace)
-            self._narrator.detail(f"each probe is sampled {pace}")
-        duration = f"for {seconds:g} s before anything is broken"
-        self._narrator.detail(
-            f"sampling {', '.join(self.monitor.names())} {duration}",
-            summary=f"measuring {duration}",
-        )
+        self._start_sampling(inside or "", every, seconds)
         if inside:
             self._await_probes()
         began_at = self.now()
         self.hold(seconds)
-        self.services.watched.begin(self.api)
+        self.services.watched.record_ready_pods(self.api)
         baseline.require_probe_pods(self)
-        if inside and any(service.inside for service in self.monitor.own):
+        if inside and any(service.inside for service in self.monitor.own_services):
             self.services.require_responses()
-        baseline.require_good(self, self.monitor, lambda: self.excuse([(began_at, self.now())]))
+        baseline.require_working_probes(
+            self, self.monitor, lambda: self.excuse([(began_at, self.now())])
+        )
         # In repeated runs, this waits for a random time, to vary the moment of the first fault.
-        self.moments.pause(HEARTBEAT)
+        self.moments.pause(HEARTBEAT_SECONDS)
+
+    def _start_sampling(self, pod_node: str, every: float, baseline_seconds: float) -> None:
+        """Start all probes, and log that. `pod_node` gets the probe pod; '' for no such pod."""
+        self.monitor.recorder.services = self.services.list_selectors()
+        with live_line.running("an idle host, and a first response to each probe"):
+            pace = self.monitor.start(pod_node, every)
+        if pace:
+            self.fact("each probe is sampled", pace)
+            self._narrator.detail(f"each probe is sampled {pace}")
+        duration = f"for {baseline_seconds:g} s before anything is broken"
+        self._narrator.detail(
+            f"sampling {', '.join(self.monitor.names())} {duration}",
+            summary=f"measuring {duration}",
+        )
 
     def _await_probes(self) -> None:
         """Wait until the probe pods run. With flannel they start immediately, so nothing waits."""
@@ -369,31 +386,32 @@ class Lab:
         `role` describes the faults in the report.
         """
         self._narrator.enter("fault")
-        injections: list[tuple[Fault, Entry, float]] = []
-        stopped_nodes = fault_effects.list_stopped(faults, self.cluster)
-        # Within `changing()`, the state of these nodes is polled more often.
-        changing = partial(self.monitor.recorder.changing, stopped_nodes)
+        injections: list[_Injection] = []
+        stopped_nodes = fault_effects.list_stopped_nodes(faults, self.cluster)
+        polling_often = partial(self.monitor.recorder.polling_often, stopped_nodes)
         try:
             # `undos` unwinds first and undoes the faults. Contexts entered on `during_undo` last
             # until then.
             with contextlib.ExitStack() as during_undo, contextlib.ExitStack() as undos:
-                self.services.warn_before(fault_effects.list_emptied(faults, self.cluster))
-                with changing():
+                self.services.warn_if_all_pods_hit(
+                    fault_effects.list_emptied_nodes(faults, self.cluster)
+                )
+                with polling_often():
                     for fault in faults:
                         injections.append(self._inject(fault, undos))
                 self._timed_from = self.now()
                 try:
                     yield
                 finally:
-                    during_undo.enter_context(changing())
+                    during_undo.enter_context(polling_often())
                     self._narrator.enter("heal")
                     during_undo.enter_context(live_line.running("the fault to be undone"))
         finally:  # also if a later fault could not be injected
             self._record_faults(injections, role)
         self._narrator.enter("converge")
 
-    def _inject(self, fault: Fault, undos: contextlib.ExitStack) -> tuple[Fault, Entry, float]:
-        """Inject a fault that `undos` will undo. Return it with its journal entry and its start."""
+    def _inject(self, fault: Fault, undos: contextlib.ExitStack) -> _Injection:
+        """Inject a fault, and add its undo to `undos`."""
         fault_effects.require_effect(fault, self.cluster)
         self.rollbacks.prepare(fault)
         start = self.now()
@@ -402,7 +420,7 @@ class Lab:
             entry = undos.enter_context(injection)
         means = f" (by {entry.means})" if entry.means else ""
         self._narrator.step(f"{entry.fault}{means}", "fault")
-        return fault, entry, start
+        return _Injection(fault, entry, start)
 
     @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
@@ -412,10 +430,10 @@ class Lab:
         process is killed.
         """
         self.rollbacks.require_consent(whole)
-        with going_back(whole, self._journal, back), self.rollbacks.watching(whole):
+        with going_back(whole, self._journal, back), self.rollbacks.recording_losses(whole):
             yield
 
-    def _record_faults(self, injections: Sequence[tuple[Fault, Entry, float]], role: str) -> None:
+    def _record_faults(self, injections: Sequence[_Injection], role: str) -> None:
         """Add to `spans` when each fault of a block was in place.
 
         A fault that is still in the journal has not been undone, and so has no end.
@@ -495,7 +513,7 @@ class Lab:
         self._awaited_workloads.clear()
         is_before_faults = self._narrator.phase in ("assumptions", "baseline")
         if is_before_faults and not self.cluster.spec.has_flannel:
-            within += baseline.FIRST_POD
+            within += baseline.FIRST_POD_EXTRA_SECONDS
         progress = WaitProgress(what, self._narrator, self.now)
         wait_text = wait_words.for_state(what)
 
@@ -524,15 +542,21 @@ class Lab:
         except TimedOut as error:
             line = f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}"
             self._narrator.detail(line, "fail", summary=f"gave up {wait_text}")
-            reason = "; ".join([error.what, *error.evidence, *error.todo])
-            excuse = self.excuse([(began_at, self.now())])
-            if is_before_faults or excuse:
-                # An overloaded host explains only slowness, and not an error that kept recurring.
-                valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
-                raise Inconclusive(reason, valid_excuse) from error
-            raise Unmet(reason) from error
+            raise self._judge_timeout(error, began_at, is_before_faults) from error
         self._narrator.step(what, "wait", predicted, self.now() - self._timed_from)
         return state
+
+    def _judge_timeout(
+        self, error: TimedOut, began_at: float, is_before_faults: bool
+    ) -> Unmet | Inconclusive:
+        """Return the exception that ends the drill after a wait of `expect` has timed out."""
+        reason = "; ".join([error.what, *error.evidence, *error.todo])
+        excuse = self.excuse([(began_at, self.now())])
+        if not is_before_faults and not excuse:
+            return Unmet(reason)
+        # An overloaded host explains only slowness, and not an error that kept recurring.
+        valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
+        return Inconclusive(reason, valid_excuse)
 
     def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
         """Return why pods of the awaited workloads are missing.
@@ -602,15 +626,14 @@ class Lab:
 
         Call this once all faults are undone and all is settled.
         """
-        self.monitor.await_clear_endings()
+        self.monitor.await_proven_recoveries()
         self._narrator.enter("verify")
         self.monitor.stop()
         # Fetch the samples from the probe pods, and read back the test writes.
         self.monitor.complete()
         self.has_verified = True
-        # Record now which of the user's pods were affected: the drill may restore a checkpoint
-        # next.
-        self.services.watched.look(self.api)
+        # Check the user's pods now, since the drill may restore a checkpoint next.
+        self.services.watched.detect_hits(self.api)
 
     def require(self, text: str, ok: object, measured: object = "") -> None:
         """Require something of the run, such as 'no write is lost'.
@@ -806,22 +829,31 @@ class Lab:
                 during all of them, that is an excuse.
             at_most: the seconds that each delay was allowed to take.
         """
-        # 'lane' is the stored key for the name of a probe.
-        probe = requirement.rule.get("lane", "")
-        if untested := self.services.untested.get(probe):
-            requirement = rules.excused(requirement, untested)
-        if requirement.state == "undecided" and (reason := self.monitor.unasked(probe)):
-            requirement = rules.excused(requirement, reason)
+        requirement = self._excuse_if_untested(requirement)
         excuse = None
         if not requirement.ok and (moments or requirement.kind == "within"):
             excuse = self.excuse(moments, at_most)
         requirement = rules.with_excuse(requirement, excuse)
-        if excuse or requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
+        was_host_slow = requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES)
+        if excuse or was_host_slow:
             self.excuses.append(
                 f"{requirement.text}: {requirement.measured} ({requirement.excuse})"
             )
         self.requirements.append(requirement)
         self._narrator.requirement(requirement)
+
+    def _excuse_if_untested(self, requirement: Requirement) -> Requirement:
+        """Add an excuse to a requirement if its probe could not test it, or sent no requests."""
+        # 'lane' is the stored key for the name of a probe.
+        probe = requirement.rule.get("lane", "")
+        untested_reason = self.services.untested_reasons.get(probe)
+        if untested_reason:
+            requirement = rules.excused(requirement, untested_reason)
+        if requirement.state == "undecided":
+            pause_reason = self.monitor.explain_missing_requests(probe)
+            if pause_reason:
+                requirement = rules.excused(requirement, pause_reason)
+        return requirement
 
     # Names of earlier releases.
     computers = OldName("cluster_nodes")
@@ -830,4 +862,4 @@ class Lab:
 
 
 # Name of earlier releases.
-AGAIN = baseline.AGAIN
+AGAIN = baseline.RECOVERY_TIMEOUT

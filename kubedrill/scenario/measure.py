@@ -20,7 +20,7 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import until
 
 NAME = notes.MEASURE
-_UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
+_SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 # Seconds without a response after which the event log says so.
 _SILENT_SECONDS = 1.0
 _BASELINE_SECONDS = 5
@@ -32,7 +32,7 @@ def duration(text: str) -> float:
     understood_text = "".join(number + unit for number, unit in parts)
     if not parts or understood_text != text:
         raise InvalidSpec(f"'{text}' is not a duration", todo=["write 0.5s, 90s, 10m or 1h30m"])
-    return sum(float(number) * _UNITS[unit] for number, unit in parts)
+    return sum(float(number) * _SECONDS_PER_UNIT[unit] for number, unit in parts)
 
 
 def measurement(seconds: float) -> Scenario:
@@ -42,30 +42,7 @@ def measurement(seconds: float) -> Scenario:
     """
 
     def body(lab: Lab) -> None:
-        lab.apply(workload.deployment("hello", replicas=2), workload.service("hello"))
-        workload.await_hello(lab, replicas=2, within=300, every=1)
-        try:
-            # Start sampling. Unlike a real drill, go on even if the cluster is unhealthy already.
-            lab.baseline(_BASELINE_SECONDS)
-        except (Inconclusive, Unmet) as error:
-            if not lab.monitor.names():  # sampling could not begin
-                raise
-            lab.say(f"the cluster works badly already: {error}")
-        lab.change(
-            f"measuring for {seconds:g} s: change the cluster as you like; "
-            "Ctrl-C ends the measurement"
-        )
-        try:
-            _wait_and_report(lab, seconds)
-        except KeyboardInterrupt:
-            lab.say("Ctrl-C has ended the measurement")
-        # `verify` stops the sampling.
-        lab.verify()
-        _report_outages(lab)
-        if excuse := lab.excuse():
-            lab.say(f"outages may be caused by the host: {excuse}")
-        # The only requirement: no write that the API has acknowledged is lost.
-        lab.require_writes()
+        _measure(lab, seconds)
 
     return Scenario(
         NAME,
@@ -76,17 +53,32 @@ def measurement(seconds: float) -> Scenario:
     )
 
 
-def _report_outages(lab: Lab) -> None:
-    """Log each probe that had failed requests, with the start of its longest outage.
-
-    This includes the probes in pods, whose samples arrive too late for `_wait_and_report`.
-    """
-    for name in lab.monitor.samples():
-        figures = lab.figures(name)
-        if figures.windows:
-            start, _ = max(figures.windows, key=lambda window: window[1] - window[0])
-            title = lab.monitor.find_probe(name).title
-            lab.say(f"{title}: failed requests: {notes.failed(figures)}, from {start:.0f} s on")
+def _measure(lab: Lab, seconds: float) -> None:
+    """Deploy `hello`, sample for some seconds, and report the outages."""
+    lab.apply(workload.deployment("hello", replicas=2), workload.service("hello"))
+    workload.await_hello(lab, replicas=2, within=300, every=1)
+    try:
+        # Start sampling. Unlike a real drill, go on even if the cluster is unhealthy already.
+        lab.baseline(_BASELINE_SECONDS)
+    except (Inconclusive, Unmet) as error:
+        if not lab.monitor.names():  # sampling could not begin
+            raise
+        lab.say(f"the cluster works badly already: {error}")
+    lab.change(
+        f"measuring for {seconds:g} s: change the cluster as you like; Ctrl-C ends the measurement"
+    )
+    try:
+        _wait_and_report(lab, seconds)
+    except KeyboardInterrupt:
+        lab.say("Ctrl-C has ended the measurement")
+    # `verify` stops the sampling.
+    lab.verify()
+    _report_outages(lab)
+    excuse = lab.excuse()
+    if excuse:
+        lab.say(f"outages may be caused by the host: {excuse}")
+    # The only requirement: no write that the API has acknowledged is lost.
+    lab.require_writes()
 
 
 def _wait_and_report(lab: Lab, seconds: float) -> None:
@@ -113,3 +105,16 @@ def _wait_and_report(lab: Lab, seconds: float) -> None:
         every=0.2,
         what="the end of the measurement",
     )
+
+
+def _report_outages(lab: Lab) -> None:
+    """Log each probe that had failed requests, with the start of its longest outage.
+
+    This includes the probes in pods, whose samples arrive too late for `_wait_and_report`.
+    """
+    for name in lab.monitor.samples():
+        figures = lab.figures(name)
+        if figures.windows:
+            start, _ = max(figures.windows, key=lambda window: window[1] - window[0])
+            title = lab.monitor.find_probe(name).title
+            lab.say(f"{title}: failed requests: {notes.failed(figures)}, from {start:.0f} s on")

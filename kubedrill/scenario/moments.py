@@ -10,10 +10,11 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
+from kubedrill.endpoints.layout import Layout
 from kubedrill.endpoints.running import ApiEndpoint
 
 # Seconds between two renewals of a kubelet's Lease, and of an API server's address in its Service.
-HEARTBEAT = 10.0
+HEARTBEAT_SECONDS = 10.0
 # Seconds between two health checks of kubedrill's load balancer, and between two renewals of a
 # controller's Lease.
 _CHECK_INTERVAL = 2.0
@@ -42,14 +43,21 @@ class Moments:
         if self._random is None:
             return
         periods = [period]
-        # `swapped` is the configuration of the user's own load balancer, if the drill uses one.
-        if layout := self._endpoint.swapped:
-            if layout.proxy and layout.proxy.check:
-                periods.append(layout.proxy.check.interval)
-            for host in layout.hosts:
-                # `instance` is keepalived's VRRP instance, and `advert` its advertisement interval.
-                if host.instance:
-                    periods.append(host.instance.advert)
-                    periods += [script.interval for script in host.instance.scripts]
+        # `swapped` describes the user's own load balancer, if the drill uses one.
+        if self._endpoint.swapped:
+            periods += _list_check_intervals(self._endpoint.swapped)
         longest_period = min(max(periods), _LONGEST_PAUSE)
         self._hold(round(self._random.random() * longest_period, 2))
+
+
+def _list_check_intervals(load_balancer: Layout) -> list[float]:
+    """Return the intervals of a load balancer's health checks and VRRP advertisements."""
+    intervals = []
+    if load_balancer.proxy and load_balancer.proxy.check:
+        intervals.append(load_balancer.proxy.check.interval)
+    for host in load_balancer.hosts:
+        vrrp_instance = host.instance
+        if vrrp_instance:
+            intervals.append(vrrp_instance.advert)
+            intervals += [script.interval for script in vrrp_instance.scripts]
+    return intervals

@@ -97,11 +97,7 @@ class Pool:
         if self._checkpoint:
             self._restore_checkpoint(self._platform, drill)
         self._remove_spent(self._platform)
-        # Only in a dry run: reuse a cluster that an earlier drill would have created.
-        for spec in self._planned:
-            if spec.name not in self._spent and not drill.misfits(spec):
-                self._mark_if_spent(spec.name, drill)
-                dry_run.stop_before_change(f"run {drill.name} on the cluster {spec.name}, too")
+        self._stop_if_planned_cluster_fits(drill)
         chosen = self._find_existing(self._platform, drill) or self._create(self._platform, drill)
         self._mark_if_spent(chosen.spec.name, drill)
         return chosen
@@ -126,6 +122,13 @@ class Pool:
             # Finish the removal even if Ctrl-C interrupts it, so that no cluster is left behind.
             self._remove(self._platform, list(self._created))
             raise
+
+    def _stop_if_planned_cluster_fits(self, drill: Scenario) -> None:
+        """In a dry run, plan to reuse a cluster that an earlier drill would have created."""
+        for spec in self._planned:
+            if spec.name not in self._spent and not drill.misfits(spec):
+                self._mark_if_spent(spec.name, drill)
+                dry_run.stop_before_change(f"run {drill.name} on the cluster {spec.name}, too")
 
     def _mark_if_spent(self, name: str, drill: Scenario) -> None:
         if drill.runbook:
@@ -161,28 +164,30 @@ class Pool:
             if name in self._spent:
                 reasons = ["an earlier drill has changed it, and has no undo"]
             if reasons and self._name:
-                raise MissingPrerequisite(
-                    f"the cluster '{name}' cannot be used for {drill.name}: {reasons[0]}",
-                    evidence=reasons[1:],
-                    todo=[
-                        self._fresh_advice
-                        or f"use a new cluster: invoke scenario {drill.name} --fresh",
-                        "see all clusters: invoke status",
-                    ],
-                )
+                raise self._build_rejection(name, drill, reasons)
             if reasons or candidate is None:
                 continue
-            # Skip a cluster whose kernel lacks features, if a new cluster may do better. Otherwise
-            # `support.require` raises for missing features.
-            missing_features = support.lacks_of_cluster(candidate, drill.kernel)
+            # Skip a cluster whose kernel lacks features, if a new cluster may do better.
+            missing_features = support.list_missing_on_nodes(candidate, drill.kernel)
             if missing_features and not self._name and name not in self._created:
                 continue
-            support.require(platform, drill, candidate.spec, missing_features)
+            support.require_none_missing(platform, drill, candidate.spec, missing_features)
             # Make later hints to the user name this cluster.
             program_name.about(name)
             self.console.say(f"drill {drill.name} runs on the cluster {name}")
             return candidate
         return None
+
+    def _build_rejection(
+        self, name: str, drill: Scenario, reasons: Sequence[str]
+    ) -> MissingPrerequisite:
+        """Return the error for a cluster that the user has named, and that cannot be used."""
+        advice = self._fresh_advice or f"use a new cluster: invoke scenario {drill.name} --fresh"
+        return MissingPrerequisite(
+            f"the cluster '{name}' cannot be used for {drill.name}: {reasons[0]}",
+            evidence=reasons[1:],
+            todo=[advice, "see all clusters: invoke status"],
+        )
 
     def _create(self, platform: Platform, drill: Scenario) -> Cluster:
         """Create a cluster for a drill.
@@ -195,9 +200,17 @@ class Pool:
         self._spent.discard(name)  # a removed cluster may have had this name
         spec = drill.spec(name)
         self._check_network(platform, drill, spec)
-        host_lacks = support.lacks_of_host(platform, spec, drill.kernel, self.console)
-        support.require(platform, drill, spec, host_lacks)
+        missing_on_host = support.list_missing_on_host(platform, spec, drill.kernel, self.console)
+        support.require_none_missing(platform, drill, spec, missing_on_host)
 
+        new_cluster = self._bring_up(platform, drill, spec)
+        missing_on_nodes = support.list_missing_on_nodes(new_cluster, drill.kernel)
+        support.require_none_missing(platform, drill, spec, missing_on_nodes)
+        return new_cluster
+
+    def _bring_up(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> Cluster:
+        """Create a cluster with these settings. In a dry run, raise `Stopped` with the plan."""
+        name = spec.name
         # Register the name before the creation, so that `close` also removes a half-created
         # cluster.
         if not dry_run.is_on():
@@ -205,7 +218,7 @@ class Pool:
         program_name.about(name)
         try:
             with self.console.folded_step(f"the cluster {name} is up"):
-                new_cluster = up.up(
+                return up.up(
                     platform,
                     spec,
                     self.console,
@@ -219,9 +232,6 @@ class Pool:
             last_step = "keep" if self._keep else "remove"
             plan = f"then it would run {drill.name}, and {last_step} the cluster"
             raise dry_run.Stopped(creation.change, [*creation.details, plan]) from None
-        node_lacks = support.lacks_of_cluster(new_cluster, drill.kernel)
-        support.require(platform, drill, spec, node_lacks)
-        return new_cluster
 
     def _check_network(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> None:
         """Raise if a new cluster would have no pod network.
@@ -308,8 +318,9 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
     The cluster may have other settings, be in use, be broken, or have cordoned nodes.
     """
     name = candidate.spec.name
-    if misfits := drill.misfits(candidate.spec):
-        return misfits
+    mismatched_settings = drill.misfits(candidate.spec)
+    if mismatched_settings:
+        return mismatched_settings
     if candidate.interrupted:
         return [f"the cluster has an {candidate.interrupted}"]
     try:
@@ -345,4 +356,7 @@ def is_for_drills(name: str) -> bool:
 def _belongs_to_another_run(name: str) -> bool:
     """Return whether a running process created this cluster for its drills, and will remove it."""
     match = re.fullmatch(_CLUSTER_NAME_PATTERN, name)
-    return match is not None and locks.is_running(int(match[1]))
+    if match is None:
+        return False
+    creator_pid = int(match[1])
+    return locks.is_running(creator_pid)

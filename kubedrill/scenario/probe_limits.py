@@ -13,9 +13,10 @@ start of the run.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
-from typing import Protocol
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple, Protocol
 
+from kubedrill._renamed import OldName
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.judge import causes, failures, limits, recovery_limits, requirements
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
@@ -24,16 +25,24 @@ from kubedrill.judge.measurement import from_stored
 from kubedrill.judge.outages import UNSEEN
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Window
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample, Window
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.check_results import require_in_order
 
 # The probes that call `hello`, the drill's sample application.
-OF_HELLO = ("service", "pod-service")
+HELLO_PROBES = ("service", "pod-service")
+
+
+class UserLimit(NamedTuple):
+    """A limit from the flag `--within`. `kind` is what it limits, such as DOWNTIME."""
+
+    probe: str
+    kind: str
+    at_most: float
 
 
 class SampledRun(Protocol):
-    """The part of `Lab` that has the samples, and takes requirements."""
+    """The members of `Lab`, the drill's handle on the cluster, that this module uses."""
 
     cluster: Cluster
     monitor: Monitor
@@ -68,24 +77,31 @@ class ProbeLimits:
         self._never_had_pod = never_had_pod
         self._lab = lab
         self._list_periods = list_periods
-        # The limits of `--within` that hold for the whole run, as (probe, kind, limit).
-        self.of_user: list[tuple[str, str, float]] = []
+        # The user's limits. The runner checks those that are still here at the end of the run.
+        self.user_limits: list[UserLimit] = []
         # The periods in which a setting of the cluster made requests to the API fail.
-        self.of_settings: list[Explanation] = []
-        # By probe: further periods whose failures the drill has traced to the cluster.
-        self.of_probes: dict[str, list[Explanation]] = {}
-        # Seconds for which the pods of `hello` keep serving after an eviction; 0 unless the drill
-        # only evicts them.
-        self.linger = 0.0
+        self.api_explanations: list[Explanation] = []
+        # Further periods whose failures the drill has traced to the cluster.
+        self.explanations_by_probe: dict[str, list[Explanation]] = {}
+        # How long the pods of `hello` keep serving after an eviction. Only drills that do nothing
+        # worse than evict these pods set it.
+        self.hello_linger_seconds = 0.0
 
-    def take_over(self, probe: str, kind: str, default: float) -> float:
-        """Remove the user's limit of this kind from `of_user`, and return it, or else `default`.
+    def pop_user_limit(self, probe: str, kind: str, default: float) -> float:
+        """Remove the user's limits of one kind on a probe, and return the strictest, or `default`.
 
         The caller then has to require the limit itself.
         """
-        matches = [limit for limit in self.of_user if limit[:2] == (probe, kind)]
-        self.of_user = [limit for limit in self.of_user if limit not in matches]
-        return min((at_most for _, _, at_most in matches), default=default)
+        popped_values = []
+        other_limits = []
+        for limit in self.user_limits:
+            limited_probe, limit_kind, at_most = limit
+            if limited_probe == probe and limit_kind == kind:
+                popped_values.append(at_most)
+            else:
+                other_limits.append(limit)
+        self.user_limits = other_limits
+        return min(popped_values, default=default)
 
     def require(
         self,
@@ -96,11 +112,13 @@ class ProbeLimits:
         in_a_row: int = 0,
         counts_failures: bool = False,
     ) -> float:
-        """Record a requirement for a limit, and return the measured value; 0 without that probe.
+        """Judge a probe against a limit, record the requirement, and return the measured value.
+
+        If the run does not have this probe, record nothing and return 0.
 
         Args:
             when: describes the limit's time window in the report.
-            in_a_row: so many requests must fail in a row to prove an outage.
+            in_a_row: the number of consecutive failed requests that prove an outage.
             counts_failures: report a limit of 0 s as a number of failed requests.
         """
         lab = self._lab
@@ -110,47 +128,69 @@ class ProbeLimits:
             return 0.0
         figures = lab.figures(probe)
         samples = lab.monitor.samples()
-        load = lab.host_load()
-        sampling = requirements.describe_sampling(
-            lab.monitor.find_probe(probe),
-            figures,
-            # The seconds without any request that even a limit of 0 tolerates.
-            unseen=UNSEEN * lab.cluster.slow,
-            in_a_row=in_a_row,
-            linger=self.linger if probe in OF_HELLO else 0,
-            first_fault=min((start for start, _ in lab.windows()), default=math.inf),
-            load=load,
-            explained=self._list_explanations(lab.monitor.find_probe(probe)),
-            api_stalls=limits.list_api_stalls(samples, load),
-        )
+        sampling = self._describe_sampling(probe, figures, samples, in_a_row)
         requirement = requirements.of_requests(limit, figures, samples[probe], sampling, when)
         if counts_failures:
             requirement = requirements.as_no_failure(requirement, sampling.probe.title, figures)
         lab.add_requirement(requirement)
         return from_stored(requirement.found["measured"])
 
-    def preview_recovery(self, probe: str, at_most: float, *, of_undo: bool) -> limits.LimitResult:
-        """Judge the recovery from the newest fault or from its undo, while sampling goes on."""
+    def _describe_sampling(
+        self,
+        probe: str,
+        figures: ProbeFigures,
+        samples: Mapping[str, Sequence[Sample]],
+        in_a_row: int,
+    ) -> limits.Sampling:
+        """Return the circumstances under which a probe was sampled, such as the host's load."""
         lab = self._lab
-        # Each fault adds two periods: one while it is in place, and one after its undo.
-        period = self._list_periods()[-1 if of_undo else -2]
-        window = (period.start, min(period.end, lab.now()))
-        limit = RequestLimit(RECOVERY_TIME, at_most, window, None if of_undo else period.in_place)
-        sampling = limits.Sampling(lab.monitor.find_probe(probe), lab.now(), load=lab.host_load())
-        return limits.judge_limit(limit, lab.monitor.samples_so_far(probe), sampling)
+        load = lab.host_load()
+        probe_info = lab.monitor.find_probe(probe)
+        # Even a limit of 0 s tolerates a pause of this length between two requests.
+        tolerated_pause = UNSEEN * lab.cluster.slow
+        fault_starts = [start for start, _ in lab.windows()]
+        return requirements.describe_sampling(
+            probe_info,
+            figures,
+            unseen=tolerated_pause,
+            in_a_row=in_a_row,
+            linger=self.hello_linger_seconds if probe in HELLO_PROBES else 0,
+            first_fault=min(fault_starts, default=math.inf),
+            load=load,
+            explained=self._list_explanations(probe_info),
+            api_stalls=limits.list_api_stalls(samples, load),
+        )
 
     def _list_explanations(self, probe: ProbeInfo) -> list[Explanation]:
         """Return the times in which the state of the cluster made a probe's requests fail."""
         lab = self._lab
         explanations = []
         if self._never_had_pod(probe.name):
+            # Missing pods explain the failures of the whole run.
             explanations.append(Explanation(0, math.inf, causes.EVERY_POD))
+        # The recorder knows when each node and pod was down.
         history = lab.monitor.recorder.read()
-        explanations += causes.explain(probe, lab.figures(probe.name).windows, history)
-        explanations += self.of_probes.get(probe.name, [])
+        outages = lab.figures(probe.name).windows
+        explanations += causes.explain(probe, outages, history)
+        explanations += self.explanations_by_probe.get(probe.name, [])
         if failures.is_of_control_plane(probe):
-            explanations += self.of_settings
+            explanations += self.api_explanations
         return explanations
+
+    def preview_recovery(self, probe: str, at_most: float, *, of_undo: bool) -> limits.LimitResult:
+        """Judge a probe's recovery from the newest fault while sampling goes on. Record nothing.
+
+        With `of_undo`, judge the recovery from that fault's undo instead.
+        """
+        lab = self._lab
+        # Each fault adds two periods: one while it is in place, and one after its undo.
+        *_, fault_period, undo_period = self._list_periods()
+        period = undo_period if of_undo else fault_period
+        window = (period.start, min(period.end, lab.now()))
+        fault_in_place = None if of_undo else period.in_place
+        limit = RequestLimit(RECOVERY_TIME, at_most, window, fault_in_place)
+        sampling = limits.Sampling(lab.monitor.find_probe(probe), lab.now(), load=lab.host_load())
+        return limits.judge_limit(limit, lab.monitor.samples_so_far(probe), sampling)
 
     def require_recovery(
         self, probe: str, at_most: float, between: Window | None = None, when: str = ""
@@ -163,10 +203,16 @@ class ProbeLimits:
         require_in_order(between)
         if not lab.has_probe(probe):
             return 0.0
-        until = lab.figures(probe).until or math.inf
+        end_of_sampling = lab.figures(probe).until or math.inf
         samples = lab.monitor.samples()[probe]
+        # There is one limit for each fault. A last one, without a window, may cover the whole run.
         planned_limits = recovery_limits.list_recovery_limits(
-            lab.monitor.find_probe(probe), samples, self._list_periods(), at_most, between, until
+            lab.monitor.find_probe(probe),
+            samples,
+            self._list_periods(),
+            at_most,
+            between,
+            end_of_sampling,
         )
         longest = 0.0
         is_missed = False
@@ -175,6 +221,12 @@ class ProbeLimits:
             # outage again.
             if is_missed and limit.window is None:
                 break
-            longest = max(longest, self.require(probe, limit, when or description))
-            is_missed = is_missed or lab.requirements[-1].state == "not met"
+            seconds = self.require(probe, limit, when or description)
+            longest = max(longest, seconds)
+            new_requirement = lab.requirements[-1]
+            if new_requirement.state == "not met":
+                is_missed = True
         return longest
+
+    # Name of earlier releases.
+    linger = OldName("hello_linger_seconds")

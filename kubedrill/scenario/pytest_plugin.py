@@ -161,27 +161,10 @@ class DrillItem(pytest.Item):
     def _get_cluster(self) -> Cluster:
         """Build the drill's binaries, and find or create a cluster with the user's settings."""
         from kubedrill.faults.errors import Unsupported
-        from kubedrill.scenario import runbook_drills, runner
-        from kubedrill.scenario import settings as cluster_settings
+        from kubedrill.scenario import runner
 
         request = self.request
-        drill = self.drill
-        settings = cluster_settings.parse(self.settings)
-        if request.config:
-            # The cluster must mirror the user's configuration, so drop the settings that the drill
-            # only prefers, such as shorter timers.
-            drill = drill.lenient()
-            file_settings = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
-            settings = cluster_settings.merge(file_settings, settings)
-        drill = runbook_drills.choose_cluster(
-            drill,
-            request.runbook,
-            settings,
-            is_new=not request.cluster,
-            has_endpoint=bool(self.endpoint),
-        )
-        if conflicts := drill.conflicts(settings):
-            raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
+        drill, settings = self._combine_settings()
         self._require_name_for_services()
         try:
             runner.build(self.drill, self.pool.console)
@@ -190,7 +173,7 @@ class DrillItem(pytest.Item):
 
         # An existing cluster does not have to have the settings that the drill only prefers.
         if request.cluster or request.watches_services:
-            drill = drill.lenient()
+            drill = drill.without_preferred_settings()
         try:
             return self.pool.cluster(drill.within(settings))
         except Unsupported as error:
@@ -200,6 +183,36 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
+    def _combine_settings(self) -> tuple[Scenario, dict[str, Any]]:
+        """Return the drill as adapted to the user's flags, and the user's cluster settings.
+
+        Raises:
+            DrillInconclusive: these settings conflict with the drill's needs.
+        """
+        from kubedrill.scenario import runbook_drills
+        from kubedrill.scenario import settings as cluster_settings
+
+        request = self.request
+        drill = self.drill
+        settings = cluster_settings.parse(self.settings)
+        if request.config:
+            # The cluster must mirror the user's configuration, so drop the settings that the drill
+            # only prefers, such as shorter timers.
+            drill = drill.without_preferred_settings()
+            file_settings = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
+            settings = cluster_settings.merge(file_settings, settings)
+        drill = runbook_drills.choose_cluster(
+            drill,
+            request.runbook,
+            settings,
+            is_new=not request.cluster,
+            has_endpoint=bool(self.endpoint),
+        )
+        conflicts = drill.conflicts(settings)
+        if conflicts:
+            raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
+        return drill, settings
+
     def _run_on(self, cluster: Cluster) -> tuple[Run, Path]:
         """Run the drill on a cluster that kubedrill created. Return the run and its directory."""
         from kubedrill.scenario import runner
@@ -207,10 +220,11 @@ class DrillItem(pytest.Item):
 
         # Skip the cleanup if the cluster is deleted right after this drill anyway.
         is_only_use = len(self.session.items) == 1 and self.pool.will_remove(cluster)
+        # Refuse destructive faults on the cluster, unless the user has named it.
+        drill = self.drill if self.request.cluster else consent.with_consent_check(self.drill)
         try:
             return runner.run(
-                # Unless the user has named the cluster, `guarded` refuses destructive faults on it.
-                self.drill if self.request.cluster else consent.guarded(self.drill),
+                drill,
                 cluster,
                 self.pool.console,
                 slow=self.request.slow,
@@ -225,14 +239,14 @@ class DrillItem(pytest.Item):
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
     def _choose_endpoint(self) -> None:
-        """Put the drill behind the load balancer of `--endpoint`, or skip an unfit drill."""
+        """Apply `--endpoint` to the drill, or skip a drill that does not support it."""
         from kubedrill.scenario import endpoint_swap
 
         name = self.endpoint
         if name and not self.drill.endpoint:
             pytest.skip("cannot run behind another API endpoint")
         if name:
-            self.drill = endpoint_swap.behind(self.drill, name)
+            self.drill = endpoint_swap.with_endpoint(self.drill, name)
 
     def _require_name_for_services(self) -> None:
         """Raise if `--service` is used with a drill that would get a new, empty cluster."""
@@ -275,7 +289,7 @@ class DrillItem(pytest.Item):
 
 
 # Options for a cluster that kubedrill did not create: the fields of `Elsewhere`.
-_ELSEWHERE = {
+_OTHER_CLUSTER_OPTIONS = {
     "context": "context of a cluster that kubedrill did not create",
     "kubeconfig": "file with that context",
     "image": "name of the drill's image",
@@ -323,7 +337,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="let drills evict pods that have files in an emptyDir",
     )
-    for name, help_text in _ELSEWHERE.items():
+    for name, help_text in _OTHER_CLUSTER_OPTIONS.items():
         group.addoption(f"--drill-{name}", default="", help=help_text)
     group.addoption("--drill-config", default="", help="file with the settings of new clusters")
     group.addoption(
@@ -349,7 +363,7 @@ def pytest_collect_file(
     if not _is_drill_file(file_path):
         return collectors
     discovery.allow_imports(file_path.parent)
-    if file_path.parent == discovery.own():
+    if file_path.parent == discovery.built_in_directory():
         return [OwnDrills.from_parent(parent, path=file_path)]
     if not any(type(collector) is pytest.Module for collector in collectors):
         return [*collectors, pytest.Module.from_parent(parent, path=file_path)]
@@ -420,7 +434,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     gets_audit_log = is_audited and not (request.keep or request.config)
     has_own_files = request.endpoint or request.runbook
     session.stash[_POOL] = Pool(
-        plane_files=audit_log.as_files if gets_audit_log else None,
+        plane_files=audit_log.build_cluster_files if gets_audit_log else None,
         name=request.cluster,
         fresh=request.fresh,
         keep=request.keep,

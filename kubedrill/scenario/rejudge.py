@@ -13,6 +13,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from pathlib import Path
 
@@ -30,11 +31,11 @@ from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes.write import ledger, load_found
 from kubedrill.results import linearizability, porcupine, run
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Restored, Run, Sample
+from kubedrill.results.run import ProbeFigures, Restored, Run, Sample, Window
 
 # The name of the file with the host's CPU load during a run. Runs of commit b2230a5d and older lack
 # it.
-LOAD = "load.json"
+LOAD_FILE = "load.json"
 # Earlier releases saved failed samples with this detail while the sending pod's node was down. No
 # request was sent then, so these samples are dropped.
 _INVENTED_FAILURE = "the pod's own node is down"
@@ -43,7 +44,7 @@ _INVENTED_FAILURE = "the pod's own node is down"
 def rejudge(folder: Path) -> tuple[Run, Run]:
     """Judge a saved run again, and rewrite its report. Return the old and the new run.
 
-    How the drill's function ended, and what it observed in the cluster, is taken over unchanged.
+    How the drill's function ended, and what it observed in the cluster, stay unchanged.
     """
     saved, samples = read(folder)
     # Strip the notes from the verdict's reason. `notes.noted` adds them again below.
@@ -54,30 +55,35 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
     # that of a rehearsal (it has `cells`), which may come from another run's requirements.
     if not is_final and not saved.cells:
-        judgement = judge(Ending(saved.ended), new_run.requirements, [])
-        new_run = replace(
-            new_run,
-            verdict=judgement.verdict,
-            reason=judgement.reason,
-            cause=judgement.cause,
-            overload=judgement.overload,
-            lanes_in_reason=judgement.probes,
-            by_requirements=judgement.by_requirements,
-        )
+        new_run = _with_new_verdict(new_run)
     new_run = notes.noted(new_run)
     run.save(new_run, folder)
     report.write(new_run, samples, folder)
     return saved, new_run
 
 
+def _with_new_verdict(old_run: Run) -> Run:
+    """Return a copy of a run with the verdict that follows from its requirements."""
+    judgement = judge(Ending(old_run.ended), old_run.requirements, [])
+    return replace(
+        old_run,
+        verdict=judgement.verdict,
+        reason=judgement.reason,
+        cause=judgement.cause,
+        overload=judgement.overload,
+        lanes_in_reason=judgement.probes,
+        by_requirements=judgement.by_requirements,
+    )
+
+
 def save_load(load: HostLoad, directory: Path) -> None:
     """Write the load of the host into the directory of a run."""
-    (directory / LOAD).write_bytes(TypeAdapter(LoadLog).dump_json(load.log))
+    (directory / LOAD_FILE).write_bytes(TypeAdapter(LoadLog).dump_json(load.log))
 
 
 def _read_load(directory: Path) -> HostLoad:
     try:
-        content = (directory / LOAD).read_bytes()
+        content = (directory / LOAD_FILE).read_bytes()
         return HostLoad(TypeAdapter(LoadLog).validate_json(content))
     except (OSError, ValueError):
         # Without this file, the load is unknown, and the excuses saved with the run are kept
@@ -112,42 +118,62 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: 
     last_response = max((sample.end for sample in all_samples), default=saved.duration)
     fault_windows = []
     for span in saved.faults:
-        fault_windows.append((span.injected, last_response if span.healed is None else span.healed))
-
+        fault_end = last_response if span.healed is None else span.healed
+        fault_windows.append((span.injected, fault_end))
     probes = {probe.name: probe for probe in saved.lanes}
-    saved_figures = {figures.lane: figures for figures in saved.figures}
-    figures = {}
-    for name in samples:
-        old_figures = saved_figures.get(name)
-        # Reports of older versions do not say when sampling ended.
-        end = (
-            last_response if old_figures is None or old_figures.until is None else old_figures.until
-        )
-        overhead = old_figures.overhead if old_figures else 0
-        figures[name] = outages.figures(
-            probes[name], samples[name], fault_windows, end, overhead=overhead
-        )
-
-    def check_writes(restored: Restored | None) -> WritesCheck:
-        sent_writes = ledger(samples["api-write"])
-        stored_writes = load_found(directory / "writes-found.json")
-        return lost_writes(sent_writes, stored_writes, restored)
-
-    # Porcupine checks that the reads and writes are linearizable.
-    def judge_order(restored: Restored | None) -> Judgement:
-        return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
+    figures = _recalculate_figures(saved, samples, fault_windows, last_response)
 
     first_fault = min((start for start, _ in fault_windows), default=math.inf)
     load = _read_load(directory)
-    evidence = SavedEvidence(probes, samples, figures, load, first_fault, check_writes, judge_order)
-    # The requirement that every probe got a response is stored only if it is missed, so it is
-    # dropped here, and derived anew below.
+    check_writes = partial(_check_writes, samples, directory)
+    check_order = partial(_check_linearizability, directory)
+    evidence = SavedEvidence(probes, samples, figures, load, first_fault, check_writes, check_order)
+    # The requirement that every probe got a response (ANSWERED) is stored only if it is missed, so
+    # it is dropped here, and derived anew below.
     requirements = []
     for requirement in saved.requirements:
         if requirement.kind != rules.ANSWERED:
             requirements.append(evidence.judge_again(requirement))
     figures_by_title = {probes[name].title: figures[name] for name in figures}
-    if response_requirement := rules.answered(figures_by_title):
+    response_requirement = rules.answered(figures_by_title)
+    if response_requirement:
         requirements.append(response_requirement)
     new_run = replace(saved, requirements=tuple(requirements), figures=tuple(figures.values()))
     return recoveries.add_to_run(new_run, samples)
+
+
+def _recalculate_figures(
+    saved: Run,
+    samples: Mapping[str, Sequence[Sample]],
+    fault_windows: Sequence[Window],
+    last_response: float,
+) -> dict[str, ProbeFigures]:
+    """Return the figures of each probe that has samples."""
+    probes = {probe.name: probe for probe in saved.lanes}
+    saved_figures = {figures.lane: figures for figures in saved.figures}
+    new_figures = {}
+    for name in samples:
+        old_figures = saved_figures.get(name)
+        # Reports of older versions do not say when sampling ended.
+        end_of_sampling = last_response
+        if old_figures is not None and old_figures.until is not None:
+            end_of_sampling = old_figures.until
+        overhead = old_figures.overhead if old_figures else 0
+        new_figures[name] = outages.figures(
+            probes[name], samples[name], fault_windows, end_of_sampling, overhead=overhead
+        )
+    return new_figures
+
+
+def _check_writes(
+    samples: Mapping[str, Sequence[Sample]], directory: Path, restored: Restored | None
+) -> WritesCheck:
+    """Compare the writes that the API acknowledged with those that were read back."""
+    sent_writes = ledger(samples["api-write"])
+    stored_writes = load_found(directory / "writes-found.json")
+    return lost_writes(sent_writes, stored_writes, restored)
+
+
+def _check_linearizability(directory: Path, restored: Restored | None) -> Judgement:
+    """Let the checker Porcupine examine the saved reads and writes, without progress output."""
+    return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)

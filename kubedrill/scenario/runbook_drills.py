@@ -61,5 +61,5 @@ def choose_cluster(
     if "controlPlanes" in settings and not has_endpoint:
         needs["controlPlanes"] = settings["controlPlanes"]
     if runbook and runbook.upgrade_to and is_new and "kubernetes" not in settings:
-        needs["kubernetes"] = offer.choose_start(runbook.upgrade_to)
+        needs["kubernetes"] = offer.choose_start_version(runbook.upgrade_to)
     return replace(drill, needs=needs)

@@ -56,6 +56,7 @@ from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import mistakes, repeat_command, result_screen
 from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.probe_limits import UserLimit
 from kubedrill.scenario.safeguards import kept_secrets
 from kubedrill.scenario.sampling import docker_cores, probe_pod
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -69,7 +70,7 @@ from kubedrill.terminal.console import Console, several
 # commands may take longer.
 _OVERLOAD_LOOKBACK = 30
 # The drills' own probes whose requests go to a Service.
-_THROUGH_KUBE_PROXY = ("service", "address", "pod-service", "pod-dns", "pod-api")
+_SERVICE_PROBES = ("service", "address", "pod-service", "pod-dns", "pod-api")
 
 
 def runs() -> Path:
@@ -178,7 +179,7 @@ def run(
         measuring = measure(drill, cluster, console, slow=slow, parts=parts, watching=watching)
         with measuring as measured:
             final_run = replace(notes.noted(measured.run), cluster_flags=tuple(cluster_flags))
-            final_run = repeat_command.stamp(final_run, measured.directory)
+            final_run = repeat_command.add_to_run(final_run, measured.directory)
             measured.keep(final_run)
             kept_run = final_run
             if summary:
@@ -211,7 +212,7 @@ def measure(
         system_errors.require_writable(paths.state())
         dry_run.stop_before_change(f"run {drill.name} on {describe_cluster(cluster)}")
         directory = paths.new_folder(runs(), after=f"-{drill.name}")
-        stack.enter_context(console.keeping_log(directory / result_screen.LOG))
+        stack.enter_context(console.keeping_log(directory / result_screen.LOG_FILE))
 
         # These closures refer to `publish_progress` and `lab`, which are assigned further down.
         narrator = Narrator(clock.now, console.say, lambda: publish_progress())
@@ -224,7 +225,7 @@ def measure(
         classes = parts or Parts(Lab, Monitor, Caretaker)
         run_name = f"{drill.name}-{secrets.token_hex(4)}"
         monitor = classes.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
-        # Look `waits` up only at the end: `monitor.start` replaces that object.
+        # Use a lambda, since `monitor.start` replaces the object `monitor.waits`.
         stack.callback(lambda: monitor.waits.stop())
         lab: Lab = classes.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
         # Publish the run's progress for the dashboard.
@@ -262,9 +263,9 @@ def _sample_and_judge(
     clock: RunClock,
     watching: Watching,
 ) -> Measured:
-    """Play a drill, undo what it left, and judge the run."""
+    """Call a drill, undo the faults that it has left, and judge the run."""
     stopwatch = cpu.Stopwatch(read=cpu.read)
-    drill_ending = _play(drill, caretaker, lab, directory, watching)
+    drill_ending = _prepare_and_call(drill, caretaker, lab, directory, watching)
     ending, doubts = _wind_down(drill_ending, caretaker, lab, watching)
 
     lab.require_trustworthy(clock.jumps())
@@ -280,7 +281,7 @@ def _sample_and_judge(
     return Measured(judged_run, directory, lab.monitor.samples(), ending, reasons, keep)
 
 
-def _play(
+def _prepare_and_call(
     drill: Scenario, caretaker: Caretaker, lab: Lab, directory: Path, watching: Watching
 ) -> Ending:
     """Remove what earlier runs left, call the drill, and return how it ended."""
@@ -316,8 +317,7 @@ def _wind_down(
     with live_line.running("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
         health_problems = [] if _is_judged_broken(lab) else caretaker.unhealthy(lab)
-    damage = [*undo_errors, *health_problems]
-    for loss in lab.rollbacks.describe():
+    for loss in lab.rollbacks.describe_losses():
         lab.note(loss)
     # Fetch the remaining samples. If the API was down when the drill ended, it is back by now.
     monitor.complete()
@@ -331,24 +331,39 @@ def _wind_down(
     # Nothing was sampled, and the drill's error is the reason.
     if doubts and ending.error and not monitor.names():
         doubts.append(RunDoubt(ending.error))
-    if ending.late and not damage:
-        # An undo timed out, but its retry worked. If the host was overloaded, that excuses the
-        # delay.
-        delays = [(lab.span()[0], stopped_at)] if lab.spans else []
-        if excuse := lab.excuse(delays):
-            late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
-            ending = replace(Ending.of(late_undo), spoils=ending.spoils)
+    if ending.late and not undo_errors and not health_problems:
+        ending = _excuse_late_undo(ending, lab, stopped_at)
     elif health_problems and not undo_errors and not ending.untrustworthy:
-        # On busy cores, the cluster may only be slow to recover.
-        excuse = lab.excuse([(stopped_at, lab.now())])
-        if excuse:
-            late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
-            ending = _end_inconclusively(lab, late_recovery)
-    unused_flags = _judge_flags(
+        ending = _excuse_late_recovery(ending, lab, stopped_at, doubts)
+    unused_flags = _check_user_flags(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
     doubts += [RunDoubt(reason, probes=frozenset()) for reason in unused_flags]
     return ending, doubts
+
+
+def _excuse_late_undo(ending: Ending, lab: Lab, stopped_at: float) -> Ending:
+    """Excuse an undo that timed out and worked at its retry, if the host was overloaded."""
+    delays = []
+    if lab.spans:
+        fault_start, _ = lab.span()
+        delays.append((fault_start, stopped_at))
+    excuse = lab.excuse(delays)
+    if not excuse:
+        return ending
+    late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
+    return replace(Ending.of(late_undo), spoils=ending.spoils)
+
+
+def _excuse_late_recovery(
+    ending: Ending, lab: Lab, stopped_at: float, doubts: Sequence[RunDoubt]
+) -> Ending:
+    """Excuse a cluster that is still unhealthy, if the host was overloaded: it may only be slow."""
+    excuse = lab.excuse([(stopped_at, lab.now())])
+    if not excuse:
+        return ending
+    late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
+    return _end_inconclusively(lab, late_recovery)
 
 
 def _build_run(
@@ -380,12 +395,12 @@ def _build_run(
         duration=round(lab.now(), 1),
         cluster=caretaker.settings(),
         kubernetes=cluster.spec.version(),
-        machine=docker_cores.machine_of(cluster),
+        machine=docker_cores.describe_machine(cluster),
         parts=cluster.parts,
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),
-        events=kept_secrets.without(_read_events(lab, clock), monitor.own),
+        events=kept_secrets.remove_from_events(_read_events(lab, clock), monitor.own_services),
         lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=tuple(map(lab.figures, monitor.samples())),
         requirements=tuple(requirements),
@@ -414,7 +429,7 @@ def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
     """Note that the limits on Services were chosen for kube-proxy, if a plugin may route them."""
     # 'lane' is the stored key for the name of a probe.
     limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
-    if plugin and not limited_probes.isdisjoint(_THROUGH_KUBE_PROXY):
+    if plugin and not limited_probes.isdisjoint(_SERVICE_PROBES):
         role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
         lab.note(
             f"the drill's limits on Services rest on kube-proxy's timing; here {plugin} {role} them"
@@ -437,8 +452,10 @@ def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     if _is_judged_broken(lab):
         return []
     with live_line.running("the API, to look at the probe's pod"):
-        pod_problems = probe_pod.examine(lab)
-    doubts = [RunDoubt(reason, frozenset(lab.monitor.inside_names())) for reason in pod_problems]
+        pod_problems = probe_pod.list_doubts(lab)
+    doubts = [
+        RunDoubt(reason, frozenset(lab.monitor.list_pod_probe_names())) for reason in pod_problems
+    ]
     if expects_samples:
         for reason in lab.monitor.doubts():
             doubts.append(RunDoubt(reason, lab.monitor.doubted_probes.get(reason)))
@@ -455,7 +472,7 @@ def _save_run(
     monitor = lab.monitor
     if final_run.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
-        kept_secrets.remove_from_logs(directory / "logs", monitor.own)
+        kept_secrets.remove_from_logs(directory / "logs", monitor.own_services)
     run_files.save(final_run, directory)
     rejudge.save_load(lab.host_load(), directory)
     observed.save(monitor.recorder.read(), directory)
@@ -471,25 +488,25 @@ def _abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
         console.say("interrupted: undoing faults, and removing the drill's objects")
     lab.monitor.stop()
     _undo_leftovers(lab, console)
-    for loss in lab.rollbacks.describe():
+    for loss in lab.rollbacks.describe_losses():
         console.say(loss)
     caretaker.clear(lab)
 
 
-def _judge_flags(
+def _check_user_flags(
     lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool
 ) -> list[str]:
     """Check the user's limits from `--within`.
 
     Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
     """
-    lab.services.conclude()
+    lab.services.add_final_notes()
     doubts = []
-    if watching.target and has_finished and not lab.services.watched.aimed:
+    if watching.target and has_finished and not lab.services.watched.was_asked_for_target:
         doubts.append(
             f"--target {watching.target} was not used: this drill does not choose a worker"
         )
-    for probe, kind, at_most in lab.probe_limits.of_user:
+    for probe, kind, at_most in lab.probe_limits.user_limits:
         if probe in lab.monitor.samples():
             lab.services.require_limit(probe, at_most, kind)
         elif expects_samples:
@@ -520,8 +537,8 @@ def _check_faults_began(
 def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     """Call a drill's function, and return how it ended."""
     lab.services.target = watching.target
-    lab.probe_limits.of_user = [
-        (limit.probe_name, limit.kind, limit.seconds) for limit in watching.judged()
+    lab.probe_limits.user_limits = [
+        UserLimit(limit.probe_name, limit.kind, limit.seconds) for limit in watching.parse_limits()
     ]
     try:
         for service in watching.services:
@@ -548,12 +565,12 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         ending = _end_inconclusively(lab, Inconclusive(f"the heal failed: {error}"))
         return replace(ending, late=error.late)
     except DrainFailed as error:
-        excuse = None if error.is_hopeless else lab.excuse([_last_seconds(lab)])
+        excuse = None if error.is_hopeless else lab.excuse([_recent_window(lab)])
         if excuse:
             return _end_inconclusively(lab, Inconclusive(error.what, excuse))
         return Ending(str(error))
     except KubedrillError as error:
-        excuse = lab.excuse([_last_seconds(lab)]) if timeouts.ran_out_of_time(error) else None
+        excuse = lab.excuse([_recent_window(lab)]) if timeouts.ran_out_of_time(error) else None
         return _end_inconclusively(lab, Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
 
@@ -566,7 +583,7 @@ def _end_inconclusively(lab: Lab, error: Inconclusive) -> Ending:
     return replace(Ending.of(error), spoils="nothing" if lab.has_verified else "samples")
 
 
-def _last_seconds(lab: Lab) -> tuple[float, float]:
+def _recent_window(lab: Lab) -> tuple[float, float]:
     return max(0.0, lab.now() - _OVERLOAD_LOOKBACK), lab.now()
 
 

@@ -29,21 +29,17 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
     Keys may be written like the flags of `invoke up`, and values in any case. The result has their
     usual form. Dots lead to a key below another: 'extraArgs.etcd.election-timeout=5000'.
     """
-    only_in_files = ("name", "extra_volumes", "patches", "imported")
-    fields = [
-        field.alias or name
-        for name, field in ClusterSpec.model_fields.items()
-        if name not in only_in_files
-    ]
+    known_keys = _list_known_keys()
     settings: dict[str, Any] = {}
     problems = []
     for pair in pairs:
         _, equals, value = pair.partition("=")
-        key, *subkeys = path_of(pair)
+        key, *subkeys = split_key(pair)
         if not equals:
             problems.append(f"'{pair}': write KEY=VALUE")
-        elif key not in fields:
-            problems.append(f"unknown key '{key}'{nearest(key, fields)}")
+        elif key not in known_keys:
+            suggestion = nearest(key, known_keys)
+            problems.append(f"unknown key '{key}'{suggestion}")
         else:
             settings = _add_setting(settings, key, subkeys, value)
     if problems:
@@ -52,17 +48,32 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
             evidence=problems,
             todo=["docs/configuration.md lists the keys"],
         )
-    # Validate and normalize the values by loading a whole configuration. proxyMode=none needs a
-    # network plugin that replaces kube-proxy, which may be in the file of --config, so use a
-    # stand-in.
-    stand_in_network = (
-        {"network": "none"} if str(settings.get("proxyMode")).lower() == "none" else {}
-    )
-    normalized = load(None, stand_in_network | settings).model_dump(by_alias=True)
+    return _normalize(settings)
+
+
+def _list_known_keys() -> list[str]:
+    """Return the top-level keys that `--setting` accepts."""
+    only_in_files = ("name", "extra_volumes", "patches", "imported")
+    return [
+        field.alias or name
+        for name, field in ClusterSpec.model_fields.items()
+        if name not in only_in_files
+    ]
+
+
+def _normalize(settings: dict[str, Any]) -> dict[str, Any]:
+    """Validate settings by loading them as a configuration, and convert their values' types."""
+    # proxyMode=none needs a network plugin that replaces kube-proxy. That plugin may be in the file
+    # of --config, which is not read here, so use a placeholder.
+    placeholder = {}
+    if str(settings.get("proxyMode")).lower() == "none":
+        placeholder = {"network": "none"}
+    loaded = load(None, placeholder | settings).model_dump(by_alias=True)
+    normalized = dict(settings)
     for key in settings:
-        if not isinstance(normalized[key], Mapping):
-            settings[key] = normalized[key]
-    return settings
+        if not isinstance(loaded[key], Mapping):
+            normalized[key] = loaded[key]
+    return normalized
 
 
 def _add_setting(
@@ -108,16 +119,23 @@ def read_file(
     for key in chosen.keys() & {"kubernetes", "network", "proxyMode"}:
         overrides[key] = chosen[key]
     spec = load(file, overrides, say)
-    # Drop the twin's edits of flags that the drill or the user sets, and print only the new
-    # remarks.
     if spec.imported.edits:
         extra_args = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
-        imported = twin_edits.without_edits_of(spec.imported, extra_args)
-        for change in imported.changes[len(spec.imported.changes) :]:
-            say(change)
-        spec = spec.model_copy(update={"imported": imported})
+        spec = _drop_overridden_edits(spec, extra_args, say)
     left_out = ["name"] if file.is_dir() else ["name", *counts]
     return {key: value for key, value in spec.as_settings().items() if key not in left_out}
+
+
+def _drop_overridden_edits(
+    spec: ClusterSpec, extra_args: Mapping[str, Any], say: Callable[[str], None]
+) -> ClusterSpec:
+    """Drop a twin's edits of the component flags that `extra_args` sets, and tell the user."""
+    imported = twin_edits.without_edits_of(spec.imported, extra_args)
+    # `changes` are remarks for the user. The loader has already printed the older ones.
+    old_remark_count = len(spec.imported.changes)
+    for remark in imported.changes[old_remark_count:]:
+        say(remark)
+    return spec.model_copy(update={"imported": imported})
 
 
 def _count_nodes_of_twin(
@@ -132,7 +150,7 @@ def _count_nodes_of_twin(
     return {key: chosen.get(key, max(count, minimums[key])) for key, count in counts.items()}
 
 
-def path_of(pair: str) -> list[str]:
+def split_key(pair: str) -> list[str]:
     """Split the KEY of KEY=VALUE at its dots, into at most four parts.
 
     The fourth part is the key of a node label, which may contain dots itself.

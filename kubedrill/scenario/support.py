@@ -1,4 +1,4 @@
-"""Check that the nodes' kernel has the features that a drill needs, and advise if it does not.
+"""Check that the nodes' kernel has the features that a drill needs, and suggest alternatives.
 
 A drill breaks a cluster on purpose, measures the downtime and gives a verdict. Some of its faults
 need kernel features, such as network delay. `wanted` lists these features, and a `Lack` describes a
@@ -23,14 +23,16 @@ from kubedrill.providers.docker import daemon_host
 from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Reporter
 
-_OTHER_DOCKER = "use Docker on a host with Debian or Ubuntu: export DOCKER_HOST=ssh://USER@HOST"
-_IN_VMS = (
+_ADVICE_OTHER_DOCKER = (
+    "use Docker on a host with Debian or Ubuntu: export DOCKER_HOST=ssh://USER@HOST"
+)
+_ADVICE_VMS = (
     "or use VMs, which have their own kernel: "
     f"invoke up --provider {VMS} --name vms, then add --name vms"
 )
 
 
-def lacks_of_host(
+def list_missing_on_host(
     platform: Platform, spec: ClusterSpec, wanted: Sequence[str], console: Reporter
 ) -> list[Lack]:
     """Return the wanted features that a new cluster would lack, judging by Docker's kernel.
@@ -48,17 +50,19 @@ def lacks_of_host(
     return needs.lacks_of_kernel(features, wanted)
 
 
-def lacks_of_cluster(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
+def list_missing_on_nodes(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
     """Return the wanted features that the nodes of a running cluster lack."""
     nodes = [node for node in cluster.nodes if node.role in KUBERNETES]
     return needs.lacks_of_nodes(nodes, wanted, one_kernel=cluster.shares_kernel)
 
 
-def require(platform: Platform, drill: Scenario, spec: ClusterSpec, lacks: Sequence[Lack]) -> None:
-    """Raise Unsupported, with advice, if there are any `lacks`."""
-    if lacks:
+def require_none_missing(
+    platform: Platform, drill: Scenario, spec: ClusterSpec, missing: Sequence[Lack]
+) -> None:
+    """Raise Unsupported, with advice, if any feature is missing."""
+    if missing:
         raise Unsupported(
-            f"{drill.name} cannot run on this host", lacks, todo=advise(platform, spec)
+            f"{drill.name} cannot run on this host", missing, todo=advise(platform, spec)
         )
 
 
@@ -74,5 +78,5 @@ def advise(platform: Platform, spec: ClusterSpec) -> list[str]:
     # kubedrill itself may be in a VM or a container, too.
     may_run_vms = facts.is_linux() and not daemon_host.is_remote(platform.docker)
     if may_run_vms and not setup_vms.unavailable():
-        return [_OTHER_DOCKER, _IN_VMS]
-    return [_OTHER_DOCKER]
+        return [_ADVICE_OTHER_DOCKER, _ADVICE_VMS]
+    return [_ADVICE_OTHER_DOCKER]

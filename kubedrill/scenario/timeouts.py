@@ -21,7 +21,7 @@ def ran_out_of_time(error: BaseException | None) -> bool:
     """Return whether an error is merely a timeout."""
     # A polling wait has expired. Its cause is the error of its last attempt, if there was one.
     if isinstance(error, TimedOut):
-        return not _is_lasting(error.__cause__)
+        return not _is_permanent(error.__cause__)
     if isinstance(error, CommandFailed):
         # A status of None means that kubedrill ended the command at its time limit.
         return error.status is None or bool(_TIMED_OUT.search(error.output))
@@ -32,7 +32,7 @@ def ran_out_of_time(error: BaseException | None) -> bool:
     return False
 
 
-def _is_lasting(error: BaseException | None) -> bool:
+def _is_permanent(error: BaseException | None) -> bool:
     """Return whether the last error of a wait is one that more time would not have ended."""
     if isinstance(error, CommandFailed):
         # `unanswered` recognizes an API that is unavailable for the moment.

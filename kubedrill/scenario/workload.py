@@ -15,6 +15,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
+from kubedrill._renamed import old_parameters
 from kubedrill.faults.model import Target
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube import checks
@@ -148,25 +149,13 @@ def deployment(
         "terminationGracePeriodSeconds": grace,
         "containers": [_build_container(linger)],
     }
-    if tolerations := _list_tolerations(tolerate, on_control_planes=everywhere):
+    tolerations = _list_tolerations(tolerate, on_control_planes=everywhere)
+    if tolerations:
         pod["tolerations"] = tolerations
     if near:
-        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [near]}]}
-        preferred = [{"weight": 100, "preference": term}]
-        pod["affinity"] = {
-            "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}
-        }
+        pod["affinity"] = _build_node_preference(near)
     if spread:
-        pod["topologySpreadConstraints"] = [
-            {
-                "maxSkew": 1,
-                "topologyKey": over,
-                # Honour taints: a node that takes no pods must not count as an empty node.
-                "nodeTaintsPolicy": "Honor",
-                "whenUnsatisfiable": "DoNotSchedule",
-                "labelSelector": {"matchLabels": labels},
-            }
-        ]
+        pod["topologySpreadConstraints"] = [_build_spread_constraint(labels, topology_key=over)]
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -176,6 +165,23 @@ def deployment(
             "selector": {"matchLabels": labels},
             "template": {"metadata": {"labels": {**labels, **OWNER}}, "spec": pod},
         },
+    }
+
+
+def _build_node_preference(node: str) -> dict[str, Any]:
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    preferred = [{"weight": 100, "preference": term}]
+    return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+
+
+def _build_spread_constraint(labels: dict[str, str], topology_key: str) -> dict[str, Any]:
+    return {
+        "maxSkew": 1,
+        "topologyKey": topology_key,
+        # Honour taints: a node that takes no pods must not count as an empty node.
+        "nodeTaintsPolicy": "Honor",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {"matchLabels": labels},
     }
 
 
@@ -238,16 +244,17 @@ def stateful_set(name: str, near: str) -> dict[str, Any]:
     return {**base, "kind": "StatefulSet", "spec": {**base["spec"], "serviceName": name}}
 
 
-def patient(made: dict[str, Any], slow: float) -> dict[str, Any]:
+@old_parameters(made="item")
+def tune_for_slow_nodes(item: dict[str, Any], slow: float) -> dict[str, Any]:
     """Return a Deployment with readiness probes for slow nodes: fewer, and with longer timeouts.
 
     Args:
-        made: the Deployment. Any other object is returned unchanged.
+        item: the Deployment. Any other object is returned unchanged.
         slow: how many times slower than real hardware the nodes are.
     """
-    if slow == 1 or made["kind"] != "Deployment":
-        return made
-    changed = copy.deepcopy(made)
+    if slow == 1 or item["kind"] != "Deployment":
+        return item
+    changed = copy.deepcopy(item)
     for container in changed["spec"]["template"]["spec"]["containers"]:
         probe = container.get("readinessProbe")
         if probe is not None:
@@ -276,7 +283,7 @@ def service(name: str, node_port: int | None = None) -> dict[str, Any]:
     }
 
 
-def on_any_port(objects: Sequence[dict[str, Any]]) -> tuple[dict[str, Any], ...]:
+def without_node_ports(objects: Sequence[dict[str, Any]]) -> tuple[dict[str, Any], ...]:
     """Return copies of the objects without fixed node ports, so that the API assigns free ones."""
     changed = copy.deepcopy(tuple(objects))
     for item in changed:
@@ -308,3 +315,8 @@ def namespace() -> dict[str, Any]:
 def manifest(*objects: dict[str, Any]) -> str:
     """Return objects, and the namespace for them, as YAML for `kubectl apply`."""
     return to_yaml([namespace(), *objects])
+
+
+# Names of earlier releases.
+patient = tune_for_slow_nodes
+on_any_port = without_node_ports

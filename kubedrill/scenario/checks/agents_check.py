@@ -104,14 +104,27 @@ class AgentsCheck:
         if not self._plugin or not surviving_nodes:
             return
         plugin_name = self._plugin.name
-        # The nodes whose agents have got no data from the API since the death.
-        silent_nodes = list(surviving_nodes)
+        silent_nodes = self._await_data(plugin_name, surviving_nodes, died_at)
+
+        setting_at_fault = ""
+        if dead_node == self.only_server:
+            setting_at_fault = _API_HOST_SETTINGS.get(plugin_name, _USUAL_API_HOST_SETTING)
+        requirement = lost_agents.require_none(
+            plugin_name, dead_node, silent_nodes, len(surviving_nodes), setting_at_fault
+        )
+        # An overloaded host can excuse a slow reconnection, but not agents that are configured with
+        # the dead server.
+        excusable_windows = [] if setting_at_fault else [(died_at, lab.now())]
+        lab.add_requirement(requirement, excusable_windows)
+
+    def _await_data(self, plugin_name: str, nodes: list[str], died_at: float) -> list[str]:
+        """Wait until the nodes' agents get data from the API. Return the nodes that got none."""
+        lab = self._lab
+        silent_nodes = list(nodes)
 
         def update_silent_nodes() -> list[str]:
             for node in list(silent_nodes):
-                since_death = lab.now() - died_at
-                connections = self._read_connections(node)
-                if any(connection.silent_seconds < since_death for connection in connections):
+                if self._has_data_since(node, died_at):
                     silent_nodes.remove(node)
             return silent_nodes
 
@@ -126,26 +139,23 @@ class AgentsCheck:
         ):
             lab.expect_quietly(
                 update_silent_nodes,
-                lambda nodes: (not nodes, ", ".join(nodes)),
+                lambda remaining: (not remaining, ", ".join(remaining)),
                 within=seconds_left,
                 every=2,
             )
+        return silent_nodes
 
-        setting_at_fault = ""
-        if dead_node == self.only_server:
-            setting_at_fault = _API_HOST_SETTINGS.get(plugin_name, _USUAL_API_HOST_SETTING)
-        requirement = lost_agents.require_none(
-            plugin_name, dead_node, silent_nodes, len(surviving_nodes), setting_at_fault
-        )
-        # An overloaded host can excuse a slow reconnection, but not agents that are configured with
-        # the dead server.
-        excusable_windows = [] if setting_at_fault else [(died_at, lab.now())]
-        lab.add_requirement(requirement, excusable_windows)
+    def _has_data_since(self, node: str, moment: float) -> bool:
+        """Return whether a node's agent has received data from the API since a moment."""
+        elapsed = self._lab.now() - moment
+        connections = self._read_connections(node)
+        return any(connection.silent_seconds < elapsed for connection in connections)
 
     def _list_pod_ids(self) -> dict[str, list[str]]:
         """Return the uids of the agents' pods on each node."""
         pod_ids: dict[str, list[str]] = {}
-        for agent in self._plugin.agents if self._plugin else ():
+        agents = self._plugin.agents if self._plugin else ()
+        for agent in agents:
             for pod in self._lab.read(partial(self._lab.api.pods, agent.namespace)):
                 if pod.owner == f"DaemonSet/{agent.name}":
                     pod_ids.setdefault(pod.node, []).append(pod.uid)

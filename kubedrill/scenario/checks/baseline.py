@@ -21,7 +21,7 @@ from kubedrill.kube import client
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.kube.network import API_PORT
-from kubedrill.probes import manifest as probes
+from kubedrill.probes import manifest as probe_manifest
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import dns
 from kubedrill.scenario.observer import Observer
@@ -29,15 +29,15 @@ from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.wait import CheckResult
 
 # Seconds in which each probe must succeed again if it fails at the end of the baseline.
-AGAIN = 30
+RECOVERY_TIMEOUT = 30
 # Extra seconds for each wait before a fault, if the cluster has the user's own network plugin.
 # Cilium compiles a program for the first pod on each node.
-FIRST_POD = 180
+FIRST_POD_EXTRA_SECONDS = 180
 
 
 def await_cluster(lab: Observer, cluster: Cluster) -> None:
     """Wait until every API server is ready, and every pod of CoreDNS knows the drill's Service."""
-    servers = list_servers(lab, cluster)
+    servers = create_api_clients(lab, cluster)
     lab.expect(
         "every API server is ready",
         lambda: client.unready(servers),
@@ -67,20 +67,26 @@ def await_probe_pods(lab: Observer) -> None:
         return bool(pods) and not pending_pods, f"pending: {', '.join(pending_pods) or 'none yet'}"
 
     lab.expect(
-        "a probe pod runs", lambda: lab.api.pods(probes.NAMESPACE), have_started, within=60, every=1
+        "a probe pod runs",
+        lambda: lab.api.pods(probe_manifest.NAMESPACE),
+        have_started,
+        within=60,
+        every=1,
     )
 
 
 def require_probe_pods(lab: Observer) -> None:
     """Raise Inconclusive if a node has rejected a probe pod."""
-    for pod in lab.read(lambda: lab.api.pods(probes.NAMESPACE)):
+    for pod in lab.read(lambda: lab.api.pods(probe_manifest.NAMESPACE)):
         # The pod is bound to its node, so it will not be scheduled elsewhere.
         if pod.phase == "Failed":
             reason = f"{pod.node} does not run the pod that samples from inside: {pod.why}"
             raise Inconclusive(reason)
 
 
-def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excuse | None]) -> None:
+def require_working_probes(
+    lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excuse | None]
+) -> None:
     """Require that every probe succeeds at the end of the baseline.
 
     Args:
@@ -95,7 +101,9 @@ def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excu
 
     try:
         lab.expect_quietly(
-            list_failing_probes, lambda names: (not names, ", ".join(names)), within=AGAIN
+            list_failing_probes,
+            lambda names: (not names, ", ".join(names)),
+            within=RECOVERY_TIMEOUT,
         )
     except TimedOut as error:
         failing_probes = list_failing_probes()
@@ -112,7 +120,7 @@ def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excu
         raise Inconclusive(reason, excuse) from error
 
 
-def list_servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
+def create_api_clients(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
     """Return a client for each control plane's API server, by node name.
 
     The clients bypass the load balancer, which would hide a failed server. For a shared cluster,

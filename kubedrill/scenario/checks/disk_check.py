@@ -58,7 +58,7 @@ class DiskCheck:
         self._metrics_urls = {
             node.name: etcd_metrics.find_url(node) for node in lab.control_planes()
         }
-        self._servers = baseline.list_servers(lab, lab.cluster)
+        self._servers = baseline.create_api_clients(lab, lab.cluster)
         self._admin_conf = lab.cluster.admin_conf()
         self._write_numbers = itertools.count()
         self._usual_sync_ms: dict[str, float] = {}
@@ -87,12 +87,13 @@ class DiskCheck:
         """
         lab = self._lab
         direct_pings = lab.monitor.samples()[_DIRECT_PING]
-        reachable_periods = disk_steps.list_reachable(direct_pings, len(self.members))
+        reachable_periods = disk_steps.list_reachable_periods(direct_pings, len(self.members))
         # While all API servers responded directly, an overloaded host is no excuse for an outage.
-        lab.probe_limits.of_probes[_ENDPOINT_PING] = reachable_periods
+        lab.probe_limits.explanations_by_probe[_ENDPOINT_PING] = reachable_periods
         lab.require_downtime(_ENDPOINT_PING, at_most)
         if lab.requirements[-1].state == "not met":
-            for cause in causes.explain_stall(lab.endpoint.layout) or [causes.UNKNOWN]:
+            known_causes = causes.explain_stall(lab.endpoint.layout)
+            for cause in known_causes or [causes.UNKNOWN]:
                 lab.note(f"cause: {cause}")
 
     def calibrate(self) -> None:
@@ -150,20 +151,16 @@ class DiskCheck:
             at_start = self._read_metrics(members)
             with live_line.running(f"writes with {role}"):
                 seconds = lab.cluster.limit(_STEP_SECONDS) + _STEP_SYNCS * delay / 1000
-                slowest_write, unready_count = self._observe(seconds)
+                slowest_write, unready_count = self._write_and_watch_servers(seconds)
             at_end = self._read_metrics(members)
         after_undo = self._read_metrics(self.members)
         self._confirm_delay(role, delay, at_start, at_end)
 
-        leader_changes = max(
-            after_undo[member].leader_changes - before_fault[member].leader_changes
-            for member in after_undo
-        )
         step = DiskStep(
             where=where,
             delay=delay,
             write=slowest_write,
-            leader_changes=int(max(0, leader_changes)),
+            leader_changes=_count_leader_changes(before_fault, after_undo),
             unready=unready_count,
             lost_lease=not self._is_manager_running(),
         )
@@ -198,14 +195,16 @@ class DiskCheck:
         mean_syncs = []
         for member in at_start:
             usual_ms = self._usual_sync_ms[member]
-            doubt = disk_steps.doubt_delay(delay, usual_ms, at_start[member], at_end[member])
+            doubt = disk_steps.explain_unconfirmed_delay(
+                delay, usual_ms, at_start[member], at_end[member]
+            )
             if doubt:
                 self._lab.doubts.append(f"with {role}, etcd on {member} {doubt}")
             mean_ms = at_end[member].mean_sync_since(at_start[member]) or 0
             mean_syncs.append(f"{mean_ms:.0f} ms")
         self._lab.fact(f"etcd's mean sync with {role}", ", ".join(mean_syncs))
 
-    def _observe(self, seconds: float) -> tuple[float, int]:
+    def _write_and_watch_servers(self, seconds: float) -> tuple[float, int]:
         """Write for some seconds, and watch the API servers meanwhile.
 
         Return the seconds of the slowest write, and how many API servers were not ready.
@@ -229,11 +228,13 @@ class DiskCheck:
         with ThreadPoolExecutor(len(self._servers)) as pool:
             # The threads watch the API servers while this thread writes.
             were_unready = pool.map(becomes_unready, self._servers)
-            while (began_at := lab.now()) < ends_at:
+            began_at = lab.now()
+            while began_at < ends_at:
                 with contextlib.suppress(TimedOut):
                     lab.read(self._write, within=_WRITE_TIMEOUT)
                 write_seconds.append(min(lab.now() - began_at, lab.cluster.limit(_WRITE_TIMEOUT)))
                 lab.hold(0.2)
+                began_at = lab.now()
             return max(write_seconds), sum(were_unready)
 
     def _write(self) -> None:
@@ -294,3 +295,11 @@ class DiskCheck:
 
         with ThreadPoolExecutor() as pool:
             return dict(zip(members, pool.map(read_member, members), strict=True))
+
+
+def _count_leader_changes(
+    before: Mapping[str, EtcdMetrics], after: Mapping[str, EtcdMetrics]
+) -> int:
+    """Return the most leader changes that any member has seen between two readings."""
+    changes = [after[member].leader_changes - before[member].leader_changes for member in after]
+    return int(max(0, max(changes)))

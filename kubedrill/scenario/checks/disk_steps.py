@@ -67,7 +67,9 @@ class DiskStep:
         ]
 
 
-def doubt_delay(delay: int, usual_ms: float, at_start: EtcdMetrics, at_end: EtcdMetrics) -> str:
+def explain_unconfirmed_delay(
+    delay: int, usual_ms: float, at_start: EtcdMetrics, at_end: EtcdMetrics
+) -> str:
     """Return why an etcd member's metrics do not confirm an injected delay; '' if they do.
 
     Args:
@@ -86,7 +88,7 @@ def doubt_delay(delay: int, usual_ms: float, at_start: EtcdMetrics, at_end: Etcd
     return ""
 
 
-def list_reachable(pings: Sequence[Sample], server_count: int) -> list[Explanation]:
+def list_reachable_periods(pings: Sequence[Sample], server_count: int) -> list[Explanation]:
     """Return the periods in which every API server responded at its own address.
 
     `pings` are requests that go to the servers in turn, so `server_count` successes in a row cover

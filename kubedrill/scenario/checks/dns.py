@@ -54,14 +54,22 @@ def ask(
     name = f"{SERVICE}.{namespace}.svc.{domain}."
     answers = {}
     for server in _list_ready(coredns_pods):
-        dig = ("dig", "+short", "+time=2", "+tries=1", f"@{server.ip}", name, record(server.ip))
+        dig = (
+            "dig",
+            "+short",
+            "+time=2",
+            "+tries=1",
+            f"@{server.ip}",
+            name,
+            choose_record_type(server.ip),
+        )
         answers[server.name] = kubectl(*in_client, *dig).stdout.strip()
     get_service = ("get", "service", SERVICE, "--namespace", namespace)
     cluster_ip = kubectl(*get_service, "-o", "jsonpath={.spec.clusterIP}").stdout.strip()
     return DnsAnswers(cluster_ip, answers)
 
 
-def record(address: str) -> str:
+def choose_record_type(address: str) -> str:
     """Return the type of DNS record, A or AAAA, for the IP family of an address."""
     return "AAAA" if ":" in address else "A"
 

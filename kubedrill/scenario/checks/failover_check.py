@@ -38,13 +38,13 @@ from kubedrill.terminal.console import several
 
 # Seconds that a fault lasts at least, and at most unless the limit is longer. The kubelet restarts
 # a hung API server after 80 s.
-_SHORTEST_FAULT = 12
-_LONGEST_FAULT = 60
+_SHORTEST_FAULT_SECONDS = 12
+_LONGEST_FAULT_SECONDS = 60
 # Seconds of a fault from which nothing can recover, such as the loss of the only load balancer.
-_HOPELESS_FAULT = 3
+_HOPELESS_FAULT_SECONDS = 3
 # Seconds of a fault that the proxy's health checks cannot see. The proxy then retries the dead
 # server again and again, with periods of success in between, so the fault must last longer.
-_UNCHECKED_FAULT = 35
+_UNCHECKED_FAULT_SECONDS = 35
 
 
 @dataclass(frozen=True)
@@ -75,11 +75,11 @@ class FailoverCheck:
     def __init__(self, lab: Lab, within: float) -> None:
         self._lab = lab
         self._endpoint = lab.endpoint
-        # `take_over` returns the user's limit from `--within`, or else the given default.
-        api_limit = lab.probe_limits.take_over("api-read", RECOVERY_TIME, within)
+        # A limit from `--within` replaces the default, which is the last argument.
+        api_limit = lab.probe_limits.pop_user_limit("api-read", RECOVERY_TIME, within)
         # The seconds that each probe may take to recover.
         self._limits = dict.fromkeys(PROBES, api_limit)
-        self._limits["watch"] = lab.probe_limits.take_over("watch", RECOVERY_TIME, api_limit)
+        self._limits["watch"] = lab.probe_limits.pop_user_limit("watch", RECOVERY_TIME, api_limit)
         self._played_faults: list[_PlayedFault] = []
         # For each undo so far: whether the recovery from it has a time limit. If clients recover
         # only through the undo, the outage lasts until the node has started, so it merely has to
@@ -126,7 +126,7 @@ class FailoverCheck:
         has_recovered = self._print_recoveries(title, is_limited=is_limited, of_undo=False)
 
         self._await_return(title, servers)
-        self._endpoint_works = self._await_probes_succeed(_LONGEST_FAULT)
+        self._endpoint_works = self._await_probes_succeed(_LONGEST_FAULT_SECONDS)
         is_undo_limited = has_recovered or not self._endpoint_works
         self._is_undo_limited.append(is_undo_limited)
         self._print_recoveries("it comes back", is_limited=is_undo_limited, of_undo=True)
@@ -161,21 +161,17 @@ class FailoverCheck:
         endpoint.read_holders(lab.spans)
         if endpoint.floats:
             self._require_one_holder()
-        # The seconds and the description of each recovery that has a limit. The first entry keeps
-        # `max` from failing on an empty list.
-        limited_recoveries = [(0.0, "")]
+        limited_failovers = []
         for number, played in enumerate(self._played_faults, 1):
             failover = self._judge_fault(number, played)
             endpoint.failovers.append(failover)
             if number <= len(self._is_undo_limited):  # Ctrl-C may have ended the last wait
-                endpoint.failovers.append(self._judge_return(number, played))
+                endpoint.failovers.append(self._judge_undo(number, played))
             if played.is_limited:
-                for seconds in failover.recoveries:
-                    limited_recoveries.append((seconds or 0, failover.when))
+                limited_failovers.append(failover)
         if not self._endpoint_works and all(requirement.ok for requirement in lab.requirements):
             raise Unmet("the endpoint did not work although no fault was in place")
-        slowest_seconds, slowest_occasion = max(limited_recoveries)
-        lab.summary = f"the slowest failover took {slowest_seconds:.1f} s, {slowest_occasion}"
+        lab.summary = _describe_slowest(limited_failovers)
 
     def _inject_and_undo(self, title: str, harm: Harm, node: str, *, is_limited: bool) -> None:
         """Inject a fault, keep it until requests succeed again, undo it, and remember it."""
@@ -184,11 +180,11 @@ class FailoverCheck:
         lab.moments.pause()
         was_holder = self._endpoint.floats and node == self.active_node()
         with lab.fault(self._create_fault(harm, node), role=title):
-            least_seconds = self._choose_duration(harm) if is_limited else _HOPELESS_FAULT
+            least_seconds = self._choose_duration(harm) if is_limited else _HOPELESS_FAULT_SECONDS
             lab.hold(least_seconds)
             if is_limited:
                 self._await_probes_succeed(
-                    max(_LONGEST_FAULT - least_seconds, *self._limits.values())
+                    max(_LONGEST_FAULT_SECONDS - least_seconds, *self._limits.values())
                 )
         played = _PlayedFault(title, harm, node, was_holder, is_limited, lab.span())
         lab.hold(1)  # the last requests of the fault are still open
@@ -227,16 +223,16 @@ class FailoverCheck:
         """Return how long a fault must last before good requests prove that failures have ended."""
         proxy = self._endpoint.layout.proxy
         if proxy is None or harm in (Harm.API_STOPS, Harm.PROXY_DIES):
-            return _SHORTEST_FAULT
+            return _SHORTEST_FAULT_SECONDS
         # Without a health check, or with a mere TCP check of a node that still has power, the proxy
         # never notices the fault.
         check = proxy.check
         if check is None or (check.depth == "tcp" and harm is not Harm.POWER):
-            return _UNCHECKED_FAULT
+            return _UNCHECKED_FAULT_SECONDS
         timeout = check.hang_timeout if harm is Harm.API_HANGS else check.timeout
         # `fall` is the number of failed checks after which the proxy drops a server.
         seconds_to_notice = check.fall * (check.retry + timeout)
-        return min(max(_SHORTEST_FAULT, seconds_to_notice), _UNCHECKED_FAULT)
+        return min(max(_SHORTEST_FAULT_SECONDS, seconds_to_notice), _UNCHECKED_FAULT_SECONDS)
 
     def _create_fault(self, harm: Harm, node: str) -> Fault:
         proxy = self._endpoint.layout.proxy
@@ -255,7 +251,8 @@ class FailoverCheck:
     def _move_connections(self, node: str, title: str) -> None:
         """Connect the long-lived probes to a node's API server, so that its fault hits them."""
         for probe in ("api-read-kept", "watch"):
-            if link := self._endpoint.connect_to(node):
+            link = self._endpoint.connect_to(node)
+            if link:
                 self._lab.monitor.use_connection(probe, link)
             else:
                 self._lab.note(f"{PROBES[probe]} may have used another server when {title}")
@@ -274,7 +271,7 @@ class FailoverCheck:
         """Wait until the requests of all probes succeed. Return whether that happened in time."""
 
         def list_failing() -> list[str]:
-            return [probe for probe in PROBES if not self._lab.monitor.is_calm(probe)]
+            return [probe for probe in PROBES if not self._lab.monitor.has_recovered(probe)]
 
         with contextlib.suppress(TimedOut), live_line.running("requests to stop failing"):
             self._lab.expect_quietly(list_failing, lambda probes: (not probes, ""), within=seconds)
@@ -289,7 +286,9 @@ class FailoverCheck:
                 cut_at, healed_at = played.span
                 excused_windows.append((cut_at, healed_at + self._limits["api-read"]))
         # Ctrl-C may have interrupted a further fault, which may have cut the network, too.
-        last_end = self._played_faults[-1].span[1] if self._played_faults else self._began_at
+        last_end = self._began_at
+        if self._played_faults:
+            _, last_end = self._played_faults[-1].span
         for start, _ in self._lab.windows():
             if start > last_end:
                 excused_windows.append((start, math.inf))
@@ -339,7 +338,7 @@ class FailoverCheck:
         )
         return causes.explain(self._endpoint.layout, failover)
 
-    def _judge_return(self, number: int, played: _PlayedFault) -> Failover:
+    def _judge_undo(self, number: int, played: _PlayedFault) -> Failover:
         """Require each probe's recovery from an undo, and return the row for the report.
 
         A node takes its time to come back, so this recovery counts from the first failed request.
@@ -376,3 +375,14 @@ class FailoverCheck:
             requirement.state == "not met" or requirement.found["doubt"] == Doubt.CLOSE
             for requirement in limits
         )
+
+
+def _describe_slowest(results: Sequence[Failover]) -> str:
+    """Return a sentence with the longest recovery of any probe, and the fault that caused it."""
+    # The first entry keeps `max` from failing on an empty list.
+    seconds_and_occasions = [(0.0, "")]
+    for failover in results:
+        for seconds in failover.recoveries:
+            seconds_and_occasions.append((seconds or 0, failover.when))
+    slowest_seconds, occasion = max(seconds_and_occasions)
+    return f"the slowest failover took {slowest_seconds:.1f} s, {occasion}"

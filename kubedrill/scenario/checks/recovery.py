@@ -44,7 +44,7 @@ _LONGEST_ELECTION = 60
 # again.
 PLUGIN_RESTART = 300
 # Prints when a node booted, in seconds since 1970. A container's /proc/uptime is that of the host.
-_BOOT_TIME = "echo $(($(date +%s) - $(ps -o etimes= -p 1) - 1))"
+_BOOT_TIME_SCRIPT = "echo $(($(date +%s) - $(ps -o etimes= -p 1) - 1))"
 
 
 def read_timers(lab: Lab) -> Timers:
@@ -72,7 +72,7 @@ def blame_election(lab: Lab, timers: Timers) -> None:
         f"etcd has --election-timeout={1000 * timeout:g}, "
         f"so it needs {timeout:g} to {2 * timeout:g} s for a new leader"
     )
-    lab.probe_limits.of_settings.append(Explanation(lab.now(), lab.now() + timeout, reason))
+    lab.probe_limits.api_explanations.append(Explanation(lab.now(), lab.now() + timeout, reason))
 
 
 def blame_cluster(lab: Lab, since: float, reason: str) -> None:
@@ -82,7 +82,7 @@ def blame_cluster(lab: Lab, since: float, reason: str) -> None:
     """
     for probe in lab.monitor.list_probes():
         if probe.kind == "service":
-            explanations = lab.probe_limits.of_probes.setdefault(probe.name, [])
+            explanations = lab.probe_limits.explanations_by_probe.setdefault(probe.name, [])
             explanations.append(Explanation(since, lab.now(), reason))
 
 
@@ -198,10 +198,10 @@ def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
     layout = lab.endpoint.layout
     lab.hold(seconds_to_settle(layout))
     health_check = layout.proxy.check if layout.proxy else None
-    # `rise` is the number of successful checks after which the proxy uses a server again.
-    within = _SKIPPED_SERVER_SECONDS + (
-        health_check.rise * health_check.interval if health_check else 0
-    )
+    within: float = _SKIPPED_SERVER_SECONDS
+    if health_check:
+        # `rise` is the number of successful checks after which the proxy uses a server again.
+        within += health_check.rise * health_check.interval
 
     def are_used(used_servers: Sequence[str]) -> CheckResult:
         return len(used_servers) >= len(servers), ", ".join(used_servers)
@@ -214,7 +214,8 @@ def seconds_to_settle(layout: Layout) -> float:
     """Return the seconds that keepalived needs to choose the node for its floating address."""
     seconds_of_hosts = [0.0]
     for host in layout.hosts:
-        if instance := host.instance:
+        instance = host.instance  # keepalived's VRRP instance
+        if instance:
             rise_seconds = max(
                 (script.rise * script.interval for script in instance.scripts), default=0
             )
@@ -247,14 +248,16 @@ def await_plugin(lab: Lab) -> None:
         return
     nodes = [node for node in (*lab.control_planes(), *lab.workers()) if node.state() == "running"]
     boot_times = {
-        node.name: int(node.run(["sh", "-c", _BOOT_TIME], show=False).stdout) for node in nodes
+        node.name: int(node.run(["sh", "-c", _BOOT_TIME_SCRIPT], show=False).stdout)
+        for node in nodes
     }
 
     def check_plugin() -> CheckResult:
         plugin = lab.api.plugin()
         results = [checks.plugin_ready(plugin)]
         # Soon after a node's boot, the API still has the state of its pods from before.
-        for agent in plugin.agents if plugin else ():
+        agents = plugin.agents if plugin else ()
+        for agent in agents:
             for pod in lab.api.pods(agent.namespace):
                 if pod.owner == f"DaemonSet/{agent.name}" and pod.node in boot_times:
                     results.append(checks.started_since([pod], boot_times[pod.node]))

@@ -3,11 +3,11 @@
 This implements the drill `etcd-disaster --runbook`. A runbook is the user's own Ansible playbook or
 shell script. The drill calls `take_snapshot`, `run_runbook`, `require_working_cluster` and
 `sum_up`, in this order. Two marker ConfigMaps show whether the restore worked: IN_SNAPSHOT exists
-only in the snapshot, and LATER only in the live cluster.
+only in the snapshot, and AFTER_SNAPSHOT only in the live cluster.
 
 `lab` is the object through which a drill reads the cluster, injects faults, waits, and records
 requirements (the conditions for a pass). A `Flaw` is a problem in words, with advice on how to fix
-it. `session.doubt(wanted, seen)` makes the run inconclusive.
+it. An undecided requirement makes the run inconclusive.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from kubedrill.results.run import Window
 from kubedrill.runbooks import excuses, placeholders, preparation
 from kubedrill.runbooks.restores import members, problems
 from kubedrill.runbooks.restores.members import MemberView
-from kubedrill.runbooks.restores.problems import IN_SNAPSHOT, LATER, RestoreTrace
+from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT, RestoreTrace
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario import workload
@@ -37,7 +37,7 @@ from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSe
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system import live_line
 
-_SNAPSHOT = f"{preparation.HOME}/backups/snapshot.db"
+_SNAPSHOT_PATH = f"{preparation.HOME}/backups/snapshot.db"
 # Matches a line of runbooks/assets/list_work.sh: when, and into which directory, etcd was restored.
 _RESTORE_LOG_LINE = re.compile(r"(?m)^etcdutl snapshot restore at ([\d.]+) into (.*)/member/snap$")
 _DAEMON_SET_NAME = "after-the-restore"
@@ -47,7 +47,7 @@ _ETCD_TIMEOUT = 180
 # Seconds. Controllers and kubelets pause for up to a minute after a long outage.
 _CONTROLLER_TIMEOUT = 120
 _RESTART_CONTROLLERS = (
-    f"restart the controller managers, schedulers and kubelets, or {problems.RAISE_REVISION}"
+    f"restart the controller managers, schedulers and kubelets, or {problems.BUMP_REVISION_ADVICE}"
 )
 
 
@@ -61,10 +61,10 @@ class RestoreCheck:
     def __init__(self, lab: Lab, runbook: Runbook) -> None:
         self._lab = lab
         self._session = RunbookSession(
-            lab, runbook, [Work.RESTORE], {placeholders.SNAPSHOT: _SNAPSHOT}
+            lab, runbook, [Work.RESTORE], {placeholders.SNAPSHOT: _SNAPSHOT_PATH}
         )
-        self._nodes = etcd.etcd_nodes(lab.cluster.nodes)
-        self._servers = baseline.list_servers(lab, lab.cluster)
+        self._etcd_nodes = etcd.etcd_nodes(lab.cluster.nodes)
+        self._servers = baseline.create_api_clients(lab, lab.cluster)
         self._members: list[MemberView] = []
         self._old_revision = 0
         self._began_at = 0.0
@@ -78,14 +78,15 @@ class RestoreCheck:
 
     def take_snapshot(self) -> None:
         """Save a snapshot, copy it to all control planes and etcd nodes, and swap the markers."""
-        lab, source = self._lab, self._nodes[0]
+        lab = self._lab
+        source = self._etcd_nodes[0]
         lab.apply(_build_marker(IN_SNAPSHOT))
         # `lab.command` only prints the command.
-        lab.command(f"etcdctl snapshot save {_SNAPSHOT}     (on {source.name})")
-        members.save_snapshot(source, _SNAPSHOT)
-        receivers = dict.fromkeys([*lab.control_planes(), *self._nodes])
+        lab.command(f"etcdctl snapshot save {_SNAPSHOT_PATH}     (on {source.name})")
+        members.save_snapshot(source, _SNAPSHOT_PATH)
+        receivers = dict.fromkeys([*lab.control_planes(), *self._etcd_nodes])
         others = [node for node in receivers if node is not source]
-        self._session.jump_host.spread_file(_SNAPSHOT, source, others)
+        self._session.jump_host.copy_to_nodes(_SNAPSHOT_PATH, source, others)
         lab.kubectl_retrying(
             "delete",
             "configmap",
@@ -94,9 +95,10 @@ class RestoreCheck:
             lab.namespace,
             "--ignore-not-found",
         )
-        lab.apply(_build_marker(LATER))
+        lab.apply(_build_marker(AFTER_SNAPSHOT))
         lab.say(
-            f"only the snapshot has the ConfigMap {IN_SNAPSHOT}, and only the cluster has {LATER}"
+            f"only the snapshot has the ConfigMap {IN_SNAPSHOT}, "
+            f"and only the cluster has {AFTER_SNAPSHOT}"
         )
         self._old_revision = lab.read(lambda: members.read_revision(source))
 
@@ -108,25 +110,18 @@ class RestoreCheck:
         session.await_background_jobs()
         if session.problem:
             reasons = filter(None, [session.problem, excuses.find(session.output)])
-            session.doubt(RUNS_TO_ITS_END, "; ".join(reasons))
-        session.doubt_unchecked(session.list_unchecked_work())
-        session.doubt_unknown_groups()
+            session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
+        session.flag_unchecked_work(session.list_unchecked_work())
+        session.flag_unknown_groups()
 
     def require_working_cluster(self) -> None:
         """Require the snapshot's data, one etcd, and a cluster that acts on a new write."""
-        lab = self._lab
         if not self._session.problem and self._require_restored() and self._require_new_pods():
-            took = lab.now() - self._began_at
-            lab.fact(
-                "from the start of the runbook until the cluster worked again", f"{took:.0f} s"
+            self._report_success()
+            recovery.await_answer(
+                self._lab, "writes succeed", ["api-write"], within=_CONTROLLER_TIMEOUT
             )
-            lab.summary = (
-                f"{self._session.name} restored the snapshot, "
-                f"and the cluster worked again after {took:.0f} s"
-            )
-            self._warn_of_lower_revision()
-            recovery.await_answer(lab, "writes succeed", ["api-write"], within=_CONTROLLER_TIMEOUT)
-            recovery.await_requests(lab)
+            recovery.await_requests(self._lab)
         self._session.record_histories()
         self._note_removed_commands()
         self._session.note_skipped_parts()
@@ -137,11 +132,21 @@ class RestoreCheck:
         if lab.summary:
             lab.summary += f"; writes were down for {lab.figures('api-write').longest:.0f} s"
 
+    def _report_success(self) -> None:
+        lab = self._lab
+        took = lab.now() - self._began_at
+        lab.fact("from the start of the runbook until the cluster worked again", f"{took:.0f} s")
+        lab.summary = (
+            f"{self._session.name} restored the snapshot, "
+            f"and the cluster worked again after {took:.0f} s"
+        )
+        self._warn_of_lower_revision()
+
     def _require_restored(self) -> bool:
         """Wait for the restored etcd, and record the requirement. Return whether it is met."""
         lab = self._lab
         began = lab.now()
-        remaining = self._await_no_flaws("the restored etcd", self._list_flaws, _ETCD_TIMEOUT)
+        remaining_flaws = self._await_no_flaws("the restored etcd", self._list_flaws, _ETCD_TIMEOUT)
         # Wrong data or membership is certain to be a flaw: a slow host cannot cause either.
         traces = self._read_traces()
         certain_flaws = [
@@ -149,59 +154,64 @@ class RestoreCheck:
             *problems.list_wrong_members(self._members),
         ]
         requirement_text = "all API servers show the snapshot, from one etcd with all members"
-        if remaining and not traces and (excuse := excuses.find(self._session.output)):
-            self._session.doubt(requirement_text, f"nothing was restored, but {excuse}")
-        elif certain_flaws or not remaining:
+        # An excuse is a reason why the runbook may work in production, but not in this cluster.
+        excuse = excuses.find(self._session.output)
+        if remaining_flaws and not traces and excuse:
+            self._session.add_undecided(requirement_text, f"nothing was restored, but {excuse}")
+        elif certain_flaws or not remaining_flaws:
             lab.add_requirement(flaws.require_none(requirement_text, certain_flaws, "they do"))
         else:
-            self._require_in_time(requirement_text, remaining, (began, lab.now()))
-        return not remaining
+            self._require_in_time(requirement_text, remaining_flaws, (began, lab.now()))
+        return not remaining_flaws
 
     def _require_new_pods(self) -> bool:
         """Require that a new DaemonSet gets a pod on every node. Return whether it does."""
         began = self._lab.now()
-        remaining = self._await_no_flaws(
-            "a new pod on every node", self._list_idle_components, _CONTROLLER_TIMEOUT
+        remaining_flaws = self._await_no_flaws(
+            "a new pod on every node", self._list_new_pod_flaws, _CONTROLLER_TIMEOUT
         )
         text = "a new write reaches all API servers, and controllers and kubelets act on it"
-        self._require_in_time(text, remaining, (began, self._lab.now()))
-        return not remaining
+        self._require_in_time(text, remaining_flaws, (began, self._lab.now()))
+        return not remaining_flaws
 
-    def _require_in_time(self, text: str, remaining: Sequence[Flaw], waited: Window) -> None:
+    def _require_in_time(self, text: str, remaining_flaws: Sequence[Flaw], waited: Window) -> None:
         """Add a requirement whose flaws a busy host could explain."""
-        requirement = flaws.require_none(text, remaining, "each node runs a new pod")
+        requirement = flaws.require_none(text, remaining_flaws, "each node runs a new pod")
         self._lab.add_requirement(replace(requirement, proven=False), [waited])
 
     def _await_no_flaws(
         self, what: str, list_flaws: Callable[[], list[Flaw]], seconds: float
     ) -> list[Flaw]:
         """Poll `list_flaws` until it returns none. Return the flaws of the last poll."""
-        remaining: list[Flaw] = []
+        remaining_flaws: list[Flaw] = []
 
         def check() -> list[Flaw]:
-            remaining[:] = list_flaws()
-            return remaining
+            remaining_flaws[:] = list_flaws()
+            return remaining_flaws
 
         with contextlib.suppress(TimedOut), live_line.running(what):
-            self._lab.expect_quietly(check, lambda _: not remaining, within=seconds, every=2)
-        return remaining
+            self._lab.expect_quietly(check, lambda _: not remaining_flaws, within=seconds, every=2)
+        return remaining_flaws
 
     def _list_flaws(self) -> list[Flaw]:
         """Return the flaws of etcd. If it has none, return those of the API servers."""
         prefix = f"/registry/configmaps/{self._lab.namespace}/"
         with ThreadPoolExecutor() as pool:
-            self._members = list(pool.map(lambda node: members.read(node, prefix), self._nodes))
+            self._members = list(
+                pool.map(lambda node: members.read(node, prefix), self._etcd_nodes)
+            )
         etcd_flaws = [
             *problems.list_wrong_data(self._members, ()),
             *problems.list_wrong_members(self._members),
             *problems.list_silent_members(self._members),
         ]
         path = f"/api/v1/namespaces/{self._lab.namespace}/configmaps"
-        return etcd_flaws or problems.list_wrong_servers(
-            {name: _list_names(api, path) for name, api in self._servers.items()}
-        )
+        if etcd_flaws:
+            return etcd_flaws
+        markers_by_server = {name: _list_names(api, path) for name, api in self._servers.items()}
+        return problems.list_wrong_servers(markers_by_server)
 
-    def _list_idle_components(self) -> list[Flaw]:
+    def _list_new_pod_flaws(self) -> list[Flaw]:
         """Create a DaemonSet, and return a flaw for the first component that has not acted."""
         lab = self._lab
         try:
@@ -215,7 +225,7 @@ class RestoreCheck:
         for name, api in self._servers.items():
             responses = _list_names(api, f"/apis/apps/v1/namespaces/{lab.namespace}/daemonsets")
             if not responses or not all(_DAEMON_SET_NAME in response for response in responses):
-                cure = f"restart all API servers, or {problems.RAISE_REVISION}"
+                cure = f"restart all API servers, or {problems.BUMP_REVISION_ADVICE}"
                 return [Flaw(f"the API server on {name} does not show a new write", cure)]
         nodes = names([*lab.control_planes(), *lab.workers()])
         if len(pods) < len(nodes):
@@ -224,7 +234,8 @@ class RestoreCheck:
         if not all(pod.node for pod in pods):
             return [Flaw("the scheduler does not place new pods", _RESTART_CONTROLLERS)]
         nodes_with_pods = {pod.node for pod in pods if pod.ready}
-        if idle := [node for node in nodes if node not in nodes_with_pods]:
+        idle = [node for node in nodes if node not in nodes_with_pods]
+        if idle:
             problem = f"the kubelet on {', '.join(idle)} does not start a new pod"
             return [Flaw(problem, _RESTART_CONTROLLERS)]
         return []
@@ -233,22 +244,21 @@ class RestoreCheck:
         """Return the restores that the etcd nodes have logged, and the task that ran each."""
         session = self._session
         traces = []
-        for node in self._nodes:
+        for node in self._etcd_nodes:
             with contextlib.suppress(KubedrillError):  # the node is down
                 for stamp, directory in _RESTORE_LOG_LINE.findall(preparation.read_commands(node)):
-                    # `session.zero` is the start of the run, as a timestamp.
-                    written = float(stamp) - session.zero
+                    written = float(stamp) - session.start_timestamp
                     moment = session.log.describe_moment((written, written))
                     traces.append(RestoreTrace(node.name, directory, moment))
         return traces
 
     def _warn_of_lower_revision(self) -> None:
         # The old revision counts as compacted only if the restore has bumped the revision.
-        if not members.is_compacted(self._nodes[0], self._old_revision):
+        if not members.is_compacted(self._etcd_nodes[0], self._old_revision):
             self._lab.note(
                 "warning: the restore lowered etcd's revision, "
                 "so any client that was not restarted may keep stale "
-                f"data; {problems.RAISE_REVISION}"
+                f"data; {problems.BUMP_REVISION_ADVICE}"
             )
 
     def _note_removed_commands(self) -> None:

@@ -7,9 +7,8 @@ Ansible playbook or a shell script, such as one that reboots or upgrades nodes. 
 
 `lab` is the object through which a drill reads the cluster, injects faults, waits, and records
 requirements (the conditions for a pass). A probe is a named stream of test requests, such as
-`api-read`, and a sample is the result of one request. `session.doubt(wanted, seen)` makes the run
-inconclusive. `session.offer` describes the versions of `--upgrade-to`, and `session.zero` is the
-start of the run as a timestamp.
+`api-read`, and a sample is the result of one request. An undecided requirement makes the run
+inconclusive. `session.offer` describes the versions of `--upgrade-to`.
 """
 
 from __future__ import annotations
@@ -52,7 +51,9 @@ class RunbookCheck:
 
     def __init__(self, lab: Lab, runbook: Runbook) -> None:
         self._lab = lab
-        self._session = RunbookSession(lab, runbook, work.OF_UPGRADE if runbook.upgrade_to else ())
+        self._session = RunbookSession(
+            lab, runbook, work.UPGRADE_WORK if runbook.upgrade_to else ()
+        )
         self._upgrade: UpgradeCheck | None = None
         self._certificates: dict[str, set[str]] = {}
         self._pods_before: set[str] = set()
@@ -102,21 +103,8 @@ class RunbookCheck:
     def await_whole_cluster(self) -> None:
         """Wait for the cluster to recover by itself, and require that no damage is left."""
         lab = self._lab
-        session = self._session
-        session.await_background_jobs()
-        unchecked = session.list_unchecked_work()
-        # Even a correct restore loses the quorum and some writes, so this drill would fail it.
-        if Work.RESTORE in unchecked:
-            raise Inconclusive(
-                f"the runbook {Work.RESTORE.value}, which this drill cannot judge; "
-                f"{Work.RESTORE.advice}"
-            )
-        session.doubt_unchecked(unchecked)
-        if self._upgrade and session.problem:
-            self._upgrade.judge_break()
-        else:
-            session.doubt(RUNS_TO_ITS_END, session.problem)
-
+        self._session.await_background_jobs()
+        self._check_runbook_ending()
         began = lab.now()
         try:
             with live_line.running("the cluster to be healthy"):
@@ -124,25 +112,51 @@ class RunbookCheck:
                     self._check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2
                 )
         except TimedOut as error:
-            seen = error.evidence[0].removeprefix("last seen: ").splitlines()[0]
-            damage = [
-                *wholeness.list_stopped_balancers(lab),
-                f"{seen}, even {_HEALTH_TIMEOUT} s later",
-            ]
-            self._require_whole(damage, waited=(began, lab.now()))
+            self._judge_unhealthy_cluster(error, began)
         else:
-            self._is_healthy = True
-            damage = [
-                *self._list_stale_servers(),
-                *self._list_cordoned(),
-                *wholeness.list_stopped_balancers(lab),
-            ]
-            self._require_whole(damage)
-            if self._pods_before - self._list_pods():
-                self._changes.append("replaced or restarted pods")
-            lab.await_watched()
-            recovery.await_requests(lab)
+            self._judge_healthy_cluster()
         self._record_histories()
+
+    def _check_runbook_ending(self) -> None:
+        """Keep the run from passing if the runbook broke off, or did work that is not checked."""
+        session = self._session
+        unchecked = session.list_unchecked_work()
+        # Even a correct restore loses the quorum and some writes, so this drill would fail it.
+        if Work.RESTORE in unchecked:
+            raise Inconclusive(
+                f"the runbook {Work.RESTORE.value}, which this drill cannot judge; "
+                f"{Work.RESTORE.advice}"
+            )
+        session.flag_unchecked_work(unchecked)
+        if self._upgrade and session.problem:
+            self._upgrade.judge_aborted_runbook()
+        else:
+            # This adds nothing if there is no problem.
+            session.add_undecided(RUNS_TO_ITS_END, session.problem)
+
+    def _judge_unhealthy_cluster(self, timeout: TimedOut, wait_began: float) -> None:
+        lab = self._lab
+        last_state = timeout.evidence[0].removeprefix("last seen: ").splitlines()[0]
+        damage = [
+            *wholeness.list_stopped_balancers(lab),
+            f"{last_state}, even {_HEALTH_TIMEOUT} s later",
+        ]
+        self._require_whole(damage, waited=(wait_began, lab.now()))
+
+    def _judge_healthy_cluster(self) -> None:
+        """Look for damage that a health check does not show, and wait for the last samples."""
+        lab = self._lab
+        self._is_healthy = True
+        damage = [
+            *self._list_stale_servers(),
+            *self._list_cordoned(),
+            *wholeness.list_stopped_balancers(lab),
+        ]
+        self._require_whole(damage)
+        if self._pods_before - self._list_pods():
+            self._changes.append("replaced or restarted pods")
+        lab.await_watched()
+        recovery.await_requests(lab)
 
     def require_quorum(self) -> None:
         """Require that etcd kept its quorum at all times, and lost no write."""
@@ -163,30 +177,32 @@ class RunbookCheck:
         """
         lab = self._lab
         limits = lab.probe_limits
-        probes_of_user = [probe for probe, _, _ in limits.of_user]
+        probes_of_user = [probe for probe, _, _ in limits.user_limits]
         for probe in dict.fromkeys([*seconds, *probes_of_user]):
-            user_limit_kinds = [kind for name, kind, _ in limits.of_user if name == probe]
+            user_limit_kinds = [kind for name, kind, _ in limits.user_limits if name == probe]
             is_limited_by_user = DOWNTIME in user_limit_kinds
             is_limited = is_limited_by_user or probe in seconds
             if probe not in lab.monitor.samples() or not is_limited:
                 continue
-            at_most = limits.take_over(probe, DOWNTIME, seconds.get(probe, 0))
+            at_most = limits.pop_user_limit(probe, DOWNTIME, seconds.get(probe, 0))
             lab.services.require_limit(probe, at_most)
-            if lab.requirements[-1].state != "not met":
-                continue
-            # The limit was missed. Remember when each of the too long outages began.
-            for outage in lab.figures(probe).gaps:
-                if outage.bad and outage.longest > at_most:
-                    self._harm_windows.append((outage.since, outage.begun))
+            if lab.requirements[-1].state == "not met":
+                self._record_long_outages(probe, at_most)
+
+    def _record_long_outages(self, probe: str, at_most: float) -> None:
+        """Record each outage of a probe that was longer than `at_most` seconds as a harm."""
+        for outage in self._lab.figures(probe).gaps:
+            if outage.bad and outage.longest > at_most:
+                self._harm_windows.append((outage.since, outage.begun))
 
     def require_evidence(self) -> None:
         """Keep a runbook from passing if it missed hosts, changed nothing, or upgraded wrongly."""
         session = self._session
-        session.doubt_unknown_groups()
+        session.flag_unknown_groups()
         if self._upgrade:
             self._upgrade.require_upgraded(is_healthy=self._is_healthy)
         elif not (self._changes or session.problem or session.list_unknown_groups()):
-            session.doubt(
+            session.add_undecided(
                 "the runbook changes something",
                 "nothing was rebooted, restarted, drained or renewed",
             )
@@ -226,10 +242,11 @@ class RunbookCheck:
         for name, history in session.histories.items():
             if history.reboots:
                 _, booted = history.reboots[-1]
-                boots[name] = booted + session.zero
-        if down := [name for name in boots if boots[name] == math.inf]:
+                boots[name] = booted + session.start_timestamp
+        down = [name for name in boots if boots[name] == math.inf]
+        if down:
             return False, f"not booted again: {', '.join(down)}"
-        return wholeness.check_health(self._lab, boots, session.ended + session.zero)
+        return wholeness.check_health(self._lab, boots, session.ended_at + session.start_timestamp)
 
     def _list_stale_servers(self) -> list[str]:
         """Describe each server that still uses a certificate which the runbook has renewed."""
@@ -237,7 +254,8 @@ class RunbookCheck:
             node: wholeness.list_renewed(node, self._certificates[node.name])
             for node in self._session.servers
         }
-        if count := sum(map(len, renewed.values())):
+        count = sum(len(certificates) for certificates in renewed.values())
+        if count:
             self._changes.append(f"renewed {several(count, 'certificate')}")
         stale = []
         for node, certificates in renewed.items():
@@ -247,11 +265,11 @@ class RunbookCheck:
     def _list_cordoned(self) -> list[str]:
         """Describe each node that is still cordoned, and record when it was cordoned."""
         cordoned = wholeness.list_cordoned(self._lab)
-        zero = self._session.zero
-        for added in cordoned.values():
-            if added and not self._session.problem:
+        for tainted_timestamp in cordoned.values():
+            if tainted_timestamp and not self._session.problem:
                 # The taint's timestamp is rounded down to a whole second.
-                self._harm_windows.append((added - zero - _TAINT_DELAY, added - zero + 1))
+                tainted_at = tainted_timestamp - self._session.start_timestamp
+                self._harm_windows.append((tainted_at - _TAINT_DELAY, tainted_at + 1))
         return [f"{node} is still cordoned" for node in cordoned]
 
     def _require_whole(self, damage: list[str], waited: Window | None = None) -> None:
@@ -287,5 +305,6 @@ class RunbookCheck:
             restarted.update(history.restarted)
         if restarted:
             self._changes.insert(0, f"restarted {', '.join(sorted(restarted))}")
-        if rebooted := sum(bool(history.reboots) for history in histories.values()):
+        rebooted = sum(bool(history.reboots) for history in histories.values())
+        if rebooted:
             self._changes.insert(0, f"rebooted {several(rebooted, 'node')}")

@@ -7,7 +7,7 @@ each node, a firewall (the "guard") blocks traffic that would leave the cluster,
 etcd restore.
 
 `lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). The `doubt*` methods make the run inconclusive.
+requirements (the conditions for a pass). An undecided requirement makes the run inconclusive.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge import requirements as rules
 from kubedrill.providers import node_clock
+from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import FaultSpan, Requirement
 from kubedrill.runbooks import (
@@ -49,7 +50,7 @@ from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
 # The longest time for which a runbook may run.
-MOST_MINUTES = 60
+MAX_MINUTES = 60
 # The text of a requirement in the report.
 RUNS_TO_ITS_END = "the runbook runs to its end"
 # Seconds in which a runbook's background jobs must end.
@@ -57,7 +58,7 @@ _BACKGROUND_TIMEOUT = 180
 # Seconds. Shorter tasks are left out of the report's timeline: a script's loops produce thousands.
 _SHORTEST_TASK = 0.05
 # The most items that one message lists.
-_MOST_NAMED = 10
+_MAX_NAMED_ITEMS = 10
 _ANSI_COLOR = re.compile(r"\x1b\[[0-9;]*m")
 
 
@@ -72,8 +73,8 @@ class RunbookSession:
         offer: the old and the new version of `--upgrade-to`; None without that flag.
         output: the end of what the runbook printed. It may hold secrets.
         problem: why the runbook did not run to its end; '' if it did.
-        zero: the start of the run on the nodes' clock.
-        ended: when the runbook and its background jobs had ended, in seconds of the run.
+        start_timestamp: the start of the run on the nodes' clock.
+        ended_at: when the runbook and its background jobs had ended, in seconds of the run.
         servers: the nodes that the runbook may manage.
     """
 
@@ -102,8 +103,8 @@ class RunbookSession:
         # blocked.
         self._blocked: dict[str, list[str]] = {}
         self.problem = ""
-        self.zero = 0.0
-        self.ended = 0.0
+        self.start_timestamp = 0.0
+        self.ended_at = 0.0
 
     def _list_addresses(self) -> dict[str, str]:
         """Return the values of placeholders such as {worker-1} and {endpoint}: IP addresses."""
@@ -120,26 +121,14 @@ class RunbookSession:
     def begin(self) -> None:
         """Validate the runbook, start the guard and the jump host, and install sshd on nodes."""
         lab = self._lab
-        preparation.require_possible(lab.cluster.spec)
+        preparation.require_confinable(lab.cluster.spec)
         image = ansible_image.ensure(Docker(), lab.say)
         programs = preparation.fetch_programs(self.servers[0], lab.say)
         began = lab.now()
         with contextlib.ExitStack() as on_error, live_line.running("the nodes to be prepared"):
-            nodes = [
-                InventoryNode(
-                    node.name, self._shorten_node_name(node.name), node.role, node.address
-                )
-                for node in self.servers
-            ]
-            with ThreadPoolExecutor() as pool:
-                loading_future = pool.submit(
-                    loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
-                )
-                if self.runbook.upgrade_to:
-                    platform = clusters.local_platform(self._console)
-                    self.offer = offer.find(platform, lab.cluster, self.runbook.upgrade_to, lab.say)
-            self._loaded = loading_future.result()
+            self._loaded = self._load_and_find_upgrade()
             other_names = jump_host.list_host_names(self._loaded)
+            # By Kubernetes version: the Docker volume with its binaries.
             stores = {}
             if self.offer:
                 images.fetch(lab.cluster, self.offer)
@@ -160,6 +149,22 @@ class RunbookSession:
         )
         self._note_preparation(self._loaded)
 
+    def _load_and_find_upgrade(self) -> LoadedRunbook:
+        """Validate and return the runbook. Meanwhile, set `offer` if there is `--upgrade-to`."""
+        lab = self._lab
+        nodes = []
+        for node in self.servers:
+            key = self._shorten_node_name(node.name)
+            nodes.append(InventoryNode(node.name, key, node.role, node.address))
+        with ThreadPoolExecutor() as pool:
+            loading_future = pool.submit(
+                loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
+            )
+            if self.runbook.upgrade_to:
+                platform = clusters.local_platform(self._console)
+                self.offer = offer.find(platform, lab.cluster, self.runbook.upgrade_to, lab.say)
+        return loading_future.result()
+
     def _serve_upgrade(self, upgrade: UpgradeOffer) -> None:
         """Make the packages and images of the new version available to the nodes."""
         lab = self._lab
@@ -171,7 +176,7 @@ class RunbookSession:
             serving.result()
         lab.say(
             f"apt's source is that of {upgrade.old}, "
-            f"and {repository.url_of(upgrade.new)} has {upgrade.new}"
+            f"and {repository.url_for_version(upgrade.new)} has {upgrade.new}"
         )
         lab.fact("upgrade", f"from {upgrade.old} to {upgrade.new}")
         if unchanged_components:
@@ -183,8 +188,9 @@ class RunbookSession:
     def _note_preparation(self, loaded: LoadedRunbook) -> None:
         lab = self._lab
         lab.fact("runbook", self.name)
-        if left_out := [f"{path} ({why})" for path, why in self._files.left_out.items()]:
-            lab.note(f"left out of the runbook's directory: {name_some(left_out)}")
+        left_out = [f"{path} ({why})" for path, why in self._files.left_out.items()]
+        if left_out:
+            lab.note(f"left out of the runbook's directory: {join_first_items(left_out)}")
         for note in loaded.notes:
             lab.note(printable(note))
 
@@ -200,31 +206,39 @@ class RunbookSession:
         """Run the runbook, and show its output."""
         assert self._loaded, "call `begin` first"
         lab = self._lab
-        self.zero = node_clock.ahead(self.jump_host.node, lab.now)
+        self.start_timestamp = node_clock.ahead(self.jump_host.node, lab.now)
         lab.change(f"running {self.name}")
         self.jump_host.start(self.runbook, self._loaded)
         status = None
         with contextlib.suppress(TimedOut), live_line.running("the runbook"):
             status = lab.expect_quietly(
-                lambda: self.jump_host.follow(self._show),
+                lambda: self.jump_host.follow(self._show_output_line),
                 lambda status: status is not None,
-                within=60 * MOST_MINUTES,
+                within=60 * MAX_MINUTES,
                 every=1,
             )
 
-        self.ended = lab.from_now()
-        self.log = evidence.parse_tasks(self.jump_host.read("tasks"), self.zero, self.ended)
-        self.output = self.jump_host.read_output()
-        self._work = self.jump_host.list_work()
-        lab.tasks = [task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK]
-        self._blocked["the runbook"] = preparation.list_blocked(self.jump_host.node)
+        self.ended_at = lab.from_now()
+        self._read_jump_host_logs()
         if status is None:
             self.end()
-            self.problem = f"it did not end within {MOST_MINUTES} minutes"
+            self.problem = f"it did not end within {MAX_MINUTES} minutes"
         elif status:
             self.problem = self._describe_failure(status)
         reason = f": {self.problem}" if self.problem else ""
         lab.say(f"the runbook has ended{reason}")
+
+    def _read_jump_host_logs(self) -> None:
+        """Read the runbook's tasks, output and work, and the destinations that it was denied."""
+        self.log = evidence.parse_tasks(
+            self.jump_host.read("tasks"), self.start_timestamp, self.ended_at
+        )
+        self.output = self.jump_host.read_output()
+        self._work = self.jump_host.list_work()
+        self._lab.tasks = [
+            task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK
+        ]
+        self._blocked["the runbook"] = preparation.list_blocked(self.jump_host.node)
 
     def await_background_jobs(self) -> None:
         """Wait for all that the runbook has started.
@@ -238,12 +252,7 @@ class RunbookSession:
         def list_leftovers() -> list[str]:
             leftovers[:] = self.jump_host.list_leftovers()
             for node in self.servers:
-                try:
-                    jobs = preparation.list_leftovers(node)
-                except KubedrillError:
-                    # A node between two boots has no jobs. A slow one may have any.
-                    jobs = ["jobs that could not be listed"] if node.state() == "running" else []
-                leftovers.extend(f"{job} on {node.name}" for job in jobs)
+                leftovers.extend(f"{job} on {node.name}" for job in _list_jobs(node))
             return leftovers
 
         with (
@@ -253,14 +262,13 @@ class RunbookSession:
             self._lab.expect_quietly(
                 list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
             )
-        self.ended = self._lab.now()
+        self.ended_at = self._lab.now()
         if leftovers:
-            self.problem = (
-                f"it left {name_some(leftovers)}, still pending after {_BACKGROUND_TIMEOUT} s"
-            )
+            jobs = join_first_items(leftovers)
+            self.problem = f"it left {jobs}, still pending after {_BACKGROUND_TIMEOUT} s"
 
     def read_commands(self) -> str:
-        """Return what ran on the nodes of kubeadm, apt and etcd's tools. It may hold secrets."""
+        """Return the nodes' logs of kubeadm, apt and etcd commands. They may hold secrets."""
         commands = []
         for node in self.servers:
             with contextlib.suppress(KubedrillError):  # a node that stays down fails the run
@@ -294,7 +302,7 @@ class RunbookSession:
         """Read what each node has witnessed so far."""
         for node in self.servers:
             text = logs.text_of(node.read_tree(f"{preparation.HOME}/witness.log"))
-            self.histories[node.name] = evidence.parse_history(text, self.zero)
+            self.histories[node.name] = evidence.parse_history(text, self.start_timestamp)
 
     def record_histories(self) -> None:
         """Add the witnesses' logs to the run. Each reboot or stop of etcd counts as a fault."""
@@ -303,8 +311,7 @@ class RunbookSession:
         for node, history in self.histories.items():
             lab.monitor.recorder.add_witness(node, history.reboots, history.without_etcd)
             if history.reboots:
-                # Record that the pods of the user's Services on this node were affected.
-                lab.services.watched.struck([node])
+                lab.services.watched.mark_nodes_hit([node])
             for name, (start, end) in history.list_outages():
                 lab.spans.append(FaultSpan(name, node, "", start, end if end < math.inf else None))
             with contextlib.suppress(KubedrillError):  # the node is down
@@ -312,7 +319,7 @@ class RunbookSession:
         lab.spans.sort(key=lambda span: span.injected)
         self._note_blocked()
 
-    def doubt(self, wanted: str, seen: str) -> None:
+    def add_undecided(self, wanted: str, seen: str) -> None:
         """Add an undecided requirement, which keeps the run from passing, unless `seen` is ''.
 
         Args:
@@ -322,16 +329,18 @@ class RunbookSession:
         if seen:
             self._lab.add_requirement(rules.excused(Requirement(wanted, seen, False), ""))
 
-    def doubt_unchecked(self, unchecked: Sequence[Work]) -> None:
+    def flag_unchecked_work(self, unchecked: Sequence[Work]) -> None:
         """Keep the run from passing if the runbook did work that nobody has checked."""
         if unchecked:
             kind = unchecked[0]
-            self.doubt("all of the runbook's work is checked", f"it {kind.value}; {kind.advice}")
+            self.add_undecided(
+                "all of the runbook's work is checked", f"it {kind.value}; {kind.advice}"
+            )
 
-    def doubt_unknown_groups(self) -> None:
+    def flag_unknown_groups(self) -> None:
         """Keep the run from passing if a play missed its hosts."""
         for play, group in self.list_unknown_groups():
-            self.doubt(
+            self.add_undecided(
                 f'the play "{play}" finds its hosts',
                 f"no node is in {group}; {loading.advise_on_group(group)}",
             )
@@ -341,7 +350,7 @@ class RunbookSession:
         for play in self.log.plays_without_hosts:
             self._lab.note(f'the play "{play}" had no hosts')
         ignored = [failure for failure in self.log.failures if failure.is_ignored]
-        for failure in ignored[:_MOST_NAMED]:
+        for failure in ignored[:_MAX_NAMED_ITEMS]:
             self._lab.note(
                 f'the task "{failure.task}" failed on {failure.node}, and the runbook went on'
             )
@@ -351,11 +360,11 @@ class RunbookSession:
         sources: dict[str, list[str]] = {}
         for source, targets in self._blocked.items():
             if targets:
-                sources.setdefault(name_some(sorted(set(targets))), []).append(source)
+                sources.setdefault(join_first_items(sorted(set(targets))), []).append(source)
         for named_targets, blocked_sources in sources.items():
             self._lab.note(f"the guard kept {', '.join(blocked_sources)} from: {named_targets}")
 
-    def _show(self, line: str) -> None:
+    def _show_output_line(self, line: str) -> None:
         """Print a line of the runbook's output. It enters the report only if the user allows it."""
         line = _ANSI_COLOR.sub("", line)
         if self.runbook.reports_output and line:
@@ -369,13 +378,22 @@ class RunbookSession:
             where = f' in the task "{self.log.tasks[-1].name}"' if self.log.tasks else ""
             return f"it ended with status {status}{where}; its output tells why"
         failed = f'the task "{failure.task}" failed on {failure.node}'
-        self._show(f"{failed}: {failure.error}")
+        self._show_output_line(f"{failed}: {failure.error}")
         if self.runbook.reports_output:
             return f"{failed}: {failure.error}"
         return f"{failed}; its error is above"
 
 
-def name_some(items: Sequence[str]) -> str:
+def _list_jobs(node: Node) -> list[str]:
+    """Return the programs that the runbook still runs on a node, or has scheduled there."""
+    try:
+        return preparation.list_leftovers(node)
+    except KubedrillError:
+        # A node between two boots has no jobs. A slow one may have any.
+        return ["jobs that could not be listed"] if node.state() == "running" else []
+
+
+def join_first_items(items: Sequence[str]) -> str:
     """Return the first items of a list, and the number of the others."""
-    more = f" and {len(items) - _MOST_NAMED} more" if items[_MOST_NAMED:] else ""
-    return ", ".join(items[:_MOST_NAMED]) + more
+    more = f" and {len(items) - _MAX_NAMED_ITEMS} more" if len(items) > _MAX_NAMED_ITEMS else ""
+    return ", ".join(items[:_MAX_NAMED_ITEMS]) + more

@@ -28,11 +28,11 @@ class SettingsCheck:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        # Both map a node's short name to settings. `_before` has the non-default settings before
-        # the upgrade, and `lost` has the ones that `require_kept` finds missing afterwards.
-        self._before = {
+        # By a node's short name: its non-default settings before the upgrade.
+        self._settings_before = {
             node: comparison.list_chosen(state) for node, state in self._read_nodes().items()
         }
+        # Those of them that `require_kept` finds missing afterwards.
         self.lost: dict[str, list[Edit]] = {}
 
     def ignore_own_patches(self) -> None:
@@ -43,19 +43,24 @@ class SettingsCheck:
         """
         for node, node_edits in self._lab.cluster.spec.imported.edits.items():
             patched_keys = {edit.key for edit in node_edits if edit.survives}
-            chosen = self._before.get(node, ())
-            self._before[node] = [edit for edit in chosen if edit.key not in patched_keys]
+            chosen = self._settings_before.get(node, ())
+            self._settings_before[node] = [edit for edit in chosen if edit.key not in patched_keys]
 
     def require_kept(self) -> None:
         """Require that each node still has all the non-default settings that it had before."""
         spec = self._lab.cluster.spec
-        self.lost = find_lost(self._before, self._read_nodes())
+        self.lost = find_lost(self._settings_before, self._read_nodes())
         descriptions = edits.describe_all(self.lost, spec.node_keys())
-        compared_count = sum(len(settings) for settings in self._before.values())
+        compared_count = sum(len(settings) for settings in self._settings_before.values())
         self._lab.add_requirement(lost_settings.require_none(descriptions, compared_count))
         # For a twin (`like` names its original), explain how to declare that an edit survives.
         if descriptions and spec.imported.like:
             self._lab.note(edits.LIKE_A_PATCH)
+        self._note_untested_settings()
+
+    def _note_untested_settings(self) -> None:
+        """Name the production cluster's settings that the twin does not have."""
+        spec = self._lab.cluster.spec
         if spec.imported.untried:
             untried = "; ".join(spec.imported.untried)
             self._lab.note(

@@ -29,6 +29,22 @@ def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
 
     A step of the wall clock is only reported: runs are timed with a monotonic clock.
     """
+    _report_clock_steps(lab, jumps)
+    sleeps = [(jump.at, jump.slept) for jump in jumps if jump.slept]
+    figures_by_title = {}
+    for name in lab.monitor.samples():
+        figures = lab.figures(name)
+        # `lane` is the name of the probe.
+        figures_by_title[lab.monitor.find_probe(figures.lane).title] = figures
+    # Each of these two is None if its condition holds.
+    sleep_violation = rules.awake(sleeps)
+    response_violation = rules.answered(figures_by_title)
+    for violation in (sleep_violation, response_violation):
+        if violation is not None:
+            lab.add_requirement(violation)
+
+
+def _report_clock_steps(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
     clock_changes = [
         f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start"
         for jump in jumps
@@ -38,13 +54,3 @@ def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
         description = "; ".join(clock_changes)
         lab.fact("the wall clock was set", description)
         lab.say(f"the wall clock was set {description}: the run has a clock of its own")
-
-    sleeps = [(jump.at, jump.slept) for jump in jumps if jump.slept]
-    figures_by_title = {}
-    for name in lab.monitor.samples():
-        figures = lab.figures(name)
-        # `lane` is the name of the probe.
-        figures_by_title[lab.monitor.find_probe(figures.lane).title] = figures
-    for requirement in (rules.awake(sleeps), rules.answered(figures_by_title)):
-        if requirement is not None:  # None means that it is met
-            lab.add_requirement(requirement)

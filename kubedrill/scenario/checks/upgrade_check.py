@@ -5,7 +5,7 @@ script, and `session` holds what it did. `offer` has the old and the new version
 
 A `Flaw` is a problem in words, with advice on how to fix it. A "mistake" is a flaw that would also
 occur in production, and fails the run. An "excuse" is a cause that exists only in the test cluster;
-`session.doubt` then makes the run inconclusive.
+`session.add_undecided` then makes the run inconclusive.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class UpgradeCheck:
         self._settings = SettingsCheck(lab)
         self._settings.ignore_own_patches()
 
-    def judge_break(self) -> None:
+    def judge_aborted_runbook(self) -> None:
         """Judge a runbook that stopped with an error: fail it only for a mistake of its own."""
         session = self._session
         failure = session.find_failure()
@@ -44,7 +44,9 @@ class UpgradeCheck:
             nodes = [node for node in nodes if node.name == failure.node]
             place = f'the task "{failure.task}" failed on {failure.node}'
         else:
-            place = f"it broke off {session.log.describe_moment((session.ended, session.ended))}"
+            place = (
+                f"it broke off {session.log.describe_moment((session.ended_at, session.ended_at))}"
+            )
         causes = self._diagnose(nodes)
         if causes.mistakes:
             first, *others = causes.mistakes
@@ -53,7 +55,7 @@ class UpgradeCheck:
             self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, located_mistakes, ""))
         else:
             reasons = filter(None, [session.problem, causes.excuse])
-            session.doubt(RUNS_TO_ITS_END, "; ".join(reasons))
+            session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
 
     def require_upgraded(self, *, is_healthy: bool) -> None:
         """Require the new version everywhere, reached in the right order, with no setting lost.
@@ -72,12 +74,15 @@ class UpgradeCheck:
             if not session.problem:
                 self._require_new_version(nodes)
             self._require_settings(nodes)
+        self._warn_of_unheld_packages(nodes)
+
+    def _warn_of_unheld_packages(self, nodes: list[UpgradedNode]) -> None:
         unheld = []
         for node in nodes:
             if node.packages.unheld:
                 unheld.append(f"{', '.join(node.packages.unheld)} on {node.name}")
         if unheld:
-            lab.note(
+            self._lab.note(
                 "warning: the next OS patch could upgrade what is left without a hold: "
                 f"{'; '.join(unheld)}"
             )
@@ -91,7 +96,7 @@ class UpgradeCheck:
         causes = self._diagnose(nodes) if outdated else FailureCauses()
         # A kubelet that was not restarted is always the runbook's mistake, so no excuse covers it.
         if causes.excuse and not not_restarted:
-            self._session.doubt(text, f"{outdated[0].problem}, but {causes.excuse}")
+            self._session.add_undecided(text, f"{outdated[0].problem}, but {causes.excuse}")
         else:
             all_flaws = [*not_restarted, *causes.mistakes, *outdated]
             text_if_met = "kubelets, control planes and kube-proxy do"
@@ -101,12 +106,13 @@ class UpgradeCheck:
         """Require that no setting was lost. For lost ones, note which task rewrote the file."""
         self._settings.require_kept()
         by_name = {node.name: node for node in nodes}
-        for key, edits in self._settings.lost.items():
-            node = by_name[f"{self._lab.cluster.spec.name}-{key}"]
+        for short_name, edits in self._settings.lost.items():
+            node = by_name[f"{self._lab.cluster.spec.name}-{short_name}"]
             for component in dict.fromkeys(edit.component for edit in edits):
                 file = node_packages.KUBELET_SETTINGS if component == KUBELET else component
-                if (written := node.packages.written.get(file)) is not None:
-                    moment = self._session.log.describe_moment((written, written))
+                written_at = node.packages.written.get(file)
+                if written_at is not None:
+                    moment = self._session.log.describe_moment((written_at, written_at))
                     self._lab.note(
                         f"the settings of {component} on {node.name} were written anew {moment}"
                     )
@@ -122,7 +128,7 @@ class UpgradeCheck:
         for node in session.servers:
             packages = NodePackages()
             with contextlib.suppress(KubedrillError):  # the node is down
-                packages = node_packages.read(node, session.zero)
+                packages = node_packages.read(node, session.start_timestamp)
             history = session.histories[node.name]
             nodes.append(UpgradedNode(node.name, node.role, node.address, history, packages))
         return nodes

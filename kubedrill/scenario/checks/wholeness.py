@@ -22,7 +22,8 @@ from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
-_HASH_CERTIFICATES = """cd /etc/kubernetes || exit 0
+# Prints "FILE HASH" for each certificate, including those that are embedded in kubeconfigs.
+_HASH_CERTIFICATES_SCRIPT = """cd /etc/kubernetes || exit 0
 for file in pki/*.crt pki/etcd/*.crt; do echo "$file $(sha256sum <$file)"; done
 for file in admin.conf controller-manager.conf scheduler.conf; do
     echo "$file $(grep client-certificate-data $file | sha256sum)"
@@ -30,7 +31,7 @@ done"""
 # Prints "PROGRAM FILE" for each program that does not use the current version of that file. The API
 # server and etcd may reload a certificate, so the script connects and compares. The controller
 # manager and the scheduler read their kubeconfig only at startup, so the script compares times.
-_LIST_STALE = """cd /etc/kubernetes || exit 0
+_LIST_STALE_SCRIPT = """cd /etc/kubernetes || exit 0
 ask() {
     shown=$(timeout 5 openssl s_client -connect 127.0.0.1:$2 </dev/null | openssl x509) &&
         [ "$shown" != "$(openssl x509 -in $3)" ] && echo "$1 $3"
@@ -45,19 +46,20 @@ done"""  # noqa: E501
 
 def read_certificates(node: Node) -> set[str]:
     """Return a string 'PATH HASH' for each certificate and kubeconfig of a node."""
-    return set(_run_script(node, _HASH_CERTIFICATES).splitlines())
+    return set(_run_script(node, _HASH_CERTIFICATES_SCRIPT).splitlines())
 
 
 def list_renewed(node: Node, old_certificates: set[str]) -> set[str]:
     """Return the paths of the certificates that have changed since `read_certificates`."""
-    return {line.split()[0] for line in read_certificates(node) - old_certificates}
+    changed_lines = read_certificates(node) - old_certificates
+    return {line.split()[0] for line in changed_lines}
 
 
 def list_stale_servers(node: Node, renewed: set[str]) -> list[str]:
     """Return a sentence for each server that does not use its renewed certificate."""
     if not renewed:
         return []
-    stale_files = re.findall(r"(\S+) (\S+)", _run_script(node, _LIST_STALE))
+    stale_files = re.findall(r"(\S+) (\S+)", _run_script(node, _LIST_STALE_SCRIPT))
     return [
         f"{program} on {node.name} still has its old certificate"
         for program, path in stale_files
@@ -98,16 +100,11 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
         since: each node needs a heartbeat after this time, because a dead node shows Ready for a
             while.
     """
-    members = etcd.etcd_nodes(lab.cluster.nodes)
-    healthy_urls = etcd.healthy(lab.cluster)
-    unhealthy_members = []
-    for member in members:
-        if not any(f"//{member.address}:" in url for url in healthy_urls):
-            unhealthy_members.append(member.name)
+    unhealthy_members = _list_unhealthy_members(lab)
     if unhealthy_members:
         return False, f"etcd has no healthy member on {', '.join(unhealthy_members)}"
 
-    unready_servers = client.unready(baseline.list_servers(lab, lab.cluster))
+    unready_servers = client.unready(baseline.create_api_clients(lab, lab.cluster))
     if unready_servers:
         return False, "; ".join(unready_servers)
 
@@ -121,6 +118,17 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
     for node, booted_at in boots.items():
         results.append(lifecycle.is_whole(state, nodes, [node], booted_at, flannel=has_flannel))
     return min(results)  # a failure, if there is one: False sorts first
+
+
+def _list_unhealthy_members(lab: Lab) -> list[str]:
+    """Return the nodes whose etcd member is not healthy."""
+    members = etcd.etcd_nodes(lab.cluster.nodes)
+    healthy_urls = etcd.healthy(lab.cluster)
+    unhealthy_members = []
+    for member in members:
+        if not any(f"//{member.address}:" in url for url in healthy_urls):
+            unhealthy_members.append(member.name)
+    return unhealthy_members
 
 
 def _run_script(node: Node, script: str) -> str:

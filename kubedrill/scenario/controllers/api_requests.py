@@ -18,9 +18,9 @@ from kubedrill.kube import namespaces
 
 KUBELET = "kubelet"
 STATIC_PODS = ("kube-controller-manager", "kube-scheduler")
-WRITES = ("create", "update", "patch", "delete", "deletecollection")
+WRITE_VERBS = ("create", "update", "patch", "delete", "deletecollection")
 # The key under which the audit log names the pod of a service account token.
-_POD_NAME = "authentication.kubernetes.io/pod-name"
+_POD_NAME_KEY = "authentication.kubernetes.io/pod-name"
 
 
 class WatchKey(NamedTuple):
@@ -84,17 +84,17 @@ class ApiRequest:
         """Return whether the request had begun, and not ended."""
         return self.start <= moment and (self.end is None or moment < self.end)
 
-    def measure(self, now: float) -> float:
+    def seconds_open_until(self, now: float) -> float:
         """Return the request's duration in seconds, counted until `now` at most."""
         end = now if self.end is None else min(now, self.end)
         return end - self.start
 
 
-def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]:
+def parse(lines: Iterable[str], node: str, run_start: float) -> dict[str, ApiRequest]:
     """Return the requests in a node's audit log, by audit ID. A paginated list counts once.
 
     Args:
-        zero: the start of the run, as a timestamp of the node's clock.
+        run_start: the start of the run, as a timestamp of the node's clock.
     """
     requests = {}
     for line in lines:
@@ -104,9 +104,11 @@ def parse(lines: Iterable[str], node: str, zero: float) -> dict[str, ApiRequest]
             continue
         client = _name_client(entry, node)
         query = dict(parse_qsl(urlsplit(entry["requestURI"]).query))
+        is_about_resource = "objectRef" in entry
+        is_later_page = "continue" in query
         # A watch is logged at its start and again at its end. The later entry replaces the earlier.
-        if client and "objectRef" in entry and "continue" not in query:
-            requests[entry["auditID"]] = _read_request(entry, query, client, zero)
+        if client and is_about_resource and not is_later_page:
+            requests[entry["auditID"]] = _read_request(entry, query, client, run_start)
     return requests
 
 
@@ -114,23 +116,23 @@ def _name_client(entry: Mapping[str, Any], node: str) -> str:
     """Return the pod or kubelet that sent a request; '' for a person, and for the probes."""
     user = entry["user"].get("username", "")
     binary = entry.get("userAgent", "").partition("/")[0]
-    pod_names = entry["user"].get("extra", {}).get(_POD_NAME)
+    pod_names = entry["user"].get("extra", {}).get(_POD_NAME_KEY)
     if user.startswith("system:node:"):
         return f"{KUBELET} of {user.removeprefix('system:node:')}"
     # These static pods have no token that names them, but each calls its own node's API server.
     if not pod_names and binary in STATIC_PODS:
         return f"{namespaces.SYSTEM}/{binary}-{node}"
     if pod_names and user.startswith("system:serviceaccount:"):
-        namespace = user.split(":")[2]
+        namespace = user.removeprefix("system:serviceaccount:").partition(":")[0]
         return "" if namespace == namespaces.PROBES else f"{namespace}/{pod_names[0]}"
     return ""
 
 
 def _read_request(
-    entry: Mapping[str, Any], query: Mapping[str, str], client: str, zero: float
+    entry: Mapping[str, Any], query: Mapping[str, str], client: str, run_start: float
 ) -> ApiRequest:
     def read_time(key: str) -> float:
-        return datetime.fromisoformat(entry[key]).timestamp() - zero
+        return datetime.fromisoformat(entry[key]).timestamp() - run_start
 
     def read_number(key: str) -> int:
         return int(query[key]) if query.get(key, "").isdecimal() else 0

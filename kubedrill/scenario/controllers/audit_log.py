@@ -2,7 +2,8 @@
 
 Controller drills test whether operators and other API clients work again after a control-plane
 failure. They compare each client's watches before and after the fault, and the audit log is their
-source. `as_files` enables the log in a new cluster, and `as_change` in a running one.
+source. `build_cluster_files` enables the log in a new cluster, and `build_flag_change` in a
+running one.
 
 A "cut" is a fault or restart that ends all watches of an API server at the same time. The log does
 not show these ends, so cuts are tracked separately. Unless noted otherwise, times are in seconds
@@ -21,7 +22,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.faults.control_plane import api_server
 from kubedrill.kube import namespaces
 from kubedrill.providers.base import File, Node
-from kubedrill.scenario.controllers.api_requests import STATIC_PODS, WRITES, ApiRequest, parse
+from kubedrill.scenario.controllers.api_requests import STATIC_PODS, WRITE_VERBS, ApiRequest, parse
 from kubedrill.scenario.controllers.workloads import ContainerRun
 from kubedrill.scenario.lab import Lab
 
@@ -31,7 +32,7 @@ _DIRECTORY = api_server.name_directory(_PURPOSE)
 _PATCH_FILE = f"{kubeadm_config.PATCHES}/kube-apiserver-{_PURPOSE}+json.json"
 # A file that holds the timestamp of the last cut, by the node's clock, for later drills on the same
 # cluster.
-_CUT = f"{_DIRECTORY}/cut"
+_CUT_TIME_FILE = f"{_DIRECTORY}/cut"
 _FLAG_PREFIX = "audit-"
 _FLAGS = (
     f"--audit-policy-file={_DIRECTORY}/file",
@@ -56,20 +57,24 @@ _POLICY = {
         {"level": "None", "userGroups": _UNLOGGED_GROUPS},
         {"level": "None", "resources": [{"resources": ["pods/exec"]}]},  # its URL has the command
         {"level": "Metadata", "verbs": ["watch", "list"]},
-        {"level": "Metadata", "verbs": WRITES, "userGroups": [_SERVICE_ACCOUNTS_GROUP]},
-        {"level": "Metadata", "verbs": WRITES, "users": [f"system:{pod}" for pod in STATIC_PODS]},
+        {"level": "Metadata", "verbs": WRITE_VERBS, "userGroups": [_SERVICE_ACCOUNTS_GROUP]},
+        {
+            "level": "Metadata",
+            "verbs": WRITE_VERBS,
+            "users": [f"system:{pod}" for pod in STATIC_PODS],
+        },
     ],
 }
 
 
-def as_change(nodes: Sequence[str]) -> api_server.ApiServerFlags:
+def build_flag_change(nodes: Sequence[str]) -> api_server.ApiServerFlags:
     """Return a reversible change that adds the audit flags to running API servers."""
     return api_server.ApiServerFlags(
         tuple(nodes), _PURPOSE, _FLAGS, json.dumps(_POLICY), _FLAG_PREFIX
     )
 
 
-def as_files(spec: ClusterSpec, more_flags: Sequence[str] = ()) -> list[File]:
+def build_cluster_files(spec: ClusterSpec, more_flags: Sequence[str] = ()) -> list[File]:
     """Return the policy file and a kubeadm patch that enable the log in a new cluster.
 
     The result is empty if the cluster's settings already configure an audit log.
@@ -87,7 +92,7 @@ def as_files(spec: ClusterSpec, more_flags: Sequence[str] = ()) -> list[File]:
 
 
 def is_built_in(lab: Lab) -> bool:
-    """Return whether the cluster was created with `as_files`."""
+    """Return whether the cluster was created with `build_cluster_files`."""
     result = lab.control_planes()[0].run(["test", "-e", _PATCH_FILE], check=False, show=False)
     return result.status == 0
 
@@ -109,15 +114,20 @@ class AuditLog:
         self._lines_read: Counter[str] = Counter()
         self._requests: dict[str, ApiRequest] = {}
         for node in lab.control_planes():
-            asked_at = lab.now()
-            script = f"date +%s.%N; cat {_CUT} || true"
-            output = node.run(["sh", "-c", script], show=False).stdout
-            node_time, *cut_times = map(float, output.split())
-            run_start = node_time - asked_at
-            self._run_starts[node.name] = run_start
-            server_start = self._pod_starts[f"{namespaces.SYSTEM}/kube-apiserver-{node.name}"]
-            cuts = [cut_time - run_start for cut_time in cut_times]
-            self._last_cuts[node.name] = max([server_start, *cuts])
+            self._read_clock_and_cut(node)
+
+    def _read_clock_and_cut(self, node: Node) -> None:
+        """Find out how a control plane's clock relates to the run, and when its last cut was."""
+        asked_at = self._lab.now()
+        # Prints the node's time, and then the time of an earlier drill's cut, if there was one.
+        script = f"date +%s.%N; cat {_CUT_TIME_FILE} || true"
+        output = node.run(["sh", "-c", script], show=False).stdout
+        node_time, *cut_times = map(float, output.split())
+        run_start = node_time - asked_at
+        self._run_starts[node.name] = run_start
+        server_start = self._pod_starts[f"{namespaces.SYSTEM}/kube-apiserver-{node.name}"]
+        cuts = [cut_time - run_start for cut_time in cut_times]
+        self._last_cuts[node.name] = max([server_start, *cuts])
 
     def read(self) -> list[ApiRequest]:
         """Return all requests so far, in the order of their starts."""
@@ -134,6 +144,7 @@ class AuditLog:
 
     def _read_new_lines(self, node: Node) -> list[str]:
         first_line = self._lines_read[node.name] + 1
+        # Prints the names of the log files in one line, and then the lines that are new.
         script = f"cd {_DIRECTORY} && echo audit*.log && cat audit*.log | tail -n +{first_line}"
         output = node.run(["env", "LC_ALL=C", "sh", "-c", script], show=False).stdout
         file_names, *lines, _unfinished_line = output.split("\n")
@@ -160,4 +171,4 @@ class AuditLog:
     def mark_cut(self, moment: float) -> None:
         """Record a cut on all control planes, so that later drills treat older watches as ended."""
         for node in self._lab.control_planes():
-            node.write([File(_CUT, f"{moment + self._run_starts[node.name]:f}\n")])
+            node.write([File(_CUT_TIME_FILE, f"{moment + self._run_starts[node.name]:f}\n")])

@@ -25,7 +25,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.base import names
 from kubedrill.scenario.controllers import audit_log, workloads
-from kubedrill.scenario.controllers.demands import WITHIN
+from kubedrill.scenario.controllers.demands import DEFAULT_LIMIT_SECONDS
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 
@@ -50,7 +50,7 @@ class Watchers(NamedTuple):
 
 
 @contextlib.contextmanager
-def switch_on(lab: Lab) -> Iterator[None]:
+def keep_log_enabled(lab: Lab) -> Iterator[None]:
     """Keep the audit log enabled during a block. Restart the API servers only if necessary."""
     if lab.controllers.is_audited:
         yield
@@ -68,15 +68,11 @@ def switch_on(lab: Lab) -> Iterator[None]:
 def _restart_with_log(lab: Lab) -> Iterator[None]:
     """Restart the API servers with the audit log, and after the block again without it."""
     nodes = names(lab.control_planes())
-    change = audit_log.as_change(nodes)
+    change = audit_log.build_flag_change(nodes)
     # Both calls raise: if the user has not allowed this change, or if another fault conflicts.
     lab.rollbacks.require_consent(change)
     require_no_clash(lab.cluster, change)
-    first = lab.read(partial(_find_watchers, lab))
-    # Look twice, a second apart. A watch that is open only once may be a short wait for an object.
-    lab.hold(1)
-    second = lab.read(partial(_find_watchers, lab))
-    before = Watchers(first.counts & second.counts, first.pods & second.pods)
+    before = _find_steady_watchers(lab)
     lab.say("restarting the API server with an audit log, which tells who watches what")
     # The outer stack keeps the line of progress on the screen while the inner one runs the undo.
     with contextlib.ExitStack() as progress_stack, contextlib.ExitStack() as fault_stack:
@@ -84,11 +80,7 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
         journal = Journal.of(lab.cluster.spec.name)
         fault_stack.enter_context(inject(change, lab.cluster, journal, note=lab.note))
         try:
-            with live_line.running("the API server to restart"):
-                for node in nodes:
-                    for step in api_server.list_restart_steps(node):
-                        # `mend` runs one step on its node.
-                        perform.mend(lab.cluster, step)
+            _restart_api_servers(lab, nodes)
             lab.say("waiting for all clients to open their watches again, which may take 2 minutes")
             with live_line.running("clients to open their watches again"):
                 _await_watchers(lab, before)
@@ -100,6 +92,22 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
             progress_stack.enter_context(
                 live_line.running("the API server to restart without its log")
             )
+
+
+def _restart_api_servers(lab: Lab, nodes: list[str]) -> None:
+    with live_line.running("the API server to restart"):
+        for node in nodes:
+            for step in api_server.list_restart_steps(node):
+                # `mend` runs one step on its node.
+                perform.mend(lab.cluster, step)
+
+
+def _find_steady_watchers(lab: Lab) -> Watchers:
+    """Return the watchers that are seen twice, a second apart. Others may be short waits."""
+    first = lab.read(partial(_find_watchers, lab))
+    lab.hold(1)
+    second = lab.read(partial(_find_watchers, lab))
+    return Watchers(first.counts & second.counts, first.pods & second.pods)
 
 
 def _find_watchers(lab: Lab) -> Watchers:
@@ -115,7 +123,7 @@ def _find_watchers(lab: Lab) -> Watchers:
         script = f"{_LIST_API_CONNECTIONS} --family ipv6; {_LIST_API_CONNECTIONS} --family ipv4"
         output = node.run(["sh", "-c", script], show=False).stdout
         client_addresses.update(re.findall(r"ESTABLISHED src=(\S+)", output))
-    connected_pods = workloads.name_workloads(
+    connected_pods = workloads.map_pods_to_workloads(
         pod for pod in lab.api.pods() if pod.ip in client_addresses
     )
     return Watchers(counts, frozenset(filter(workloads.is_users, connected_pods)))
@@ -134,11 +142,13 @@ def _await_watchers(lab: Lab, before: Watchers) -> None:
         watchers = _find_watchers(lab)
         lost_resources.intersection_update(before.counts - watchers.counts)
         lost_pods.difference_update(watchers.pods)
-        lost_pods.intersection_update(workloads.name_workloads(lab.api.pods()))
+        lost_pods.intersection_update(workloads.map_pods_to_workloads(lab.api.pods()))
         return [*sorted(lost_pods), *sorted(lost_resources)]
 
     with contextlib.suppress(TimedOut):
-        lab.expect_quietly(list_missing, lambda missing: (not missing, ""), within=WITHIN, every=2)
+        lab.expect_quietly(
+            list_missing, lambda missing: (not missing, ""), within=DEFAULT_LIMIT_SECONDS, every=2
+        )
     lab.controllers.lost_pods = lost_pods
     # Missing watches count against the user's pods only if one of these had a connection.
     if before.pods:

@@ -35,7 +35,7 @@ from kubedrill.scenario import workload
 from kubedrill.scenario.controllers import audit_switch, coverage, watches, workloads
 from kubedrill.scenario.controllers.api_requests import ApiRequest
 from kubedrill.scenario.controllers.audit_log import AuditLog
-from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
+from kubedrill.scenario.controllers.demands import OVERTIME_SECONDS, Reaction
 from kubedrill.scenario.controllers.reactions import BuiltInReactions, ReactionTimer
 from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison
 from kubedrill.scenario.controllers.workloads import is_users
@@ -48,7 +48,7 @@ _HELLO_REPLICAS = 2
 # Seconds between two polls of reactions and watches. Each poll starts several processes.
 _POLL_INTERVAL = 1.0
 # Seconds that polls may take on top of a limit.
-_EXTRA_TIMEOUT = OVERTIME + 120
+_EXTRA_TIMEOUT = OVERTIME_SECONDS + 120
 # Limits for requests to Services and DNS, in seconds and percent. These requests do not need the
 # control plane, so none should fail; the limits only allow for a slow host.
 _LONGEST_OUTAGE = 5
@@ -62,7 +62,7 @@ def check_controllers(lab: Lab) -> Iterator[ControllerCheck]:
     Raises:
         Inconclusive: a reaction does not work even before any fault.
     """
-    with audit_switch.switch_on(lab):
+    with audit_switch.keep_log_enabled(lab):
         try:
             yield ControllerCheck(lab)
         finally:
@@ -86,7 +86,7 @@ class ControllerCheck:
         lab.baseline(_BASELINE_SECONDS)
         resources = lab.kubectl("api-resources", "--no-headers", check=False).stdout
         self.workloads = lab.read(self._read_workloads)
-        self._before = PodsAtFault(lab.now(), self.workloads, watches.read_kinds(resources))
+        self._pods_before = PodsAtFault(lab.now(), self.workloads, watches.read_kinds(resources))
         containers = workloads.list_containers(lab)
         self._restarts_before = workloads.count_restarts(containers)
         self._log = AuditLog(lab, containers)
@@ -102,7 +102,7 @@ class ControllerCheck:
         return self._log.read()
 
     def _read_workloads(self) -> dict[str, str]:
-        return workloads.name_workloads(self._lab.api.pods())
+        return workloads.map_pods_to_workloads(self._lab.api.pods())
 
     def count_starts(self) -> Counter[str]:
         """Return how often the containers of each pod have restarted."""
@@ -113,20 +113,15 @@ class ControllerCheck:
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in self._reactions]
         user_timers = timers[: len(lab.controllers.reactions)]
-        # Reject a user's reaction whose check passes even without the change: it would prove
-        # nothing.
         for timer in user_timers:
-            with contextlib.suppress(KubedrillError):
-                is_already_true, _ = check_results.read(timer.reaction.check(timer.word))
-                if is_already_true:
-                    raise Inconclusive(
-                        f'the effect of "{timer.reaction.name}" is there before its change; let '
-                        "both commands use $KUBEDRILL_WORD, which is new for each try"
-                    )
+            _require_no_effect_yet(timer)
         with live_line.running("each reaction on the healthy cluster"):
-            within = max((timer.patience for timer in timers), default=0) + _EXTRA_TIMEOUT
+            within = max((timer.give_up_seconds for timer in timers), default=0) + _EXTRA_TIMEOUT
             lab.expect_quietly(
-                lambda: _poll_timers(timers), _is_over, within=within, every=_POLL_INTERVAL / 2
+                lambda: _poll_timers(timers),
+                _is_nothing_awaited,
+                within=within,
+                every=_POLL_INTERVAL / 2,
             )
         results = [timer.read() for timer in timers]
         for result in results:
@@ -153,6 +148,26 @@ class ControllerCheck:
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
         self._log.rewind()
         self._frozen_pods = fault.frozen
+        self._await_watches_and_reactions(fault, timers, within, limit)
+        self._reaction_times = []
+        for timer in timers:
+            healthy_time = self._healthy_times.get(timer.reaction.name)
+            self._reaction_times.append(timer.read(healthy_time))
+        self._recovery_window = (fault.zero, lab.now())
+        # Unless only single pods were frozen, the fault has ended all watches.
+        if not fault.frozen:
+            self._log.mark_cut(fault.since)
+
+    def _await_watches_and_reactions(
+        self, fault: Interruption, timers: Sequence[ReactionTimer], within: float, limit: float
+    ) -> None:
+        """Poll the timers, and update `_rows`, until no result can change any more.
+
+        Args:
+            within: the time limit in seconds, before it is lengthened for slow nodes.
+            limit: the time limit by which the rows are judged.
+        """
+        lab = self._lab
         have_watches_settled = False
 
         def list_awaited() -> list[str]:
@@ -175,15 +190,9 @@ class ControllerCheck:
         ]
         timeout = max([within, *allowances]) + _EXTRA_TIMEOUT
         with live_line.running("controllers to watch and react again"):
-            lab.expect_quietly(list_awaited, _is_over, within=timeout, every=_POLL_INTERVAL)
-        self._reaction_times = []
-        for timer in timers:
-            healthy_time = self._healthy_times.get(timer.reaction.name)
-            self._reaction_times.append(timer.read(healthy_time))
-        self._recovery_window = (fault.zero, lab.now())
-        # Unless only single pods were frozen, the fault has ended all watches.
-        if not fault.frozen:
-            self._log.mark_cut(fault.since)
+            lab.expect_quietly(
+                list_awaited, _is_nothing_awaited, within=timeout, every=_POLL_INTERVAL
+            )
 
     def _list_rows(self, fault: Interruption, limit: float) -> list[ControllerRow | Unmeasured]:
         """Return each workload's result so far, from its requests before and after the fault."""
@@ -191,8 +200,10 @@ class ControllerCheck:
         now = lab.now()
         # Take the earliest start of the fault: an API server that shuts down ends watches before
         # `since`.
-        fault_starts = [span.injected for span in lab.spans if span.injected >= self._before.moment]
-        before = replace(self._before, moment=min([fault.since, *fault_starts]))
+        fault_starts = [
+            span.injected for span in lab.spans if span.injected >= self._pods_before.moment
+        ]
+        before = replace(self._pods_before, moment=min([fault.since, *fault_starts]))
         comparison = WatchComparison(self.read_log(), before, self._read_workloads(), fault, now)
         rows = comparison.list_rows(limit)
         for index, row in enumerate(rows):
@@ -204,10 +215,13 @@ class ControllerCheck:
         """Time further reactions, after `await_recovery`."""
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
-        within = max(timer.patience for timer in timers) + _EXTRA_TIMEOUT
+        within = max(timer.give_up_seconds for timer in timers) + _EXTRA_TIMEOUT
         with live_line.running("further reactions"):
             lab.expect_quietly(
-                lambda: _poll_timers(timers), _is_over, within=within, every=_POLL_INTERVAL
+                lambda: _poll_timers(timers),
+                _is_nothing_awaited,
+                within=within,
+                every=_POLL_INTERVAL,
             )
         self._reaction_times += [timer.read() for timer in timers]
 
@@ -221,14 +235,14 @@ class ControllerCheck:
         lab.verify()
         for observation in self._list_observations(counts_restarts):
             self._require(observation)
-        # On a named cluster, minutes of cleaning up come before the result.
+        # Print a summary now: on the user's own cluster, the result comes only after the cleanup.
         lab.say(controllers.sum_up(lab.requirements))
         for probe in ("service", "pod-service", "pod-dns"):
             lab.require_downtime(probe, _LONGEST_OUTAGE)
             lab.require_failures(probe, _FAILED_PERCENT)
 
     def _list_observations(self, counts_restarts: bool) -> list[Observation]:
-        """Return all that is required of controllers: watches, restarts and reactions.
+        """Return the observed watches, restarts and reactions. Each becomes a requirement.
 
         Raises:
             Inconclusive: the audit log shows too little for a verdict.
@@ -243,7 +257,7 @@ class ControllerCheck:
 
         demands = lab.controllers
         if demands.has_requests is None:
-            demands = replace(demands, has_requests=bool(lab.monitor.own))
+            demands = replace(demands, has_requests=bool(lab.monitor.own_services))
         all_rows = coverage.add_doubts([*rows, *unmeasured_rows], self.workloads, frozen, demands)
         observations: list[Observation] = list(all_rows)
 
@@ -256,7 +270,8 @@ class ControllerCheck:
 
         user_reactions = {reaction.name for reaction in demands.reactions}
         user_times = [time for time in self._reaction_times if time.name in user_reactions]
-        if doubt := controllers.describe_unproven(user_rows, user_times):
+        doubt = controllers.describe_unproven(user_rows, user_times)
+        if doubt:
             lab.note(doubt)
         return [*observations, *self._reaction_times]
 
@@ -286,6 +301,17 @@ class ControllerCheck:
         lab.add_requirement(requirement)
 
 
+def _require_no_effect_yet(timer: ReactionTimer) -> None:
+    """Raise if a reaction's check passes even without the change: it would prove nothing."""
+    with contextlib.suppress(KubedrillError):
+        is_already_true, _ = check_results.read(timer.reaction.check(timer.token))
+        if is_already_true:
+            raise Inconclusive(
+                f'the effect of "{timer.reaction.name}" is there before its change; let '
+                "both commands use $KUBEDRILL_WORD, which is new for each try"
+            )
+
+
 def _find_deadline(row: ControllerRow | Unmeasured, limit: float) -> float:
     """Return for how many seconds after the fault it is worth waiting for a row to change."""
     # Without evidence, wait only if a rare request or an interrupted wait may still come.
@@ -294,7 +320,7 @@ def _find_deadline(row: ControllerRow | Unmeasured, limit: float) -> float:
     # The workload has recovered already.
     if row.after is not None:
         return 0
-    return max(limit, row.known) + OVERTIME
+    return max(limit, row.known) + OVERTIME_SECONDS
 
 
 def _poll_timers(timers: Sequence[ReactionTimer]) -> list[str]:
@@ -304,5 +330,5 @@ def _poll_timers(timers: Sequence[ReactionTimer]) -> list[str]:
     return [timer.reaction.name for timer in timers if not timer.is_over]
 
 
-def _is_over(waiting: Sequence[str]) -> CheckResult:
+def _is_nothing_awaited(waiting: Sequence[str]) -> CheckResult:
     return not waiting, ", ".join(waiting)

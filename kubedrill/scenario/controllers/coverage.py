@@ -34,12 +34,7 @@ def add_doubts(
             test.
     """
     lost_workloads = {workloads.get(pod) for pod in demands.lost_pods}
-    measured_workloads = [*frozen, *(row.name for row in rows if isinstance(row, ControllerRow))]
-    is_anything_measured = any(
-        is_users(name) and name not in demands.bystanders for name in measured_workloads
-    )
-    # The user's own reactions (change and effect) and requests count as measurements, too.
-    is_anything_measured = is_anything_measured or bool(demands.reactions or demands.has_requests)
+    is_anything_measured = _is_anything_measured(rows, frozen, demands)
     marked_rows: list[ControllerRow | Unmeasured] = []
     for row in rows:
         if row.name in lost_workloads and row.is_ok:
@@ -51,6 +46,18 @@ def add_doubts(
     for resource in sorted(demands.lost_resources):
         marked_rows.append(Unmeasured(f"a watcher of {resource}", NoEvidence.LOST, is_doubt=True))
     return sorted(marked_rows, key=_rank)
+
+
+def _is_anything_measured(
+    rows: Sequence[ControllerRow | Unmeasured], frozen: Collection[str], demands: ControllerDemands
+) -> bool:
+    """Return whether the drill has measured any of the user's workloads under test."""
+    # The user's own checks (reactions) and test requests count as measurements, too.
+    if demands.reactions or demands.has_requests:
+        return True
+    measured_workloads = [row.name for row in rows if isinstance(row, ControllerRow)]
+    measured_workloads += frozen
+    return any(is_users(name) and name not in demands.bystanders for name in measured_workloads)
 
 
 def _rank(row: ControllerRow | Unmeasured) -> tuple[bool, ...]:

@@ -17,9 +17,9 @@ from kubedrill.system.wait import CheckResult
 # The default time limit, in seconds. After an outage, client-go pauses for up to 60 s, learns that
 # its revision is too old, and pauses once more before it lists. It gives up a silent connection
 # after 45 s.
-WITHIN = 150.0
+DEFAULT_LIMIT_SECONDS = 150.0
 # Seconds that a drill waits beyond a limit, to distinguish "late" from "never".
-OVERTIME = 30.0
+OVERTIME_SECONDS = 30.0
 
 
 @dataclass(frozen=True)
@@ -49,19 +49,20 @@ class ControllerDemands:
         within: seconds in which each watch must be open again, and each reaction must come.
         restarts: how often each of the user's controllers may restart; None for any number.
         is_audited: whether the API servers log watches already.
-        is_firm: whether the user has set that limit, so that nothing may raise it.
+        is_set_by_user: whether the user has set `within`, so that nothing may raise it.
         baseline: the seconds that each controller and reaction took in an earlier rehearsal.
         bystanders: the workloads that existed before the rehearsal installed the application.
         has_requests: whether the user has named requests to measure. None outside a rehearsal.
-        lost_pods: the pods that did not connect again after the restart for the audit log.
+        lost_pods: the pods that did not connect again after the API servers were restarted to
+            enable the audit log.
         lost_resources: the resources that have fewer watches since that restart.
     """
 
-    within: float = WITHIN
+    within: float = DEFAULT_LIMIT_SECONDS
     restarts: int | None = None
     reactions: Sequence[Reaction] = ()
     is_audited: bool = False
-    is_firm: bool = False
+    is_set_by_user: bool = False
     baseline: Mapping[str, float] = field(default_factory=dict)
     bystanders: Collection[str] = ()
     has_requests: bool | None = None
@@ -74,7 +75,7 @@ class ControllerDemands:
         It cannot exceed a limit that the user has set.
         """
         limit = own_limit or self.within
-        return min(limit, self.within) if self.is_firm else limit
+        return min(limit, self.within) if self.is_set_by_user else limit
 
     def find_allowance(self, name: str, limit: float) -> float:
         """Return a longer limit for a controller or reaction that was already late in the baseline.

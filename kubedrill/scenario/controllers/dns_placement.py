@@ -21,10 +21,13 @@ from kubedrill.scenario import pool
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
-_ON_WORKERS = {"key": "node-role.kubernetes.io/control-plane", "operator": "DoesNotExist"}
-_AFFINITY = {
+_NOT_ON_CONTROL_PLANES = {
+    "key": "node-role.kubernetes.io/control-plane",
+    "operator": "DoesNotExist",
+}
+_WORKER_AFFINITY = {
     "requiredDuringSchedulingIgnoredDuringExecution": {
-        "nodeSelectorTerms": [{"matchExpressions": [_ON_WORKERS]}]
+        "nodeSelectorTerms": [{"matchExpressions": [_NOT_ON_CONTROL_PLANES]}]
     }
 }
 
@@ -49,7 +52,7 @@ def note_place(lab: Lab) -> None:
         lab.note(
             f"{len(nodes_of_exposed_pods)} of {len(pods)} pods of CoreDNS ran on {nodes}, "
             "and without an API nothing replaces them or takes them out of their Service; fix: "
-            f"give CoreDNS a node affinity with `{_ON_WORKERS['key']} DoesNotExist`"
+            f"give CoreDNS a node affinity with `{_NOT_ON_CONTROL_PLANES['key']} DoesNotExist`"
         )
 
 
@@ -76,7 +79,9 @@ def move_to_workers(lab: Lab) -> Iterator[None]:
         return
     lab.note("CoreDNS ran on the control plane of this new cluster, and was moved to workers")
     # A `Script` is a command with its undo. `inject` runs the undo at the end of the block.
-    move = Script(control_planes[0], _build_patch_command(_AFFINITY), _build_patch_command(None))
+    move = Script(
+        control_planes[0], _build_patch_command(_WORKER_AFFINITY), _build_patch_command(None)
+    )
     with inject(move, lab.cluster, Journal.of(lab.cluster.spec.name)):
         lab.assume("CoreDNS runs on workers", lambda: _list_dns_pods(lab), is_on_workers)
         yield

@@ -22,13 +22,13 @@ from kubedrill.scenario.controllers.workloads import is_users
 
 # Seconds that a watch must stay open to count. The API server grants a watch from a revision that
 # is too old or too new, and ends it with an error within 3 s.
-LASTING = 4.0
+MIN_WATCH_SECONDS = 4.0
 # Seconds for which two watches must be open together. The log records an end a moment late.
-_MIN_OVERLAP = 0.5
+_MIN_OVERLAP_SECONDS = 0.5
 # Seconds. Informers set a timeoutSeconds of five minutes or more.
-_SHORT_TIMEOUT = 120
+_SHORT_TIMEOUT_SECONDS = 120
 # Seconds within which a client renews a watch that has timed out: client-go's longest backoff.
-_RENEWAL = 60
+_RENEWAL_SECONDS = 60
 # Resources whose objects do not last. A watch of a single such object is a wait.
 _SHORT_LIVED_RESOURCES = ("pods", "jobs.batch")
 
@@ -57,14 +57,15 @@ class Habit:
     kind: HabitKind
     last: ApiRequest
     count: int = 1
-    lasting: float = LASTING
+    lasting: float = MIN_WATCH_SECONDS
 
 
 def list_habits(requests: Sequence[ApiRequest], moment: float) -> list[Habit]:
     """Return the habits of one client at a moment, from its requests in their order."""
     earlier = [request for request in requests if request.start <= moment and request.is_granted]
     watches = _group_by_key(earlier, "watch")
-    habits = list(_list_watch_habits(watches, _list_finished_watches(requests, moment), moment))
+    finished_watches = _list_finished_watches(requests, moment)
+    habits = list(_list_watch_habits(watches, finished_watches, moment))
     has_watches = any(habit.kind is HabitKind.WATCHES for habit in habits)
     watched_objects = {(key.resource, key.selectors) for key in watches}
     # Lists count only for the user's pods, and only if they do not merely start a watch.
@@ -79,9 +80,9 @@ def list_habits(requests: Sequence[ApiRequest], moment: float) -> list[Habit]:
     return habits
 
 
-def count_together(watches: Iterable[ApiRequest], moment: float) -> int:
+def count_simultaneous(watches: Iterable[ApiRequest], moment: float) -> int:
     """Return how many of the watches were open at a moment, and stayed open a little longer."""
-    later = moment + _MIN_OVERLAP
+    later = moment + _MIN_OVERLAP_SECONDS
     return sum(watch.is_open_at(moment) and watch.is_open_at(later) for watch in watches)
 
 
@@ -113,7 +114,7 @@ def _list_watch_habits(
     for watches in groups.values():
         last = watches[-1]
         is_open = any(watch.is_open_at(moment) for watch in watches)
-        is_renewing = last.has_timed_out and moment - (last.end or 0) < _RENEWAL
+        is_renewing = last.has_timed_out and moment - (last.end or 0) < _RENEWAL_SECONDS
         # For Kubernetes' own components, only a watch that is open counts.
         if not is_users(last.client):
             if is_open:
@@ -129,31 +130,38 @@ def _list_watch_habits(
 def _measure_watch_habit(watches: Sequence[ApiRequest], moment: float) -> Habit:
     """Return the habit for a series of watches: how many are open together, and how long."""
     # Take the highest count of the last five seconds: one of two watches may be in mid-renewal.
-    counts = [count_together(watches, moment - seconds) for seconds in range(1, 6)]
-    durations = [watch.measure(moment) for watch in watches if not watch.is_open_at(moment)]
-    lasting = LASTING
+    counts = [count_simultaneous(watches, moment - seconds) for seconds in range(1, 6)]
+    durations = [
+        watch.seconds_open_until(moment) for watch in watches if not watch.is_open_at(moment)
+    ]
+    lasting = MIN_WATCH_SECONDS
     # If the pod's watches were always short, a new one may be short, too.
     if len(durations) > 1:
-        lasting = min(LASTING, max(durations) / 2)
+        lasting = min(MIN_WATCH_SECONDS, max(durations) / 2)
     return Habit(HabitKind.WATCHES, watches[-1], max(1, *counts), lasting)
 
 
 def _is_wait(watch: ApiRequest, finished: Iterable[ApiRequest], moment: float) -> bool:
     """Return whether a watch that was never renewed looks like a wait that ends by itself."""
-    has_short_timeout = 0 < watch.timeout <= _SHORT_TIMEOUT
+    has_short_timeout = 0 < watch.timeout <= _SHORT_TIMEOUT_SECONDS
     if watch.name and (watch.resource in _SHORT_LIVED_RESOURCES or has_short_timeout):
         return True
     # It is also a wait if the pod had a similar watch that ended by itself, and this one has not
     # yet lasted much longer.
     for other in finished:
         is_alike = other.resource == watch.resource and bool(other.name) == bool(watch.name)
-        is_young = watch.measure(moment) < 2 * other.measure(moment) + LASTING
-        if other is not watch and is_alike and is_young and watch.selectors and other.selectors:
+        is_young = (
+            watch.seconds_open_until(moment)
+            < 2 * other.seconds_open_until(moment) + MIN_WATCH_SECONDS
+        )
+        have_selectors = bool(watch.selectors and other.selectors)
+        if other is not watch and is_alike and is_young and have_selectors:
             return True
     return False
 
 
 def _list_periods(requests: Sequence[ApiRequest]) -> list[float]:
+    """Return the seconds between the starts of consecutive requests."""
     return [later.start - earlier.start for earlier, later in pairwise(requests)]
 
 

@@ -12,13 +12,13 @@ A check returns a pair: whether the condition holds, and the present state in wo
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
 
 from kubedrill.judge.findings.controllers import ReactionTime
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
-from kubedrill.scenario.controllers.api_requests import WRITES, ApiRequest
+from kubedrill.scenario.controllers.api_requests import WRITE_VERBS, ApiRequest
 from kubedrill.scenario.controllers.controller_check import ControllerCheck
 from kubedrill.scenario.controllers.demands import Reaction
 from kubedrill.scenario.controllers.old_leader import LEASES, OldLeader, StandingDown
@@ -60,12 +60,28 @@ class Leader:
         return 2 * self.duration + 5
 
 
+@dataclass
+class _StandDownProgress:
+    """The state between two polls of an old leader that has resumed.
+
+    Args:
+        pending_changes: the user's changes that have yet to be made, to give the leaders work.
+        quiet_since: the moment from which the old leader's silence is timed.
+        outcome: what the old leader has done, once that is decided.
+    """
+
+    old_leader: OldLeader
+    pending_changes: list[Callable[[str], object]]
+    quiet_since: float
+    outcome: StandingDown = field(default_factory=lambda: StandingDown(after=None))
+
+
 def _name_lease(lease: Object) -> str:
     return f"{lease['metadata']['namespace']}/{lease['metadata']['name']}"
 
 
 def _is_renewal(request: ApiRequest) -> bool:
-    return request.resource == LEASES and request.verb in WRITES and request.is_granted
+    return request.resource == LEASES and request.verb in WRITE_VERBS and request.is_granted
 
 
 def match_leaders(
@@ -182,7 +198,7 @@ class Leaders:
         """
         self._frozen_at = self._lab.now()
 
-        def has_successor(_: str) -> CheckResult:
+        def has_successor(_token: str) -> CheckResult:
             holder = self._read_holder(leader)
             if not holder:
                 return False, "nobody holds it"
@@ -205,49 +221,69 @@ class Leaders:
         # After one Lease duration, the old leader must know that it has lost the Lease.
         deadline = woke_at + lab.cluster.limit(leader.duration)
         old_leader = OldLeader(leader.pod, leader.standbys, self._frozen_at, woke_at, deadline)
-        pending_changes = [reaction.change for reaction in lab.controllers.reactions]
-        # `is_decided` sets the outcome, and `conclude` turns it into the reaction's result.
-        outcome = StandingDown(None)
-        quiet_since = deadline
+        progress = _StandDownProgress(
+            old_leader,
+            pending_changes=[reaction.change for reaction in lab.controllers.reactions],
+            quiet_since=deadline,
+        )
 
-        def is_decided(_: str) -> CheckResult:
-            nonlocal outcome, quiet_since
-            still_running = self._containers_before & self._list_running()
-            survivors = {pod for pod, *_ in still_running}
-            # The old process has exited, which is a correct way to stand down.
-            if leader.pod not in survivors or self._has_restarted.get(leader):
-                outcome = StandingDown(round(lab.now() - woke_at, 1))
-                return True, ""
-            if lab.now() < deadline:
+        def is_decided(_token: str) -> CheckResult:
+            outcome = self._observe_old_leader(leader, progress)
+            if outcome is None:
                 return False, "it still runs"
-            # The old leader holds the Lease: either it took it back, or it never lost it.
-            if self._read_holder(leader) == leader.identity:
-                had_lost_lease = leader in self._has_restarted
-                outcome = StandingDown(
-                    None, "it has taken the Lease back" if had_lost_lease else ""
-                )
-                return True, ""
-            # Give both leaders work, by making the user's changes with a random token. A change is
-            # removed only after it has succeeded, so the next poll repeats a failed one.
-            while pending_changes:
-                pending_changes[-1](f"k{secrets.token_hex(4)}")
-                pending_changes.pop()
-                quiet_since = lab.now()
-            judgement = old_leader.judge(self._check.read_log())
-            if not judgement.work and lab.now() < quiet_since + lab.cluster.limit(_QUIET_SECONDS):
-                return False, "it still runs"
-            outcome = judgement
+            progress.outcome = outcome
             return True, ""
 
         def conclude(time: ReactionTime) -> ReactionTime:
-            if outcome.work:
-                problem = f"two leaders are active, since {leader.pod} goes on ({outcome.work})"
-                fix = "fix: exit as soon as the Lease cannot be renewed"
-                return replace(time, after=None, problem=f"{problem}; {fix}")
-            if outcome.after is not None:
-                return replace(time, after=outcome.after)
-            reason = _NO_WORK if leader in self._has_restarted else "nobody took its Lease"
-            return replace(time, after=None, problem=time.problem or reason, is_measured=False)
+            return self._add_outcome(time, leader, progress.outcome)
 
         name = f"the old leader of {leader.lease} stands down"
         return Reaction(name, lambda _: None, is_decided, leader.takeover_limit, conclude)
+
+    def _observe_old_leader(
+        self, leader: Leader, progress: _StandDownProgress
+    ) -> StandingDown | None:
+        """Return what a resumed leader has done; None if it is too early to tell."""
+        lab = self._lab
+        old_leader = progress.old_leader
+        still_running = self._containers_before & self._list_running()
+        survivors = {pod for pod, _name, _attempt in still_running}
+        # The old process has exited, which is a correct way to stand down.
+        if leader.pod not in survivors or self._has_restarted.get(leader):
+            return StandingDown(after=round(lab.now() - old_leader.woke, 1))
+        if lab.now() < old_leader.deadline:
+            return None
+        # The old leader holds the Lease: either it took it back, or it never lost it.
+        if self._read_holder(leader) == leader.identity:
+            had_lost_lease = leader in self._has_restarted
+            work = "it has taken the Lease back" if had_lost_lease else ""
+            return StandingDown(after=None, work=work)
+        self._give_leaders_work(progress)
+        judgement = old_leader.judge(self._check.read_log())
+        quiet_until = progress.quiet_since + lab.cluster.limit(_QUIET_SECONDS)
+        if not judgement.work and lab.now() < quiet_until:
+            return None
+        return judgement
+
+    def _give_leaders_work(self, progress: _StandDownProgress) -> None:
+        """Make the user's changes, each with a random token, so that both leaders have work."""
+        while progress.pending_changes:
+            make_change = progress.pending_changes[-1]
+            make_change(f"k{secrets.token_hex(4)}")
+            # Remove the change only after it has succeeded, so the next poll repeats a failed one.
+            progress.pending_changes.pop()
+            progress.quiet_since = self._lab.now()
+
+    def _add_outcome(
+        self, time: ReactionTime, leader: Leader, outcome: StandingDown
+    ) -> ReactionTime:
+        """Return the result of the reaction, corrected by what the old leader has done."""
+        if outcome.work:
+            problem = f"two leaders are active, since {leader.pod} goes on ({outcome.work})"
+            fix = "fix: exit as soon as the Lease cannot be renewed"
+            return replace(time, after=None, problem=f"{problem}; {fix}")
+        if outcome.after is not None:
+            return replace(time, after=outcome.after)
+        had_successor = leader in self._has_restarted
+        reason = _NO_WORK if had_successor else "nobody took its Lease"
+        return replace(time, after=None, problem=time.problem or reason, is_measured=False)

@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from kubedrill.scenario.controllers.api_requests import WRITES, ApiRequest
+from kubedrill.scenario.controllers.api_requests import WRITE_VERBS, ApiRequest
 
 LEASES = "leases.coordination.k8s.io"
 # Suffixes of resources that any pod may write, whether it leads or not.
@@ -106,7 +106,7 @@ class OldLeader:
 
 def _is_work(request: ApiRequest) -> bool:
     """Return whether a request is work. A write counts even if the API has refused it."""
-    return request.verb in WRITES and not request.resource.endswith(_NOT_WORK_SUFFIXES)
+    return request.verb in WRITE_VERBS and not request.resource.endswith(_NOT_WORK_SUFFIXES)
 
 
 def _name_object(request: ApiRequest) -> str:

@@ -2,7 +2,7 @@
 
 Controller drills test whether operators and other API clients work again after a control-plane
 failure. A reaction is a change together with a check for its effect: for example, a new Service
-must resolve in DNS. Both get a `word`, a random token that identifies the attempt. A check returns
+must resolve in DNS. Both get a random token that identifies the attempt. A check returns
 a pair: whether the condition holds, and the present state in words.
 
 `lab` is the drill's handle on the cluster, and `lab.controllers` holds the time limits. `hello` is
@@ -22,61 +22,63 @@ from kubedrill.kube import checks
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import dns
-from kubedrill.scenario.controllers.demands import OVERTIME, Reaction
+from kubedrill.scenario.controllers.demands import OVERTIME_SECONDS, Reaction
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
 # The names of the Service whose endpoint is switched, and of the Deployment that is scaled.
-_SWITCHED = "switched"
-_SCALED = "scaled"
+_SWITCHED_SERVICE = "switched"
+_SCALED_DEPLOYMENT = "scaled"
 
 
 class ReactionTimer:
     """Times one attempt of a reaction. Each `poll` takes one step, so timers can be interleaved.
 
     Attributes:
-        patience: the seconds after which the timer gives up. It exceeds the limit, so that a late
-            effect is still seen.
+        give_up_seconds: when the timer gives up. This exceeds the limit, so that a late effect is
+            still seen.
     """
 
     def __init__(self, lab: Lab, reaction: Reaction) -> None:
         self._lab = lab
         self.reaction = reaction
-        self.word = f"k{secrets.token_hex(4)}"
+        self.token = f"k{secrets.token_hex(4)}"
         self._limit = lab.cluster.limit(lab.controllers.choose_limit(reaction.within))
         # A longer limit if the reaction was already late in an earlier reference run; otherwise 0.
         self._allowance = lab.controllers.find_allowance(reaction.name, self._limit)
         # A reaction with `conclude` must be observed for its full time, even if the limit is
         # shorter.
         observation_time = lab.cluster.limit(reaction.within or 0) if reaction.conclude else 0
-        self.patience = max(self._limit, self._allowance, observation_time) + OVERTIME
+        self.give_up_seconds = (
+            max(self._limit, self._allowance, observation_time) + OVERTIME_SECONDS
+        )
         self._started_at: float | None = None
         self._is_changed = False
-        self._took: float | None = None
+        self._seconds_to_effect: float | None = None
         self._problem = ""
         self.is_over = False
 
     def poll(self) -> None:
         """Make the change, or check for its effect.
 
-        The timer gives up only after a poll that began when its patience was over.
+        The timer gives up only after a poll that began after `give_up_seconds`.
         """
         if self.is_over:
             return
         if self._started_at is None:
             self._started_at = self._lab.now()
-        is_late = self._lab.now() - self._started_at > self.patience
+        is_late = self._lab.now() - self._started_at > self.give_up_seconds
         try:
             if not self._is_changed:
-                self.reaction.change(self.word)
+                self.reaction.change(self.token)
                 self._is_changed = True
                 return
-            has_effect, self._problem = self.reaction.check(self.word)
+            has_effect, self._problem = self.reaction.check(self.token)
             if has_effect:
-                self._took = round(self._lab.now() - self._started_at, 1)
+                self._seconds_to_effect = round(self._lab.now() - self._started_at, 1)
         except KubedrillError as error:
             self._problem = error.what if self._is_changed else f"the change failed: {error.what}"
-        self.is_over = is_late or self._took is not None
+        self.is_over = is_late or self._seconds_to_effect is not None
 
     def read(self, before: float | None = None) -> ReactionTime:
         """Return the result: the time from the first attempt of the change until its effect.
@@ -86,8 +88,10 @@ class ReactionTimer:
         """
         name = self.reaction.name
         conclude = self.reaction.conclude
-        problem = self._problem if self._took is None else ""
-        time = ReactionTime(name, before, self._took, self._limit, problem, self._allowance)
+        problem = self._problem if self._seconds_to_effect is None else ""
+        time = ReactionTime(
+            name, before, self._seconds_to_effect, self._limit, problem, self._allowance
+        )
         return conclude(time) if conclude else time
 
 
@@ -102,22 +106,26 @@ class BuiltInReactions:
 
     def __init__(self, lab: Lab, hello: Sequence[PodSnapshot]) -> None:
         self._lab = lab
-        self._hello = hello
-        # By word: the pod, and the number of replicas, that this attempt has chosen.
+        self._hello_pods = hello
+        # By token: the pod, and the number of replicas, that this attempt has chosen.
         self._endpoints: dict[str, PodSnapshot] = {}
         self._replicas: dict[str, int] = {}
-        # Without a selector, Kubernetes leaves the Service's EndpointSlice to `_switch`.
-        switched = workload.service(_SWITCHED)
+        # Without a selector, Kubernetes leaves the Service's EndpointSlice to `_switch_endpoint`.
+        switched = workload.service(_SWITCHED_SERVICE)
         del switched["spec"]["selector"]
         lab.apply(switched)
-        self._switched_address = lab.read(lambda: self._find_address(_SWITCHED))
+        self._switched_address = lab.read(lambda: self._find_address(_SWITCHED_SERVICE))
 
     def list_all(self) -> list[Reaction]:
         """Return the three reactions."""
         return [
-            Reaction("a new Service resolves", self.add_service, self._resolves),
-            Reaction("a changed endpoint gets traffic", self._switch, self._is_switched),
-            Reaction("a scaled Deployment gets its pod", self._scale, self._is_scaled),
+            Reaction("a new Service resolves", self.add_service, self._check_resolution),
+            Reaction(
+                "a changed endpoint gets traffic", self._switch_endpoint, self._check_new_endpoint
+            ),
+            Reaction(
+                "a scaled Deployment gets its pod", self._scale_deployment, self._check_new_pods
+            ),
         ]
 
     def _apply(self, item: dict[str, Any]) -> None:
@@ -136,19 +144,20 @@ class BuiltInReactions:
 
     def resolve(self, service: str) -> dict[str, str]:
         """Return each ready CoreDNS pod's answer for a Service, by pod name; '' for no answer."""
-        pod = self._hello[0]
+        pod = self._hello_pods[0]
         container = f"$(crictl ps --quiet --label io.kubernetes.pod.name={pod.name})"
         host = f"{service}.{self._lab.namespace}.svc.{self._lab.cluster.spec.domain}."
         answers = {}
         for server in self._lab.api.pods("kube-system", "k8s-app=kube-dns"):
             if server.ready and not server.deleting:
                 query = ["+short", "+time=1", "+tries=1", f"@{server.ip}", host]
-                script = f"crictl exec {container} dig {shlex.join(query)} {dns.record(server.ip)}"
+                record_type = dns.choose_record_type(server.ip)
+                script = f"crictl exec {container} dig {shlex.join(query)} {record_type}"
                 result = self._lab.node(pod.node).run(["sh", "-c", script], show=False)
                 answers[server.name] = result.stdout.strip()
         return answers
 
-    def _resolves(self, service: str) -> CheckResult:
+    def _check_resolution(self, service: str) -> CheckResult:
         address = self._find_address(service)
         answers = self.resolve(service)
         unaware_pods = [pod for pod, answer in answers.items() if not address or answer != address]
@@ -156,44 +165,50 @@ class BuiltInReactions:
             return False, "no pod of CoreDNS is ready"
         return not unaware_pods, f"{', '.join(unaware_pods)} does not know it"
 
-    def _pick_endpoint(self, word: str) -> PodSnapshot:
+    def _pick_endpoint(self, token: str) -> PodSnapshot:
         """Return the pod for a try of the reaction. Tries alternate between the two pods."""
-        return self._endpoints.setdefault(word, self._hello[len(self._endpoints) % 2])
+        next_pod = self._hello_pods[len(self._endpoints) % 2]
+        return self._endpoints.setdefault(token, next_pod)
 
-    def _switch(self, word: str) -> None:
+    def _switch_endpoint(self, token: str) -> None:
         """Point the Service at the other `hello` pod. Each node's kube-proxy must follow."""
-        address = self._pick_endpoint(word).ip
-        labels = {"kubernetes.io/service-name": _SWITCHED}
+        address = self._pick_endpoint(token).ip
+        labels = {"kubernetes.io/service-name": _SWITCHED_SERVICE}
         self._apply(
             {
                 "apiVersion": "discovery.k8s.io/v1",
                 "kind": "EndpointSlice",
-                "metadata": {"name": _SWITCHED, "namespace": self._lab.namespace, "labels": labels},
+                "metadata": {
+                    "name": _SWITCHED_SERVICE,
+                    "namespace": self._lab.namespace,
+                    "labels": labels,
+                },
                 "addressType": "IPv6" if ":" in address else "IPv4",
                 "ports": [{"name": "", "port": workload.PORT}],
                 "endpoints": [{"addresses": [address]}],
             }
         )
 
-    def _is_switched(self, word: str) -> CheckResult:
+    def _check_new_endpoint(self, token: str) -> CheckResult:
         address = self._switched_address
         host = f"[{address}]" if ":" in address else address
         command = ["curl", "--silent", "--noproxy", "*", "--max-time", "1", f"http://{host}/"]
         for node in self._lab.workers():
             response = node.run(command, check=False, show=False).stdout
             # `hello` responds with the name of its pod.
-            if self._pick_endpoint(word).name not in response:
+            if self._pick_endpoint(token).name not in response:
                 return False, f"{node.name} does not send requests to the new endpoint"
         return True, ""
 
-    def _pick_replicas(self, word: str) -> int:
+    def _pick_replicas(self, token: str) -> int:
         """Return the number of pods for a try of the reaction: one more than for the last try."""
-        return self._replicas.setdefault(word, len(self._replicas) + 1)
+        return self._replicas.setdefault(token, len(self._replicas) + 1)
 
-    def _scale(self, word: str) -> None:
-        scaled = workload.deployment(_SCALED, self._pick_replicas(word), linger="0s", grace=1)
-        # `patient` relaxes the readiness probe if the nodes are slow.
-        self._apply(workload.patient(scaled, self._lab.cluster.slow))
+    def _scale_deployment(self, token: str) -> None:
+        scaled = workload.deployment(
+            _SCALED_DEPLOYMENT, self._pick_replicas(token), linger="0s", grace=1
+        )
+        self._apply(workload.tune_for_slow_nodes(scaled, self._lab.cluster.slow))
 
-    def _is_scaled(self, word: str) -> CheckResult:
-        return checks.pods_running(self._lab.pods(_SCALED), self._pick_replicas(word))
+    def _check_new_pods(self, token: str) -> CheckResult:
+        return checks.pods_running(self._lab.pods(_SCALED_DEPLOYMENT), self._pick_replicas(token))

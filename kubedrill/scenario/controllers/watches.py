@@ -19,8 +19,8 @@ from dataclasses import dataclass
 from kubedrill.judge.findings.controller_advice import Symptom
 from kubedrill.judge.findings.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
 from kubedrill.scenario.controllers.api_requests import KUBELET, ApiRequest
-from kubedrill.scenario.controllers.habits import Habit, HabitKind, count_together, list_habits
-from kubedrill.scenario.controllers.workloads import is_drills, is_users
+from kubedrill.scenario.controllers.habits import Habit, HabitKind, count_simultaneous, list_habits
+from kubedrill.scenario.controllers.workloads import is_in_drill_namespace, is_users
 
 # Seconds. The API server ends a watch within this time if its revision is too old.
 _REJECTION_SECONDS = 0.5
@@ -101,12 +101,14 @@ class WatchComparison:
         """
         rows = []
         for name in sorted(set(self._workloads.values())):
-            row = self._judge(name, limit)
-            if isinstance(row, ControllerRow) or (is_users(name) and not is_drills(name)):
+            row = self._judge_workload(name, limit)
+            if isinstance(row, ControllerRow) or (
+                is_users(name) and not is_in_drill_namespace(name)
+            ):
                 rows.append(row)
         return rows
 
-    def _judge(self, name: str, limit: float) -> ControllerRow | Unmeasured:
+    def _judge_workload(self, name: str, limit: float) -> ControllerRow | Unmeasured:
         """Return the row of one workload."""
         fault = self._fault
         pods = [pod for pod, workload in self._workloads.items() if workload == name]
@@ -115,7 +117,13 @@ class WatchComparison:
             return Unmeasured(name, NoEvidence.NOT_FROZEN)
         if name not in self._present_workloads.values():
             return Unmeasured(name, NoEvidence.ENDED)
+        return self._judge_habits(name, pods, affected_pods, limit)
 
+    def _judge_habits(
+        self, name: str, pods: Sequence[str], affected_pods: Sequence[str], limit: float
+    ) -> ControllerRow | Unmeasured:
+        """Return whether a workload's `pods` have resumed the habits of its `affected_pods`."""
+        fault = self._fault
         habits = []
         for pod in affected_pods:
             habits += self._habits[pod]
@@ -124,17 +132,16 @@ class WatchComparison:
         judged_habits = certain_habits or habits
         resumed_at = {habit: self._find_resumption(habit, pods) for habit in judged_habits}
         times = [time for time in resumed_at.values() if time is not None]
-        recovery_seconds = round(max([fault.zero, *times]) - fault.zero, 1)
+        # `fault.zero` is the moment from which pods could watch again.
+        last_resumption = max([fault.zero, *times])
+        recovery_seconds = round(last_resumption - fault.zero, 1)
         # Such uncertain habits can prove a recovery, but not a failure: the next request may not be
         # due.
         if not certain_habits and (not times or recovery_seconds > limit):
             reason = NoEvidence.RARE if habits else self._explain_absence(affected_pods)
             return Unmeasured(name, reason)
 
-        lost_by_pod: dict[str, list[Habit]] = defaultdict(list)
-        for habit in certain_habits:
-            if resumed_at[habit] is None and habit.kind is not HabitKind.WAITS:
-                lost_by_pod[habit.last.client].append(habit)
+        lost_by_pod = _group_lost_habits(certain_habits, resumed_at)
         # If only interrupted waits are outstanding, there is no evidence either way.
         lacks_only_waits = not lost_by_pod and None in resumed_at.values()
         if certain_habits and lacks_only_waits and recovery_seconds <= limit:
@@ -166,11 +173,11 @@ class WatchComparison:
         times = []
         for pod in pods:
             attempts = self._list_attempts(habit, pod)
-            working = [request for request in attempts if self._works(request, habit)]
-            fresh = [request for request in working if self._is_fresh(request)]
+            working = [request for request in attempts if self._has_succeeded(request, habit)]
+            fresh = [request for request in working if self._has_valid_revision(request)]
             for request in fresh:
                 # If the pod had several such watches open together, it must have as many again.
-                if habit.count == 1 or count_together(fresh, request.start) >= habit.count:
+                if habit.count == 1 or count_simultaneous(fresh, request.start) >= habit.count:
                     times.append(request.start)
                     break
         return min(times, default=None)
@@ -219,7 +226,7 @@ class WatchComparison:
         held_keys = {request.key for request in steady_requests if not request.is_cut}
         return old_request.key in held_keys and not old_request.is_cut
 
-    def _works(self, request: ApiRequest, habit: Habit) -> bool:
+    def _has_succeeded(self, request: ApiRequest, habit: Habit) -> bool:
         """Return whether a request was granted, and stayed open for long enough."""
         if not request.is_granted or _is_rejected(request):
             return False
@@ -227,9 +234,9 @@ class WatchComparison:
         if request.verb == "list" or request.has_timed_out or is_finished_wait:
             return True
         minimum_seconds = 0 if request.end else _REJECTION_SECONDS
-        return request.measure(self._now) >= max(habit.lasting, minimum_seconds)
+        return request.seconds_open_until(self._now) >= max(habit.lasting, minimum_seconds)
 
-    def _is_fresh(self, watch: ApiRequest) -> bool:
+    def _has_valid_revision(self, watch: ApiRequest) -> bool:
         """Return False if a watch resumes from a revision that a restore of etcd has discarded."""
         fault = self._fault
         if fault.restored is None or watch.revision <= fault.restored:
@@ -250,7 +257,7 @@ class WatchComparison:
         """Describe a pod that has lost habits, with the symptom of the first lost habit."""
         first = lost[0]
         attempts = self._list_attempts(first, first.last.client)
-        working = [request for request in attempts if self._works(request, first)]
+        working = [request for request in attempts if self._has_succeeded(request, first)]
         symptom = Symptom.SILENT if self._fault.is_silent else Symptom.GAVE_UP
         if self._fault.frozen:
             symptom = Symptom.NO_SUCCESSOR
@@ -265,7 +272,7 @@ class WatchComparison:
             first.last.client,
             self._list_kinds(lost),
             first.last.agent,
-            is_stale=bool(working) and not any(map(self._is_fresh, working)),
+            is_stale=bool(working) and not any(map(self._has_valid_revision, working)),
             symptom=symptom,
             selectors=first.last.selectors if len(lost) == 1 else "",
         )
@@ -282,6 +289,17 @@ class WatchComparison:
         return tuple(sorted(kinds, key=rank))
 
 
+def _group_lost_habits(
+    habits: Iterable[Habit], resumed_at: Mapping[Habit, float | None]
+) -> dict[str, list[Habit]]:
+    """Return the habits that were never resumed, by pod. Waits do not count."""
+    lost_by_pod: dict[str, list[Habit]] = defaultdict(list)
+    for habit in habits:
+        if resumed_at[habit] is None and habit.kind is not HabitKind.WAITS:
+            lost_by_pod[habit.last.client].append(habit)
+    return lost_by_pod
+
+
 def _is_rejected(watch: ApiRequest) -> bool:
     """Return whether a watch was rejected because its revision was too old.
 
@@ -296,6 +314,7 @@ def read_kinds(api_resources: str) -> dict[str, str]:
     """Parse `kubectl api-resources --no-headers` into {resource: plural of its kind}."""
     kinds = {}
     for line in api_resources.splitlines():
+        # The columns are NAME, SHORTNAMES (may be empty), APIVERSION, NAMESPACED and KIND.
         plural, *_, version, _, kind = line.split()
         group = version.rpartition("/")[0]
         resource = f"{plural}.{group}" if group else plural

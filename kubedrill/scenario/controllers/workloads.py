@@ -38,12 +38,12 @@ def is_users(workload_or_pod: str) -> bool:
     return bool(slash) and namespace not in namespaces.OF_THE_CLUSTER
 
 
-def is_drills(workload_or_pod: str) -> bool:
+def is_in_drill_namespace(workload_or_pod: str) -> bool:
     """Return whether a name is in one of the namespaces that drills create for themselves."""
     return workload_or_pod.partition("/")[0] in (namespaces.DRILLS, namespaces.PROBES)
 
 
-def name_workloads(pods: Iterable[PodSnapshot]) -> dict[str, str]:
+def map_pods_to_workloads(pods: Iterable[PodSnapshot]) -> dict[str, str]:
     """Return {pod: workload} for the pods that have neither ended nor been deleted."""
     workloads = {}
     for pod in pods:

@@ -56,7 +56,7 @@ class Elsewhere:
         """
         # The next two calls only validate: each raises if its option is invalid.
         if self.stop_when:
-            Limit.of(self.stop_when, watching.services if watching else ())
+            Limit.parse_outage(self.stop_when, watching.services if watching else ())
         rights.drills(self.allow)
         # Log in now, since that may need a terminal. pytest, which runs the drill later, has none.
         Login.of(self.context, self.kubeconfig).begin()
@@ -81,7 +81,17 @@ class Elsewhere:
         """Run a drill on this cluster, and return the run with the directory of its report."""
         require_shared([drill], self.allow)
         services = watching.services if watching else ()
-        limit = Limit.of(self.stop_when, services) if self.stop_when else None
+        limit = Limit.parse_outage(self.stop_when, services) if self.stop_when else None
+        cluster = self._attach_for(drill)
+        # Tell the runner to use its classes for shared clusters, with the limit on outages.
+        parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
+        flags = result_screen.cluster_flags("", self.context, self.kubeconfig)
+        return runner.run(
+            drill, cluster, console, slow=slow, parts=parts, watching=watching, cluster_flags=flags
+        )
+
+    def _attach_for(self, drill: Scenario) -> foreign_cluster.ForeignCluster:
+        """Connect to the cluster, and raise if the drill cannot run there."""
         login = Login.of(self.context, self.kubeconfig)
         cluster = foreign_cluster.attach(login, self.image or HELLO, self.pull_secret)
         # Raise early if the user lacks a permission, or if the cluster would block the drill.
@@ -91,14 +101,7 @@ class Elsewhere:
         if not dry_run.is_on():
             # Save how to reach this cluster, for later commands.
             foreign_cluster.remember(login, cluster.image, cluster.pull_secret)
-        cluster = replace(cluster, on_nodes=self.allow == rights.BREAK_NODES)
-        # PARTS are the runner's classes for shared clusters. Bind the outage limit to the lab
-        # class.
-        parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
-        flags = result_screen.cluster_flags("", self.context, self.kubeconfig)
-        return runner.run(
-            drill, cluster, console, slow=slow, parts=parts, watching=watching, cluster_flags=flags
-        )
+        return replace(cluster, on_nodes=self.allow == rights.BREAK_NODES)
 
 
 def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:

@@ -68,7 +68,7 @@ class RemoteLab(Lab):
     ) -> None:
         super().__init__(cluster, *args, **kwargs)
         self._foreign = cluster
-        self._limit = limit
+        self._outage_limit = limit
         self._has_explained_pull = False
         # `on_nodes` means that the user has allowed faults on nodes. `refusals` says which nodes
         # must be spared even then.
@@ -100,7 +100,7 @@ class RemoteLab(Lab):
     def apply(self, *items: dict[str, Any]) -> None:
         """Apply objects in kubedrill's namespace. They are removed at the end of the run."""
         self._ensure_namespace()
-        # Pods prefer nodes that can bear a fault, so that a drill finds one under them.
+        # Make the pods prefer nodes on which faults are allowed, so that a drill can hit a pod.
         breakable_nodes = [node.name for node in self._list_breakable_workers()]
         preferred_nodes = []
         if len(breakable_nodes) < len(self.cluster.nodes):
@@ -136,7 +136,7 @@ class RemoteLab(Lab):
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults as `Lab.fault` does, each in a form that a shared cluster can bear.
+        """Inject faults as `Lab.fault` does, each in a milder form for shared clusters.
 
         Raises:
             FaultRefused: a node is not Ready, or no other node would take pods.
@@ -146,19 +146,23 @@ class RemoteLab(Lab):
         for fault in gentle_faults:
             if isinstance(fault, OnNode):
                 self._require_dispensable(fault.subject)
-        for fault in gentle_faults:
-            # Here, "killing" a node only stops its kubelet. Say so if the user's pods run on that
-            # node.
-            if isinstance(fault, SilenceNode) and self.services.watched.on(fault.subject):
+        self._note_surviving_pods(gentle_faults)
+        # Interrupt the block if an outage exceeds the limit of `--stop-when`.
+        enforcement = (
+            self._outage_limit.enforce(self.monitor.silent_for)
+            if self._outage_limit
+            else contextlib.nullcontext()
+        )
+        with enforcement, super().fault(*gentle_faults, role=role):
+            yield
+
+    def _note_surviving_pods(self, faults: list[Fault]) -> None:
+        """Tell the user that their pods survive: here, "killing" a node only stops its kubelet."""
+        for fault in faults:
+            if isinstance(fault, SilenceNode) and self.services.watched.had_pod_on(fault.subject):
                 self.note(
                     f"only the kubelet of {fault.subject} was stopped: your pods there kept running"
                 )
-        # `kept` interrupts the block if an outage exceeds the limit of `--stop-when`.
-        outage_limit = (
-            self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
-        )
-        with outage_limit, super().fault(*gentle_faults, role=role):
-            yield
 
     def _require_dispensable(self, node: str) -> None:
         """Raise FaultRefused if the cluster cannot do without a node right now."""
@@ -255,7 +259,7 @@ class RemoteCaretaker(Caretaker):
         return settings
 
     def prepare(self, lab: Lab) -> None:
-        """Remove what a killed run left. Raise NamespaceStuck if a namespace stays Terminating."""
+        """Remove the objects of killed runs. Raise NamespaceStuck if a namespace stays."""
         # `rights.NODES` is the namespace of the privileged pods that inject faults on nodes.
         namespaces = [NAMESPACE, rights.NODES] if self._foreign.on_nodes else [NAMESPACE]
         self._clear_leftovers(lab, namespaces)

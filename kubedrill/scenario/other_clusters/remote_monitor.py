@@ -51,6 +51,7 @@ class RemoteMonitor(Monitor):
         self.cores = CpuLog(self._now)
         self._foreign = cluster
         self._api = Kube(cluster.admin_conf(), timeout=10)
+        # The last argument is a clock that returns the seconds since 1970.
         self._logs = PodLogs(
             self._list_probe_pods, self._read_log, lambda: self._started + self._now()
         )
@@ -70,13 +71,13 @@ class RemoteMonitor(Monitor):
 
         For probes in pods, the information is a few seconds old.
         """
-        if name in self.inside_names():
+        if name in self.list_pod_probe_names():
             return self._logs.silent_for(name)
         return super().silent_for(name)
 
-    def heard(self) -> list[in_pod.PodSamples]:
-        """Return what pods have sampled so far."""
-        self._logs.look()
+    def read_pod_samples(self) -> list[in_pod.PodSamples]:
+        """Return the samples of each probe pod so far."""
+        self._logs.look()  # fetches the new log lines
         return self._logs.samples(self._started, self._clock)
 
     def _list_containers(self) -> list[str]:
@@ -111,7 +112,8 @@ class RemoteMonitor(Monitor):
         If the user may not create it, return probes that do without it.
         """
         try:
-            if secret := in_pod.secret(probes):
+            secret = in_pod.secret(probes)
+            if secret:
                 self._apply([secret])
         except CommandFailed as error:
             if "(Forbidden)" not in error.output:
@@ -133,11 +135,11 @@ class RemoteMonitor(Monitor):
 
     def _fetch_pod_samples(self) -> list[str]:
         """Read and keep the pods' samples, unless that is done. Return any error as a message."""
-        if set(self.inside_names()) <= set(self._recordings):
+        if set(self.list_pod_probe_names()) <= set(self._recordings):
             return []
         self._logs.stop()
         try:
-            pod_samples = self.heard()
+            pod_samples = self.read_pod_samples()
         except KubedrillError as error:
             return [f"the samples of the pods could not be read: {error.what}"]
         self._keep_pod_samples(pod_samples, "a probe in a pod")
@@ -146,6 +148,7 @@ class RemoteMonitor(Monitor):
     def _explain_no_pod(self) -> str:
         """Return ': ' and the reason why no probe pod has delivered samples."""
         try:
+            # Consider events of any age (`since`), and give up on no unscheduled pod (`starting`).
             search = MissingPods(
                 self._api, "", (), [manifest.NAMESPACE], since=0, starting=math.inf
             )

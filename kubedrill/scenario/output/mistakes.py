@@ -15,18 +15,18 @@ from kubedrill._renamed import old_parameters
 
 
 def locate(error: BaseException) -> str:
-    """Return the file and the line at which a drill called the part of kubedrill that raised."""
-    package = Path(__file__).parents[2]
+    """Return the file and line of the drill's call into kubedrill that raised an error."""
+    kubedrill_directory = Path(__file__).parents[2]
 
-    def is_kubedrills(frame: traceback.FrameSummary) -> bool:
-        return package in Path(frame.filename).parents
+    def is_in_kubedrill(frame: traceback.FrameSummary) -> bool:
+        return kubedrill_directory in Path(frame.filename).parents
 
     stack = traceback.extract_tb(error.__traceback__)
-    frames_after_runner = itertools.dropwhile(is_kubedrills, stack)
+    frames_after_runner = itertools.dropwhile(is_in_kubedrill, stack)
     drill_frames = list(
-        itertools.takewhile(lambda frame: not is_kubedrills(frame), frames_after_runner)
+        itertools.takewhile(lambda frame: not is_in_kubedrill(frame), frames_after_runner)
     )
-    call = (drill_frames or stack)[-1]
+    call = drill_frames[-1] if drill_frames else stack[-1]
     return f"{call.filename}, line {call.lineno}"
 
 

@@ -23,21 +23,21 @@ from kubedrill.results.run import PHASES, Phase, Requirement, Step
 from kubedrill.system import live_line, wait_words
 from kubedrill.terminal.console import Detail, Passing, Waiting
 
-_STATES = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
+_LABEL_BY_STATE = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
 
 
 def describe(requirement: Requirement) -> tuple[str, Literal["say", "fail"]]:
     """Return a requirement's line for the event log, and the kind of that step."""
     details = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
-    text = f"{_STATES[requirement.state]}: {requirement.text} ({details})"
+    text = f"{_LABEL_BY_STATE[requirement.state]}: {requirement.text} ({details})"
     return text, "fail" if requirement.state == "not met" else "say"
 
 
-def labelled(requirement: Requirement) -> Detail:
+def describe_verbosely(requirement: Requirement) -> Detail:
     """Return a requirement's line for `--verbose`: its state, expectation and observation."""
     observation = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
     expectation = requirement.text if requirement.ok else f"expected: {requirement.text}"
-    return Detail(f"{_STATES[requirement.state]}: {expectation}; saw: {observation}")
+    return Detail(f"{_LABEL_BY_STATE[requirement.state]}: {expectation}; saw: {observation}")
 
 
 def describe_target(node: str, role: str) -> str:
@@ -142,7 +142,7 @@ class Narrator:
         with self._lock:
             self.steps.append(Step(self._now(), self.phase, text, kind))
         self.awaited = ""
-        self._tell(labelled(requirement))
+        self._tell(describe_verbosely(requirement))
         self._on_change()
 
     @old_parameters(what="state")

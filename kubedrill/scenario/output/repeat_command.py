@@ -2,7 +2,7 @@
 
 The report of each drill (failure test) shows this command, and runs with the same command are
 compared with each other. Reports get shared, so the value of a flag is masked completely unless the
-flag is listed in PUBLIC, or has a more selective function in MASKS.
+flag is listed in HARMLESS_FLAGS, or has a more selective function in MASKS.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from kubedrill.terminal.command_line import CommandLine
 
 _TASKS = ("scenario", "measure", "rehearse")
 # Flags that only choose the drills or the output. They do not change a run, and are omitted.
-LEFT_OUT = ("drill", "all", "list", "keep", "verbose", "json", "show_commands", "out")
+OMITTED_FLAGS = ("drill", "all", "list", "keep", "verbose", "json", "show_commands", "out")
 # Flags whose values are names, numbers or paths. Only URLs in them are shortened.
-PUBLIC = (
+HARMLESS_FLAGS = (
     # The cluster.
     "name",
     "context",
@@ -64,7 +64,7 @@ PUBLIC = (
 )
 
 
-def stamp(run: Run, directory: Path) -> Run:
+def add_to_run(run: Run, directory: Path) -> Run:
     """Return a copy of a run with its repeat command, and with that command's previous run.
 
     `directory` is the run's own directory.
@@ -86,7 +86,7 @@ def describe(line: CommandLine, drill: str) -> str:
     if line.task == "scenario":
         words.append(drill)
     for name, value in line.flags.items():
-        if name not in LEFT_OUT:
+        if name not in OMITTED_FLAGS:
             words += _list_words(name, value)
     return shlex.join(words)
 
@@ -98,7 +98,7 @@ def _list_words(name: str, value: object) -> Iterator[str]:
         yield flag
         return
     # A flag that nobody has declared harmless is masked.
-    mask = _mask_urls if name in PUBLIC else MASKS.get(name, _mask_all)
+    mask = _mask_urls if name in HARMLESS_FLAGS else MASKS.get(name, _mask_all)
     values = value if isinstance(value, Sequence) and not isinstance(value, str) else [value]
     for single_value in values:
         yield flag

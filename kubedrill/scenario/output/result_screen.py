@@ -17,7 +17,7 @@ from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
 # The file in a run's directory with every line that `--verbose` prints.
-LOG = "log.txt"
+LOG_FILE = "log.txt"
 _COLUMNS = (
     "probe",
     "samples",
@@ -40,7 +40,7 @@ def show(run: Run, directory: Path, console: Console) -> None:
     """Print the result of a run, whose files are in `directory`."""
     summary = compose.summarize(run, stored.read(run, directory))
     rows = [_build_verbose_row(run, figures) for figures in run.figures]
-    with console.keeping_log(directory / LOG):
+    with console.keeping_log(directory / LOG_FILE):
         if rows:
             for row in [_COLUMNS, *rows]:
                 console.log("\t".join(row))

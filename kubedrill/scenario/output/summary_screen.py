@@ -44,12 +44,12 @@ def show_verdict(summary: RunSummary, page: Path, console: Console) -> None:
     lines = [f"note: {note}" for note in summary.notes]
     lines.append(summary.headline)
     lines += [line if line.startswith(" ") else f"  {line}" for line in summary.details]
-    lines += _label("cause:", summary.causes)
-    lines += _label("next:", [_describe_step(step) for step in summary.next_steps])
-    lines += _label("repeat:", [summary.command] if summary.command else [])
+    lines += _add_label("cause:", summary.causes)
+    lines += _add_label("next:", [_describe_step(step) for step in summary.next_steps])
+    lines += _add_label("repeat:", [summary.command] if summary.command else [])
     if summary.earlier and not summary.has_earlier_figures:
-        lines += _label("before:", [f"{summary.earlier.verdict}, {summary.earlier.started}"])
-    lines += _label("run:", [summary.origin])
+        lines += _add_label("before:", [f"{summary.earlier.verdict}, {summary.earlier.started}"])
+    lines += _add_label("run:", [summary.origin])
     for line in lines:
         console.line(printable(line))
     console.line(f"report: {page}")
@@ -65,9 +65,15 @@ def lay_out_limits(summary: RunSummary) -> list[str]:
     headings = ["measured", "allowed"]
     if summary.earlier and summary.has_earlier_figures:
         headings.append(f"before ({summary.earlier.verdict})")
-    mark_width = max(len(row.mark) for row in summary.rows)
+    table = _build_table(summary, headings)
+    if others_met:
+        _mention_others_met(table, len(summary.groups[-1].rows), others_met)
+    return _align(table)
 
-    # `table` is a list of lines, each a list of cells. A title on its own is a line with one cell.
+
+def _build_table(summary: RunSummary, headings: Sequence[str]) -> list[Sequence[str]]:
+    """Return the cells of each line of the table. A title on its own is a line with one cell."""
+    mark_width = max(len(row.mark) for row in summary.rows)
     first_title = summary.groups[0].title
     title_fits_beside_headings = width_of(first_title) <= _MAX_INLINE_TITLE_WIDTH
     table: list[Sequence[str]] = [[first_title if title_fits_beside_headings else "", *headings]]
@@ -79,12 +85,10 @@ def lay_out_limits(summary: RunSummary) -> list[str]:
             # Drop the previous run's value if there is no column for it.
             figures = [row.measured, row.allowed, row.before][: len(headings)]
             table.append([name, *figures] if any(figures) else [name])
-    if others_met:
-        _add_count(table, len(summary.groups[-1].rows), others_met)
-    return _align(table)
+    return table
 
 
-def _add_count(table: list[Sequence[str]], row_count: int, others_met: str) -> None:
+def _mention_others_met(table: list[Sequence[str]], row_count: int, others_met: str) -> None:
     """Append the text `others_met` to the last group's title, or else add it as a new line.
 
     `row_count` is the number of rows in the last group.
@@ -114,7 +118,7 @@ def _describe_step(step: NextStep) -> str:
     return f"{step.command}  # {step.advice}" if step.command else step.advice
 
 
-def _label(label: str, texts: Sequence[str]) -> list[str]:
+def _add_label(label: str, texts: Sequence[str]) -> list[str]:
     """Return indented lines, with a label in front of the first."""
     lines = []
     for index, text in enumerate(texts):

@@ -116,7 +116,8 @@ class NodeWatch:
         # The quickest poll shows the real cost. Slower ones, such as the first, have waited for a
         # core.
         cost = self._quickest_poll if len(self._node_looks) >= _POLLS_FOR_COST else 0
-        return wanted * max(1, self._node_count * cost / _SHARE_OF_CORE)
+        stretch_factor = max(1, self._node_count * cost / _SHARE_OF_CORE)
+        return wanted * stretch_factor
 
     def _longest_pause(self) -> float:
         """Return the longest gap between two polls that still counts as continuous observation."""

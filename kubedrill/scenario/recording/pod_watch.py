@@ -21,7 +21,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.results.run import Window
 
 # The duration of each watch request.
-SECONDS = 5
+REQUEST_SECONDS = 5
 # Seconds to pause after a failed request.
 _RETRY_PAUSE = 0.5
 
@@ -53,6 +53,17 @@ class SeenPod:
     gone: float = math.inf
     ends: dict[str, Termination] = field(default_factory=dict)
 
+    def record_readiness(self, is_serving: bool, now: float) -> None:
+        """Open or close a period in `ready` if the pod has begun or ceased to serve."""
+        was_serving = False
+        if self.ready:
+            ready_since, ready_until = self.ready[-1]
+            was_serving = ready_until == math.inf
+            if was_serving and not is_serving:
+                self.ready[-1] = (ready_since, now)
+        if is_serving and not was_serving:
+            self.ready.append((now, math.inf))
+
     def list_ready_times(self, now: float) -> tuple[Window, ...]:
         """Return the times until now in which the pod was ready, and not deleted."""
         return tuple((start, min(end, now)) for start, end in self.ready)
@@ -70,7 +81,7 @@ class PodWatch:
     """
 
     def __init__(self) -> None:
-        self._seen: dict[str, SeenPod] = {}
+        self._pods_by_uid: dict[str, SeenPod] = {}
         self._lock = threading.Lock()
         self._unwatched: list[Window] = []
         self._interruptions: list[Window] = []
@@ -90,9 +101,11 @@ class PodWatch:
                 '', it first yields all existing pods, followed by a BOOKMARK.
         """
         arguments = (read_changes, now, stop)
-        threading.Thread(target=self._follow, args=arguments, name="pods", daemon=True).start()
+        threading.Thread(
+            target=self._process_events, args=arguments, name="pods", daemon=True
+        ).start()
 
-    def take(self, change: Object, now: float) -> None:
+    def process_event(self, change: Object, now: float) -> None:
         """Process one watch event, received at the time `now`."""
         # The version has expired, so the next request has to list all pods again.
         if change["type"] == "ERROR":
@@ -111,7 +124,7 @@ class PodWatch:
     def list_seen(self) -> list[SeenPod]:
         """Return all pods that were seen so far."""
         with self._lock:
-            return list(self._seen.values())
+            return list(self._pods_by_uid.values())
 
     def list_stopping(self) -> set[str]:
         """Return the UIDs of the pods that are deleted, and have not ended yet."""
@@ -131,7 +144,7 @@ class PodWatch:
         """Return the times whose changes are lost, or came late because the API did not respond."""
         return windows.unite([*self.list_unwatched(now), *self._interruptions])
 
-    def _follow(
+    def _process_events(
         self,
         read_changes: Callable[[str], Iterable[Object]],
         now: Callable[[], float],
@@ -147,35 +160,28 @@ class PodWatch:
                 try:
                     for change in read_changes(self.version):
                         last_contact = now()
-                        self.take(change, last_contact)
+                        self.process_event(change, last_contact)
                     last_contact = now()
                 except ApiUnavailable as error:
                     # An API server that has just started forbids everything for a moment.
-                    stop.wait(SECONDS if isinstance(error, ApiForbidden) else _RETRY_PAUSE)
+                    stop.wait(REQUEST_SECONDS if isinstance(error, ApiForbidden) else _RETRY_PAUSE)
                     self._interruptions.append((last_contact, now()))
                     last_contact = now()
         finally:
             if not stop.is_set():  # this thread has crashed
-                self.take({"type": "ERROR"}, now())
+                self.process_event({"type": "ERROR"}, now())
 
     def _record_pod(self, pod: Object, now: float, *, is_gone: bool) -> None:
         """Update the history of a pod from its newest state."""
         with self._lock:
-            seen_pod = self._seen.setdefault(pod["metadata"]["uid"], SeenPod(pod))
+            seen_pod = self._pods_by_uid.setdefault(pod["metadata"]["uid"], SeenPod(pod))
             seen_pod.pod = pod
             if seen_pod.deleted is None and (is_deleting(pod) or is_gone):
                 seen_pod.deleted = now
             has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
             if is_gone or (has_ended and seen_pod.deleted is not None):
                 seen_pod.gone = min(seen_pod.gone, now)
-            is_serving = objects.is_ready(pod) and seen_pod.deleted is None
-            # The last period of readiness is still open if it ends at infinity.
-            was_serving = bool(seen_pod.ready) and seen_pod.ready[-1][1] == math.inf
-            if is_serving and not was_serving:
-                seen_pod.ready.append((now, math.inf))
-            elif was_serving and not is_serving:
-                ready_since, _ = seen_pod.ready[-1]
-                seen_pod.ready[-1] = (ready_since, now)
+            seen_pod.record_readiness(objects.is_ready(pod) and seen_pod.deleted is None, now)
             for end in _list_terminations(pod, now):
                 seen_pod.ends.setdefault(end.status.get("containerID") or end.container, end)
 

@@ -87,7 +87,7 @@ class HistoryRecorder:
             self._node_watches[node.name].start()
         self._watch_services()
 
-    def share(self, watch: PodWatch) -> None:
+    def reuse_pod_watch(self, watch: PodWatch) -> None:
         """Reuse the caller's watch of the user's pods. Call this before `start`."""
         self._pod_watches.append(watch)
 
@@ -99,7 +99,7 @@ class HistoryRecorder:
             watch.stop()
 
     @contextlib.contextmanager
-    def changing(self, nodes: Collection[str]) -> Iterator[None]:
+    def polling_often(self, nodes: Collection[str]) -> Iterator[None]:
         """Poll some nodes more often while a block breaks or repairs them."""
         watches = [watch for name, watch in self._node_watches.items() if name in nodes]
         if self._stop.is_set():
@@ -116,7 +116,7 @@ class HistoryRecorder:
         """Use a witness's exact downtimes of a node and its etcd, instead of the polled ones."""
         self._witnessed[node] = (down, etcd_down)
 
-    def shorten(self, node: str) -> str:
+    def shorten_node_name(self, node: str) -> str:
         """Return a node's name without the cluster's prefix, as the history uses it."""
         return node.removeprefix(f"{self._cluster.spec.name}-")
 
@@ -128,9 +128,9 @@ class HistoryRecorder:
         members = {}
         for node in self._cluster.nodes:
             node_states, etcd_states = self._read_states(node.name, until)
-            nodes[self.shorten(node.name)] = node_states
+            nodes[self.shorten_node_name(node.name)] = node_states
             if node.name in etcd_nodes:
-                members[self.shorten(node.name)] = etcd_states
+                members[self.shorten_node_name(node.name)] = etcd_states
         unknown_periods = []
         for watch in self._pod_watches:
             unknown_periods += watch.list_unknown(until)
@@ -156,14 +156,15 @@ class HistoryRecorder:
             node_states = timelines.from_windows(up=whole_run, down=node_down, until=until)
             etcd_states = timelines.from_windows(up=whole_run, down=etcd_down, until=until)
             return node_states, etcd_states
-        if watch := self._node_watches.get(node):
+        watch = self._node_watches.get(node)
+        if watch:
             return watch.read_node(until), watch.read_etcd(until)
         unknown_states = timelines.from_windows(up=(), down=(), until=until)
         return unknown_states, unknown_states
 
     def _watch_services(self) -> None:
         services = self.services
-        # A watch from `share` covers the user's pods, so only the drill's own pods need a new one.
+        # A reused watch covers the user's pods, so only the drill's own pods need a new one.
         if self._pod_watches:
             services = [service for service in services if service.namespace == namespaces.DRILLS]
         if not services:
@@ -176,21 +177,26 @@ class HistoryRecorder:
             queries.add((f"/api/v1/namespaces/{service.namespace}/pods", labels))
         for path, labels in queries:
             watch = PodWatch()
-            read_changes = partial(api.changes, path, "", seconds=pod_watch.SECONDS, labels=labels)
+            read_changes = partial(
+                api.changes, path, "", seconds=pod_watch.REQUEST_SECONDS, labels=labels
+            )
             watch.follow(read_changes, self._now, self._stop)
             self._pod_watches.append(watch)
 
     def _list_pods(self, until: float) -> tuple[ObservedPod, ...]:
         """Return the recorded pods that are behind the Service of at least one probe."""
         pods = {}
-        for seen_pod in chain.from_iterable(watch.list_seen() for watch in self._pod_watches):
+        seen_pods = []
+        for watch in self._pod_watches:
+            seen_pods += watch.list_seen()
+        for seen_pod in seen_pods:
             probes = tuple(
                 service.probe for service in self.services if service.selects(seen_pod.pod)
             )
             if probes:
                 pods[seen_pod.pod["metadata"]["uid"]] = ObservedPod(
                     name=named(seen_pod.pod),
-                    node=self.shorten(seen_pod.pod["spec"].get("nodeName", "")),
+                    node=self.shorten_node_name(seen_pod.pod["spec"].get("nodeName", "")),
                     probes=probes,
                     ready=seen_pod.list_ready_times(until),
                     stopping=seen_pod.find_stopping_time(until),

@@ -9,6 +9,7 @@ for a drill that does not: it stops the drill just before the fault.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kubedrill.faults.errors import FaultRefused
@@ -19,21 +20,22 @@ if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
 
 
-def guarded(drill: Scenario) -> Scenario:
-    """Return a copy of a drill that refuses such faults. Use it if no cluster was named."""
+def with_consent_check(drill: Scenario) -> Scenario:
+    """Return a copy of a drill that refuses destructive faults. Use it if no cluster was named."""
 
     def body(lab: Lab) -> object:
-        def require(change: Fault | ClusterUndo) -> None:
-            name = lab.cluster.spec.name
-            # Clusters that the pool has created just for drills need no consent.
-            if getattr(change, "needs_consent", False) and not pool.is_for_drills(name):
-                raise FaultRefused(
-                    f"the drill would {change}, and you have not named the cluster {name}",
-                    todo=[f"allow it: --name {name}", "or use a new cluster: --fresh"],
-                )
-
         # `lab`, the drill's handle on the cluster, calls this hook before each fault.
-        lab.rollbacks.require_consent = require
+        lab.rollbacks.require_consent = partial(_refuse_if_destructive, lab)
         return drill.body(lab)
 
     return replace(drill, body=body)
+
+
+def _refuse_if_destructive(lab: Lab, change: Fault | ClusterUndo) -> None:
+    name = lab.cluster.spec.name
+    # Clusters that were created just for drills need no consent.
+    if getattr(change, "needs_consent", False) and not pool.is_for_drills(name):
+        raise FaultRefused(
+            f"the drill would {change}, and you have not named the cluster {name}",
+            todo=[f"allow it: --name {name}", "or use a new cluster: --fresh"],
+        )

@@ -24,7 +24,7 @@ from kubedrill.system import redaction
 _PROBE_ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
 
 
-def without(
+def remove_from_events(
     events: Sequence[ClusterEvent], services: Sequence[OwnService]
 ) -> tuple[ClusterEvent, ...]:
     """Return events without the secrets of these services.
@@ -44,6 +44,7 @@ def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
     """
     # Delete the probe pods' logs entirely. They quote the URL of each failed request, and may be
     # from an earlier run, whose secrets are unknown.
+    # A pod's log directory is named NAMESPACE_POD_UID, and the pod's name may have a suffix.
     for logs in list(directory.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
         shutil.rmtree(logs)
     secrets = _collect_secrets(services)

@@ -63,12 +63,12 @@ class _Rollback(NamedTuple):
     Args:
         source: 'snapshot' or 'checkpoint'.
         saved: the inventory when the state was saved.
-        last: the inventory just before the restore.
+        before_restore: the inventory just before the restore.
     """
 
     source: str
     saved: ClusterObjects | None
-    last: ClusterObjects | None
+    before_restore: ClusterObjects | None
 
 
 class Rollbacks:
@@ -97,7 +97,7 @@ class Rollbacks:
             self._rollbacks.append(_Rollback(_SNAPSHOT, self._at_snapshot, self._take_inventory()))
 
     @contextlib.contextmanager
-    def watching(self, undo: ClusterUndo) -> Iterator[None]:
+    def recording_losses(self, undo: ClusterUndo) -> Iterator[None]:
         """Record the user's objects around a block, if its undo restores a checkpoint."""
         # `PutBack` is the undo that restores a checkpoint.
         if not isinstance(undo, PutBack):
@@ -109,21 +109,21 @@ class Rollbacks:
         finally:
             self._rollbacks.append(_Rollback(_CHECKPOINT, saved, self._take_inventory()))
 
-    def describe(self) -> list[str]:
+    def describe_losses(self) -> list[str]:
         """Return a note for each kind of loss. Call this once all faults are undone."""
         notes = []
         current = self._take_inventory() if self._rollbacks else None
-        for source, saved, last in self._rollbacks:
-            if saved is None or last is None:
+        for source, saved, before_restore in self._rollbacks:
+            if saved is None or before_restore is None:
                 notes.append(f"changes after the {source} are lost; the API did not tell which")
                 continue
-            lost = inventory.list_lost(saved, last, current)
+            lost = inventory.list_lost(saved, before_restore, current)
             notes += self._describe_objects(source, lost)
             # After an etcd restore, volumes may not match their claims. A checkpoint restores the
             # disks, too.
             if source == _SNAPSHOT:
-                notes += self._describe_claims(lost, saved, last)
-            unread = ", ".join(sorted(saved.unread | last.unread))
+                notes += self._describe_claims(lost, saved, before_restore)
+            unread = ", ".join(sorted(saved.unread | before_restore.unread))
             if unread:
                 notes.append(f"changes after the {source} are lost, and not listed for: {unread}")
             summary = "no loss of yours was found" if not lost else "losses of yours were found"
@@ -139,7 +139,7 @@ class Rollbacks:
     def _describe_objects(self, source: str, lost: Mapping[Identity, Change]) -> Iterator[str]:
         """Yield a short note for each kind of lost change, and add the full list to the report."""
         for change, outcome in _OUTCOMES.items():
-            names = [str(identity) for identity in lost if lost[identity] == change]
+            names = [str(identity) for identity, kind in lost.items() if kind == change]
             if not names:
                 continue
             title = f"{change} after the {source}, and now {outcome}"
@@ -150,7 +150,7 @@ class Rollbacks:
             yield f"{title}: {', '.join(names)}"
 
     def _describe_claims(
-        self, lost: Mapping[Identity, Change], saved: ClusterObjects, last: ClusterObjects
+        self, lost: Mapping[Identity, Change], saved: ClusterObjects, before_restore: ClusterObjects
     ) -> list[str]:
         """Return notes on the PersistentVolumeClaims among the lost changes."""
         claims = [identity for identity in lost if identity.kind == CLAIM]
@@ -162,7 +162,7 @@ class Rollbacks:
             return [f"volumes may no longer match their claims, and were not read: {error.what}"]
         notes: list[str] = []
         for claim in claims:
-            notes += _describe_claim(claim, saved, last, directories)
+            notes += _describe_claim(claim, saved, before_restore, directories)
         return notes
 
     def _list_directories(self) -> list[str]:
@@ -175,14 +175,17 @@ class Rollbacks:
 
 
 def _describe_claim(
-    claim: Identity, saved: ClusterObjects, last: ClusterObjects, directories: Sequence[str]
+    claim: Identity,
+    saved: ClusterObjects,
+    before_restore: ClusterObjects,
+    directories: Sequence[str],
 ) -> Iterator[str]:
     """Yield notes on a PersistentVolumeClaim that no longer matches its data.
 
     A directory's name has the uid of its claim.
     """
     restored_claim = saved.objects.get(claim)
-    lost_claim = last.objects.get(claim)
+    lost_claim = before_restore.objects.get(claim)
     # It is the same claim before and after the restore, so its data is still in place.
     if restored_claim and lost_claim and restored_claim.uid == lost_claim.uid:
         return
@@ -196,7 +199,7 @@ def _describe_claim(
         return
     has_files = any(restored_claim.uid in directory for directory in directories)
     is_emptied = is_below(volume.path, storage.FOLDER) and not has_files
-    if is_emptied or restored_claim.uid not in last.volumes:
+    if is_emptied or restored_claim.uid not in before_restore.volumes:
         yield f"the {claim} is Bound again, but its data was deleted"
     else:
         yield f"the {claim} is Bound again, but its data may have been deleted"

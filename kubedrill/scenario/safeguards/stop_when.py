@@ -2,7 +2,7 @@
 
 During a drill (a failure test), probes send streams of test requests. Two flags set a `Limit` on a
 probe. `--within "shop/cart 5s"` is judged after the run. `--stop-when "service 10s"` protects a
-cluster that others use: `Limit.kept` ends the fault as soon as the limit is exceeded.
+cluster that others use: `Limit.enforce` ends the fault as soon as the limit is exceeded.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import re
 import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from types import FrameType
 
 from kubedrill._renamed import OldName, old_parameters
@@ -35,6 +35,12 @@ PROBES = {
     "dns": "pod-dns",
 }
 _POLL_INTERVAL = 0.2
+# The forms of a limit other than an outage, such as 'p99 200ms', 'recovery 10s' and '1%'. Each
+# captures the value.
+_LATENCY_LIMIT = re.compile(r"(?i)\s*p99[\s=<:]*(.*)")
+_RECOVERY_LIMIT = re.compile(r"(?i)\s*recovery[\s=<:]*([0-9].*)")
+_PERCENT_LIMIT = re.compile(r"\s*([0-9]{1,2}(?:\.[0-9]+)?)\s*%")
+_RESEMBLES_SUCH_A_LIMIT = re.compile(r"(?i)%|^\s*p[0-9]|recover")
 
 
 @old_parameters(lane="probe_name")
@@ -52,21 +58,19 @@ class Limit:
     kind: str = ""
 
     @classmethod
-    def within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
+    def parse_within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
         """Parse a value of `--within`.
 
         It is a name, followed by an outage ('5s'), '1%', 'p99 200ms' or 'recovery 10s'.
         """
         name, _, rest = text.strip().partition(" ")
-        if latency := re.fullmatch(r"(?i)\s*p99[\s=<:]*(.*)", rest):
-            return replace(cls.of(f"{name} {latency[1]}", services), kind=LATENCY)
-        if recovery := re.fullmatch(r"(?i)\s*recovery[\s=<:]*([0-9].*)", rest):
-            return replace(cls.of(f"{name} {recovery[1]}", services), kind=RECOVERY_TIME)
-        if share := re.fullmatch(r"\s*([0-9]{1,2}(?:\.[0-9]+)?)\s*%", rest):
-            # The '0s' is a dummy: `of` is called only to resolve the name.
-            return replace(cls.of(f"{name} 0s", services), seconds=float(share[1]), kind=FAILURES)
-        # It looks like one of the forms above, but is malformed.
-        if "%" in rest or re.search(r"(?i)^\s*p[0-9]|recover", rest):
+        if latency := _LATENCY_LIMIT.fullmatch(rest):
+            return cls(_find_probe(name, services), duration(latency[1].strip()), LATENCY)
+        if recovery := _RECOVERY_LIMIT.fullmatch(rest):
+            return cls(_find_probe(name, services), duration(recovery[1].strip()), RECOVERY_TIME)
+        if percent := _PERCENT_LIMIT.fullmatch(rest):
+            return cls(_find_probe(name, services), float(percent[1]), FAILURES)
+        if _RESEMBLES_SUCH_A_LIMIT.search(rest):
             raise InvalidSpec(
                 f"'{rest.strip()}' is not a limit",
                 todo=[
@@ -74,41 +78,20 @@ class Limit:
                     "or p99 200ms"
                 ],
             )
-        return cls.of(text, services)
+        return cls.parse_outage(text, services)
 
     @classmethod
-    def of(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
+    def parse_outage(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
         """Return the limit in a text such as 'service 10s' or 'shop/cart 5s'.
 
         Args:
             services: the user's own services that the run samples, which the text may name.
         """
         name, _, seconds = text.strip().partition(" ")
-        # Prefer a service that is written exactly as in its flag. Otherwise accept a short name.
-        matches = [service for service in services if service.text == name]
-        if not matches:
-            matches = [service for service in services if service.is_called(name)]
-        service_probes = [service.probe_name for service in matches]
-        if len(service_probes) > 1:
-            raise InvalidSpec(
-                f"'{shorten_url(name)}' may mean several services",
-                todo=["write it as in --service or --url"],
-            )
-        if not service_probes and name not in PROBES:
-            probe_names = [*PROBES, *(service.name for service in services)]
-            raise InvalidSpec(
-                f"there is no probe '{shorten_url(name)}'{nearest(shorten_url(name), probe_names)}",
-                evidence=[f"probes: {', '.join(probe_names)}"],
-                todo=[
-                    "begin the limit with one of these",
-                    "to sample a service of yours: --service shop/cart:8080/ready",
-                ],
-            )
-        probe = service_probes[0] if service_probes else PROBES[name]
-        return cls(probe, duration(seconds.strip()))
+        return cls(_find_probe(name, services), duration(seconds.strip()))
 
     @contextlib.contextmanager
-    def kept(self, silent_for: Callable[[str], float]) -> Iterator[None]:
+    def enforce(self, silent_for: Callable[[str], float]) -> Iterator[None]:
         """Enforce the limit during a block: interrupt the block if the outage gets too long.
 
         A background thread polls the probe, and sends SIGINT to the main thread, so the block must
@@ -134,7 +117,7 @@ class Limit:
 
         watcher = threading.Thread(target=watch_probe, name="stop-when", daemon=True)
 
-        def interrupt(number: int, frame: FrameType | None) -> None:
+        def handle_sigint(number: int, frame: FrameType | None) -> None:
             # The watcher's signal only raises KeyboardInterrupt. A real Ctrl-C also ends the
             # program.
             if limit_exceeded.is_set():
@@ -144,7 +127,7 @@ class Limit:
 
         # Always install a handler: a process that a script has started in the background ignores
         # SIGINT.
-        old_handler = signal.signal(signal.SIGINT, interrupt)
+        old_handler = signal.signal(signal.SIGINT, handle_sigint)
         watcher.start()
         try:
             try:
@@ -153,15 +136,10 @@ class Limit:
                 block_ended.set()
                 watcher.join()
         except HealFailed as error:
+            # The fault's undo has failed. `during` is the exception that had ended the block.
             if not limit_exceeded.is_set() or not isinstance(error.during, KeyboardInterrupt):
                 raise
-            # The fault's undo failed after the watcher's interrupt. Name the limit as the cause,
-            # and drop the last line of evidence, which mentions a Ctrl-C: a real one would end all
-            # drills.
-            evidence = error.evidence[:-1]
-            raise HealFailed(
-                error.what, evidence=evidence, during=self._build_error(), late=error.late
-            ) from error
+            raise self._blame_limit(error) from error
         except KeyboardInterrupt:
             if limit_exceeded.is_set():
                 raise self._build_error() from None
@@ -169,11 +147,46 @@ class Limit:
         finally:
             signal.signal(signal.SIGINT, signal.SIG_DFL if old_handler is None else old_handler)
 
+    def _blame_limit(self, error: HealFailed) -> HealFailed:
+        """Return the error of a failed undo, with the limit as its cause instead of a Ctrl-C."""
+        # The last line of evidence mentions a Ctrl-C, and a real one would end all drills.
+        evidence = error.evidence[:-1]
+        return HealFailed(
+            error.what, evidence=evidence, during=self._build_error(), late=error.late
+        )
+
     def _build_error(self) -> Unmet:
         return Unmet(f"stopped: no response on {self.probe_name} for more than {self.seconds:g} s")
 
-    # Name of earlier releases.
+    # Names of earlier releases.
+    kept = OldName("enforce")
+    of = OldName("parse_outage")
     lane = OldName("probe_name")
+
+
+def _find_probe(name: str, services: Sequence[OwnService]) -> str:
+    """Return the probe that the user means by a name: a service's, or a built-in one."""
+    # Prefer a service that is written exactly as in its flag. Otherwise accept a short name.
+    matches = [service for service in services if service.text == name]
+    if not matches:
+        matches = [service for service in services if service.is_called(name)]
+    service_probes = [service.probe_name for service in matches]
+    if len(service_probes) > 1:
+        raise InvalidSpec(
+            f"'{shorten_url(name)}' may mean several services",
+            todo=["write it as in --service or --url"],
+        )
+    if not service_probes and name not in PROBES:
+        probe_names = [*PROBES, *(service.name for service in services)]
+        raise InvalidSpec(
+            f"there is no probe '{shorten_url(name)}'{nearest(shorten_url(name), probe_names)}",
+            evidence=[f"probes: {', '.join(probe_names)}"],
+            todo=[
+                "begin the limit with one of these",
+                "to sample a service of yours: --service shop/cart:8080/ready",
+            ],
+        )
+    return service_probes[0] if service_probes else PROBES[name]
 
 
 # Name of earlier releases.

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.judge import requirements
+from kubedrill.judge.load import Excuse
 from kubedrill.probes.api_from_pod import PING_AFTER, PING_TIMEOUT, PINGING, PLAIN, READS
 from kubedrill.results.run import Requirement, Sample
 from kubedrill.scenario.lab import Lab, names
@@ -52,20 +53,21 @@ class ControllerProbes:
         required_probes = [PINGING] if lab.spans else [READS, PINGING, PLAIN]
 
         def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
-            if _is_old_probe(samples):
+            if _is_binary_too_old(samples):
                 return True, "this probe has no watches"
             for probe in required_probes:
                 works, detail = _check_newest_sample(samples, probe)
                 # The detail of a watch's sample lists the API servers to which it is connected.
-                if not works or (probe != READS and detail.split() != lab.monitor.api_servers):
+                lacks_a_server = probe != READS and detail.split() != lab.monitor.api_servers
+                if not works or lacks_a_server:
                     return False, f"{probe}: {detail}"
             return True, "all are open"
 
         with lab.folded(""):
             newest_samples = lab.assume(
-                "a pod watches each API server", lab.monitor.newest_in_pod, are_open
+                "a pod watches each API server", lab.monitor.read_newest_pod_samples, are_open
             )
-        if _is_old_probe(newest_samples):
+        if _is_binary_too_old(newest_samples):
             lab.monitor.api_servers = []
             lab.note("the API was not measured from pods: an older kubedrill created this cluster")
 
@@ -74,7 +76,7 @@ class ControllerProbes:
         if self._lab.monitor.api_servers:
             self._lab.expect(
                 "a pod's watches with pings report changes again",
-                self._lab.monitor.newest_in_pod,
+                self._lab.monitor.read_newest_pod_samples,
                 lambda samples: _check_newest_sample(samples, PINGING),
                 within=self.NOTICED + 30,
                 predicted=predicted,
@@ -112,11 +114,14 @@ class ControllerProbes:
         requirement = Requirement("no worker becomes NotReady", measured, not unsteady_workers)
         # If the host was overloaded after a fault, that is an excuse: a slow API delays heartbeats.
         if unsteady_workers:
-            lab = self._lab
-            excuses = [lab.excuse([(start, lab.now())]) for start, _ in lab.windows()]
-            first_excuse = next(filter(None, excuses), None)
-            requirement = requirements.with_excuse(requirement, first_excuse)
+            requirement = requirements.with_excuse(requirement, self._find_overload_after_fault())
         self._lab.add_requirement(requirement)
+
+    def _find_overload_after_fault(self) -> Excuse | None:
+        """Return the first overload of the host between the start of any fault and now."""
+        lab = self._lab
+        excuses = [lab.excuse([(start, lab.now())]) for start, _ in lab.windows()]
+        return next(filter(None, excuses), None)
 
     def explain(self, cause: str) -> None:
         """Note why pods saw another outage than clients outside, if pods have used the API.
@@ -158,6 +163,6 @@ def _check_newest_sample(samples: dict[str, Sequence[Sample]], probe: str) -> Ch
     return newest.outcome == "ok", newest.detail
 
 
-def _is_old_probe(samples: dict[str, Sequence[Sample]]) -> bool:
+def _is_binary_too_old(samples: dict[str, Sequence[Sample]]) -> bool:
     """Return whether the pod's binary is too old to use the API. It takes some samples to tell."""
     return len(samples.get("pod-dns", ())) >= _ENOUGH_DNS_SAMPLES and READS not in samples

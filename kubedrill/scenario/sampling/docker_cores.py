@@ -3,9 +3,6 @@
 A drill (a failure test) logs the CPU load, since an overloaded machine can cause outages for which
 the cluster is not to blame. Usually that machine is this host. If Docker runs remotely or in a VM,
 the load is read from there, through the proxy container that kubedrill runs next to the nodes.
-
-`spec.kind.shares_kernel` means that the nodes are containers. `cluster.shares_kernel` means that
-they also run on this host's kernel.
 """
 
 from __future__ import annotations
@@ -27,23 +24,25 @@ from kubedrill.providers.docker.docker_client import Docker
 _TIMEOUT = 2.0
 
 
-def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
+def create_cpu_log(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
     """Return a CPU log for the machine that runs the nodes. `now` is the clock of the run."""
-    # Local containers: also measure the load from programs outside of containers.
-    if cluster.shares_kernel:
+    are_local_containers = cluster.shares_kernel
+    if are_local_containers:
+        # Also measure the load from programs outside of containers.
         return CpuLog(now, others.reader())
     # VMs run outside of containers themselves, so their load cannot be told from other programs'.
-    if not cluster.spec.kind.shares_kernel:
+    are_containers = cluster.spec.kind.shares_kernel
+    if not are_containers:
         return CpuLog(now)
     # Containers on another machine. Its /proc/stat has one line for each core.
     core_lines = re.findall(r"^cpu\d", _fetch_proc_stat(cluster.proxy), re.M)
     return CpuLog(now, functools.partial(_read_cpu_time, cluster.proxy), len(core_lines))
 
 
-def machine_of(cluster: Cluster) -> str:
+def describe_machine(cluster: Cluster) -> str:
     """Describe the host that a cluster's nodes run on, or this one if it is unknown."""
-    is_docker_remote = cluster.spec.kind.shares_kernel and not cluster.shares_kernel
-    if is_docker_remote:
+    are_containers = cluster.spec.kind.shares_kernel
+    if are_containers and not cluster.shares_kernel:  # Docker runs remotely, or in a VM
         return surroundings.read_docker_host(Docker(), cluster.spec).words()
     return facts.machine()
 
@@ -64,3 +63,8 @@ def _fetch_proc_stat(proxy: str) -> str:
             return response.read().decode() if response.status == http.client.OK else ""
     except (OSError, http.client.HTTPException):
         return ""
+
+
+# Names of earlier releases.
+log_of = create_cpu_log
+machine_of = describe_machine

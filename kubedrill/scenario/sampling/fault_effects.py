@@ -1,9 +1,8 @@
 """Work out from a fault's type which nodes and which of the user's Services it affects.
 
 A drill (a failure test) uses this to poll the affected nodes more often, to warn before a fault
-takes all pods of a Service, and to report whether a Service was put to the test at all. `Watched`
-tracks the user's Services that the run measures. This module knows only what a fault is meant to
-do; the package `recording` observes what was really down.
+takes all pods of a Service, and to report whether a Service was put to the test at all. This module
+knows only what a fault is meant to do; the package `recording` observes what was really down.
 """
 
 from __future__ import annotations
@@ -29,19 +28,20 @@ from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.node.vms import KernelPanic, PowerCut
 from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.faults.service_down import ServiceDown
-from kubedrill.scenario.user_services.watched import Watched
+from kubedrill.scenario.user_services.watched import WatchedServices
 
-# Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
+# Faults that stop all pods of their nodes.
 _STOPS_NODE = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPanic | StopDocker
+# Faults that let the pods run, but drop or delay their packets.
 _CUTS_NETWORK = Partition | PacketLoss | DropForward | SlowNetwork
 
 
-def list_stopped(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
+def list_stopped_nodes(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
     """Return the nodes that faults may stop, or whose member of etcd they may stop."""
     return _list_nodes(faults, _STOPS_NODE | RemoveStaticPod, cluster)
 
 
-def list_emptied(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
+def list_emptied_nodes(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
     """Return the nodes whose pods faults stop or evict."""
     # A drain with `only` evicts just some pods, so it does not empty its node.
     whole_nodes = [fault for fault in faults if not (isinstance(fault, Drain) and fault.only)]
@@ -55,22 +55,23 @@ def require_effect(fault: Fault, cluster: Cluster) -> None:
         bypass.require_effect(_unwrap(fault), cluster)
 
 
-def record_hits(fault: Fault, cluster: Cluster, watched: Watched) -> None:
+def record_hits(fault: Fault, cluster: Cluster, watched: WatchedServices) -> None:
     """Mark the user's Services that a fault has affected."""
     fault = _unwrap(fault)
-    if nodes := _list_nodes([fault], _STOPS_NODE | _CUTS_NETWORK, cluster):
-        watched.struck(nodes)
+    nodes = _list_nodes([fault], _STOPS_NODE | _CUTS_NETWORK, cluster)
+    if nodes:
+        watched.mark_nodes_hit(nodes)
     # With a frozen kubelet, the node's pods keep running, but Kubernetes marks them as not ready.
     if isinstance(fault, FreezeProcess) and fault.program == "kubelet":
-        watched.struck([cluster.node(fault.subject).name])
+        watched.mark_nodes_hit([cluster.node(fault.subject).name])
     if isinstance(fault, SlowService | ServiceDown):
-        watched.slowed(fault.service)
+        watched.mark_service_hit(fault.service)
     if isinstance(fault, Drain):
         watched.has_drained = True
 
 
 def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> list[str]:
-    """Return the host names of the nodes that faults of some kinds name.
+    """Return the host names of the nodes at which the faults of these types are aimed.
 
     Names of nodes that do not exist are skipped here: the fault itself refuses them.
     """

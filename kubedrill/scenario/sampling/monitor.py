@@ -50,12 +50,19 @@ from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample, wri
 from kubedrill.scenario import workload
 from kubedrill.scenario.recording.recorder import HistoryRecorder
 from kubedrill.scenario.sampling import docker_cores, pod_time, service_probes, wait_log
-from kubedrill.scenario.sampling.trial import REST, SHORTEST, Trial, come_to_rest, interval
+from kubedrill.scenario.sampling.trial import (
+    SETTLE_TIMEOUT,
+    SHORTEST_INTERVAL,
+    IdleCpu,
+    Trial,
+    await_settled_cpu,
+    calculate_interval,
+)
 from kubedrill.system import live_line
 from kubedrill.system.wait import until
 
 # Seconds between two requests of a probe, unless there is a reason for fewer requests.
-INTERVAL = SHORTEST
+INTERVAL = SHORTEST_INTERVAL
 # Seconds within which the API must respond after a drill, so that the test writes can be read back.
 READ_BACK = 60
 # Seconds for one attempt to read all test writes. Both limits are longer on slow nodes.
@@ -64,7 +71,7 @@ POD = "probe"
 # The name of the pod that takes over after `move_pod`.
 SECOND_POD = f"{POD}-2"
 # The most seconds for which sampling is extended at the end, to show a recovery.
-_LONGEST_ENDING = 15
+_MAX_EXTENSION_SECONDS = 15
 
 
 class Monitor:
@@ -81,12 +88,12 @@ class Monitor:
         namespace: holds the Service `hello`, which pods call.
         node_port: port of that Service on all nodes.
         address: the address that a load balancer gave to the pods of `hello`; '' for none.
-        own: services of the user's to sample, too.
+        own_services: the user's own services to sample.
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not
             use the API.
         dense: whether `hello` is sampled at the drill's full rate even on a busy host. Its requests
             are cheap.
-        comfort: tuning options for the probe pod.
+        pod_tuning: tuning options for the probe pod.
         pod_node: the node of the probe pod; '' if there is no such pod.
         standby_node: the node of a second probe pod, whose samples fill the first one's gaps; ''
             for none.
@@ -120,11 +127,11 @@ class Monitor:
         self._timeout = cluster.limit(1.0)
         self.node_port = workload.NODE_PORT
         self.address = ""
-        self.own: list[OwnService] = []
+        self.own_services: list[OwnService] = []
         self.api_servers: list[str] = []
         self.dense = False
         self._dense_interval = self._interval
-        self.comfort = in_pod.ProbePodTuning()
+        self.pod_tuning = in_pod.ProbePodTuning()
         self._samplers: dict[str, Sampler] = {}
         # The finished samples of each probe. Empty until `stop`, so it also tells whether sampling
         # has ended.
@@ -147,7 +154,7 @@ class Monitor:
         self._doubts: list[str] = []
         self._fetch_errors: list[str] = []
         self._pod_node_downtimes: list[tuple[float, float]] = []
-        self.cores = docker_cores.log_of(cluster, now)
+        self.cores = docker_cores.create_cpu_log(cluster, now)
         self.waits = wait_log.WaitLog((), now)
         self._cpu_sampler: Sampler | None = None
         self.recorder = HistoryRecorder(cluster, now)
@@ -175,7 +182,7 @@ class Monitor:
     def start(self, inside: str, every: float = INTERVAL) -> str:
         """Create the objects that the probes need in the cluster, and start sampling.
 
-        Sampling starts once this host is at rest and each probe has answered.
+        Sampling starts once this host's load has settled, and each probe has had a response.
 
         Args:
             inside: the node of the pod that samples from inside; '' for no such pod.
@@ -189,7 +196,7 @@ class Monitor:
         """
         self.pod_node = inside
         api_access = access(self._cluster.admin_conf())
-        self.waits = wait_log.of_containers(self._list_containers(), self._now)
+        self.waits = wait_log.create_for_containers(self._list_containers(), self._now)
         self.waits.start()
         pace = self._choose_interval(api_access, every)
         pod = self._build_pod(POD, inside) if inside else ""
@@ -198,17 +205,22 @@ class Monitor:
         self._create_objects(pod)
         for probe in self._build_probes(api_access, self._run):
             self._add_sampler(probe)
+        self._start_samplers()
+        return pace
+
+    def _start_samplers(self) -> None:
         self._cpu_sampler = Sampler(CpuProbe(self.cores), RunPace(self._now))
         self._cpu_sampler.start()
         self.recorder.start()
         # Start the probes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
-        return pace
 
     def _build_pod(self, name: str, node: str) -> str:
         """Return the manifest of a pod that samples from inside."""
-        return service_probes.pod(name, node, self._list_pod_probes(), self._timeout, self.comfort)
+        return service_probes.build_pod_manifests(
+            name, node, self._list_pod_probes(), self._timeout, self.pod_tuning
+        )
 
     def _list_containers(self) -> list[str]:
         """Return the names of the nodes that are containers on this host."""
@@ -227,27 +239,32 @@ class Monitor:
     def _choose_interval(self, api_access: Access, every: float) -> str:
         """Choose the interval of the probes, and return it with the reason, in words.
 
-        The interval is as short as the drill wants and this host can bear, and always longer on
+        The interval is as short as the drill wants and this host can afford, and always longer on
         slow nodes.
         """
         slow = self._cluster.slow
         # The trial requests need the probes' objects, but no pod yet.
         self._create_objects()
-        idle_cpu = come_to_rest(self.cores, self._now)
+        idle_cpu = await_settled_cpu(self.cores, self._now)
         cost, probe_count = self._run_trial(api_access)
-        # Limits on outages do not grow on slow nodes, so keep the dense interval as short as these
-        # nodes can bear.
+        # Limits on outages are the same on slow nodes, so lengthen the dense interval less than
+        # the others.
         self._dense_interval = every * (slow / speed.patience(slow))
-        affordable_interval = interval(
+        affordable_interval = calculate_interval(
             self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores
         )
         self._interval = max(affordable_interval, every * slow)
+        return self._describe_interval(cost, probe_count, idle_cpu)
 
+    def _describe_interval(self, cost: float, probe_count: int, idle_cpu: IdleCpu) -> str:
+        """Return the chosen interval and its reasons. `cost` is the seconds of one request."""
         probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
         service_note = ""
         if self._hello_interval() < self._interval:
             service_note = f" (the Service: {self._dense_interval:g} s)"
-        load_note = "" if idle_cpu.settled else f", with other work still ending after {REST} s"
+        load_note = (
+            "" if idle_cpu.settled else f", with other work still ending after {SETTLE_TIMEOUT} s"
+        )
         return (
             f"every {self._interval:g} s{service_note}: "
             f"a request takes {1000 * cost:.0f} ms, there {probes}, and "
@@ -255,7 +272,7 @@ class Monitor:
         )
 
     def _run_trial(self, api_access: Access) -> tuple[float, int]:
-        """Return the seconds that a request takes, and the number of probes that cost so much.
+        """Return the seconds that a request takes, and the number of frequent probes.
 
         Raises:
             Inconclusive: a probe never gets a response.
@@ -311,26 +328,26 @@ class Monitor:
         self._samplers[probe.probe_info.name] = sampler
         return sampler
 
-    def await_clear_endings(self) -> None:
+    def await_proven_recoveries(self) -> None:
         """Keep sampling for a little while if a probe has only just begun to recover."""
         if self._recordings or not self._samplers:
             return
         # CALM successes in a row prove a recovery. Add time for the requests that are still open.
         needed = (CALM + 1) * self._interval + 2 * self._timeout
-        seconds = min(needed, _LONGEST_ENDING * self._cluster.slow)
+        seconds = min(needed, _MAX_EXTENSION_SECONDS * self._cluster.slow)
         with suppress(KubedrillError), live_line.running("enough requests to show each recovery"):
             until(
-                self._list_unclear_endings,
+                self._list_unproven_recoveries,
                 lambda names: not names,
                 within=seconds,
                 every=1,
                 what="recoveries",
             )
 
-    def _list_unclear_endings(self) -> list[str]:
+    def _list_unproven_recoveries(self) -> list[str]:
         running = [name for name in self._samplers if name not in self._ended_at]
         samples = {name: list(self.samples_so_far(name)) for name in running}
-        pods = self.heard() if self.inside_names() else []
+        pods = self.read_pod_samples() if self.list_pod_probe_names() else []
         for pod in pods:
             for name, pod_samples in pod.probes.items():
                 samples.setdefault(name, []).extend(pod_samples)
@@ -363,7 +380,7 @@ class Monitor:
         A second call repeats only what failed.
         """
         if self._recordings:
-            pod_errors = self._assign_doubts(self._fetch_pod_samples(), self.inside_names())
+            pod_errors = self._assign_doubts(self._fetch_pod_samples(), self.list_pod_probe_names())
             write_errors = self._assign_doubts(self._read_back(), ["api-write"])
             self._fetch_errors = pod_errors + write_errors
 
@@ -399,15 +416,17 @@ class Monitor:
         newest = self._samplers[name].samples()[-5:]
         return any(sample.outcome == "ok" for sample in newest)
 
-    def is_calm(self, name: str) -> bool:
+    def has_recovered(self, name: str) -> bool:
         """Return whether a probe has recovered: its newest requests have all succeeded."""
-        return self._ends_calmly(name, self._samplers[name].samples())
+        return self._ends_with_successes(name, self._samplers[name].samples())
 
-    def list_own_failing(self) -> list[str]:
+    def list_failing_own_probes(self) -> list[str]:
         """Return the probes of the user's services that have worked, but have not recovered yet."""
-        pods = self.heard() if any(service.inside for service in self.own) else []
+        pods = (
+            self.read_pod_samples() if any(service.inside for service in self.own_services) else []
+        )
         failing_probes = []
-        for service in self.own:
+        for service in self.own_services:
             name = service.probe_name
             samples: list[Sample] = []
             if name in self._samplers:
@@ -417,18 +436,18 @@ class Monitor:
                     samples += pod.probes.get(name, ())
             samples.sort(key=lambda sample: sample.end)
             has_worked = any(sample.outcome == "ok" for sample in samples)
-            if has_worked and not self._ends_calmly(name, samples):
+            if has_worked and not self._ends_with_successes(name, samples):
                 failing_probes.append(name)
         return failing_probes
 
-    def _ends_calmly(self, name: str, samples: Sequence[Sample]) -> bool:
+    def _ends_with_successes(self, name: str, samples: Sequence[Sample]) -> bool:
         """Return whether the samples end with enough successes in a row to prove a recovery."""
         # Requests that were sent between the newest good ones may still time out.
         count = CALM + 1 + round(2 * self._timeout / self.find_probe(name).interval)
         return all(sample.outcome == "ok" for sample in samples[-count:])
 
     def use_connection(self, name: str, link: Link) -> None:
-        """Let a probe that keeps its connection go on over this one."""
+        """Switch a probe that keeps its connection open to another connection."""
         probe = self._samplers[name].probe
         assert isinstance(probe, ApiRead | Watch), name
         probe.use(link)
@@ -473,20 +492,12 @@ class Monitor:
 
         Call this at most once.
         """
-
-        def count_sampled_seconds() -> float:
-            log_files = self._cluster.node(node).read_tree(in_pod.LOGS)
-            times = []
-            for lines in in_pod.process_logs(log_files, SECOND_POD):
-                times += [logged_at for logged_at, _ in in_pod.moments(lines)]
-            return max(times, default=0) - min(times, default=0)
-
-        # Wait until the new pod has run for so long that network policies are sure to admit it.
         self._create_objects(self._build_pod(SECOND_POD, node))
         limit = self._cluster.limit(90)
+        # Wait until the new pod has run for so long that network policies are sure to admit it.
         until(
-            count_sampled_seconds,
-            lambda seconds: seconds > service_probes.ADMITTED,
+            lambda: self._count_second_pod_seconds(node),
+            lambda seconds: seconds > service_probes.POLICY_DELAY_SECONDS,
             within=limit,
             every=1,
             what=f"samples of a pod on {node}",
@@ -498,21 +509,30 @@ class Monitor:
             within=limit,
             what="the end of open requests",
         )
-        self._first_pod_samples = self._read_pod()
+        self._first_pod_samples = self._read_pod_samples_in_run_time()
         self.pod_node = node
         self._pod = SECOND_POD
         self._handover = handover
         namespace = f"--namespace={manifest.NAMESPACE}"
         self._kubectl("delete", "pod", namespace, POD, "--ignore-not-found", "--wait=false")
 
-    def unasked(self, name: str) -> str:
+    def _count_second_pod_seconds(self, node: str) -> float:
+        """Return for how long the second probe pod, on this node, has been sampling."""
+        log_files = self._cluster.node(node).read_tree(in_pod.LOGS)
+        times = []
+        for lines in in_pod.process_logs(log_files, SECOND_POD):
+            times += [logged_at for logged_at, _ in in_pod.moments(lines)]
+        return max(times, default=0) - min(times, default=0)
+
+    def explain_missing_requests(self, name: str) -> str:
         """Return why a probe sent no requests for a while: the probe pod's node was down.
 
         Return '' if that was not the case.
         """
-        if name not in self.inside_names() or self.standby_node:
+        if name not in self.list_pod_probe_names() or self.standby_node:
             return ""
-        downtimes = self.recorder.read().list_node_downtimes(self.recorder.shorten(self.pod_node))
+        short_name = self.recorder.shorten_node_name(self.pod_node)
+        downtimes = self.recorder.read().list_node_downtimes(short_name)
         was_down = self._pod_node_downtimes or any(end > self._handover for _, end in downtimes)
         return f"{self.pod_node}, whose pod samples this probe, was down" if was_down else ""
 
@@ -553,7 +573,7 @@ class Monitor:
         return porcupine.check(self._history.all(), restored, self._directory, say)
 
     def doubts(self) -> list[str]:
-        """Return the reasons why the measurements cannot carry a verdict."""
+        """Return the reasons not to trust the measurements."""
         return [*self._doubts, *self._fetch_errors] if self._recordings else ["nothing was sampled"]
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
@@ -578,7 +598,7 @@ class Monitor:
             self._writer,
             Watch(watch, endpoint, run, self._writer.newest, recent=recent),
             *self._build_node_probes(api_access, lists),
-            *service_probes.own_probes(self.own, self._interval),
+            *service_probes.own_probes(self.own_services, self._interval),
         ]
 
     def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
@@ -622,26 +642,26 @@ class Monitor:
             probes += api_from_pod.probes(self.api_servers, self._run, self._interval)
         domain = self._cluster.spec.domain
         probes += service_probes.pod_probes(
-            self.namespace, self.own, self._interval, self._hello_interval(), domain
+            self.namespace, self.own_services, self._interval, self._hello_interval(), domain
         )
         return probes
 
-    def inside_names(self) -> list[str]:
+    def list_pod_probe_names(self) -> list[str]:
         """Return the names of the probes that pods sample."""
         return [probe.probe_info.name for probe in self._list_pod_probes()]
 
     def _fetch_pod_samples(self) -> list[str]:
         """Read the pod's samples, unless that is done. Return the reason if they cannot be read."""
-        if set(self.inside_names()) <= set(self._recordings):
+        if set(self.list_pod_probe_names()) <= set(self._recordings):
             return []
         try:
-            processes = self._read_pod()
+            processes = self._read_pod_samples_in_run_time()
         except KubedrillError as error:
             return [f"the samples of the pod could not be read: {error.what}"]
         self._keep_pod_samples(processes, "the probe in the pod")
         return []
 
-    def _read_pod(self) -> list[in_pod.PodSamples]:
+    def _read_pod_samples_in_run_time(self) -> list[in_pod.PodSamples]:
         """Return the samples of each process of the pod, in seconds of the run."""
         processes = self._parse_pod_logs(self.pod_node, self._read_pod_logs())
         if not self.standby_node:
@@ -663,7 +683,7 @@ class Monitor:
         log_files = self._cluster.node(self.pod_node).read_tree(in_pod.LOGS)
         return in_pod.process_logs(log_files, self._pod)
 
-    def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
+    def read_newest_pod_samples(self) -> dict[str, Sequence[Sample]]:
         """Return the probe pod's last few samples by probe, except those of the user's services.
 
         Their times are timestamps of the pod's node.
@@ -673,7 +693,7 @@ class Monitor:
         )
         return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).probes)
 
-    def heard(self) -> list[in_pod.PodSamples]:
+    def read_pod_samples(self) -> list[in_pod.PodSamples]:
         """Return the samples of each process of the probe pod so far, timed by its node's clock."""
         return [in_pod.parse(lines, 0.0) for lines in self._read_pod_logs()]
 
@@ -685,9 +705,9 @@ class Monitor:
         noise = []
         for pod in (*self._first_pod_samples, *pods):
             noise += [f"{source} logged: {line}" for line in pod.noise[:3]]
-        self._doubts += self._assign_doubts(noise, self.inside_names())
+        self._doubts += self._assign_doubts(noise, self.list_pod_probe_names())
         overhead = max((pod.overhead for pod in pods), default=0.0)
-        for name in self.inside_names():
+        for name in self.list_pod_probe_names():
             samples = self._join_pod_samples(name, pods)
             self._recordings[name] = Recording(samples, overhead, ())
             write_samples(samples, self._directory, name)
@@ -695,17 +715,17 @@ class Monitor:
             # Store this doubt instead of returning it: a second `complete` fetches nothing, and
             # would lose it.
             reason = f"no pod has sampled{self._explain_no_pod()}"
-            self._doubts += self._assign_doubts([reason], self.inside_names())
+            self._doubts += self._assign_doubts([reason], self.list_pod_probe_names())
 
     def _join_pod_samples(self, name: str, pods: Sequence[in_pod.PodSamples]) -> tuple[Sample, ...]:
         """Return a probe's samples: the first pod's until the handover, then those of `pods`."""
         samples = []
         for pod in self._first_pod_samples:
-            for sample in service_probes.of_pod(name, pod):
+            for sample in service_probes.list_counted_samples(name, pod):
                 if 0 <= sample.start < self._handover:
                     samples.append(sample)
         for pod in pods:
-            for sample in service_probes.of_pod(name, pod):
+            for sample in service_probes.list_counted_samples(name, pod):
                 if self._handover <= sample.start <= self._end:
                     samples.append(sample)
         return tuple(sorted(samples, key=lambda sample: sample.start))
@@ -715,8 +735,12 @@ class Monitor:
         return ""
 
     # Names of earlier releases.
+    heard = OldName("read_pod_samples")
+    inside_names = OldName("list_pod_probe_names")
     lane = OldName("find_probe")
     lanes = OldName("list_probes")
+    own = OldName("own_services")
+    unasked = OldName("explain_missing_requests")
     late = MovedMember("kubedrill._compat.old_forms:late")
 
 

@@ -8,8 +8,8 @@ yields two times for each log line: when the node logged it, and the probe's own
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from kubedrill._renamed import old_parameters
 from kubedrill.host.clock import RunClock
@@ -17,6 +17,7 @@ from kubedrill.probes import in_pod
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 
+# Converts a probe's own time into seconds since the start of the run.
 ToRunTime = Callable[[float], float]
 # A line of a log may be written this many seconds after its sample ended. A greater difference is a
 # step of the clock.
@@ -36,30 +37,33 @@ def make_clock_fitter(
         started: start of the run, in seconds since 1970.
     """
     if shared_clock is not None:
-
-        def fit_container_log(lines: Sequence[str]) -> ToRunTime:
-            # The log's times are needed for the correction only if the host's clock has jumped.
-            moments = list(in_pod.moments(lines)) if shared_clock.jumps() else []
-            return shared_clock.of_process(moments)
-
-        return fit_container_log
+        return partial(_fit_shared_clock, shared_clock)
 
     # The node has its own clock. Measure by how many seconds it is ahead of this host's.
     clock_offset = 0.0
     if node.state() == "running":
         clock_offset = node_clock.ahead(node, lambda: started + now())
+    return partial(_fit_node_clock, started + clock_offset)
 
-    def fit_log(lines: Sequence[str]) -> ToRunTime:
-        # The difference between the two times of the last line shows how far the node's clock was
-        # stepped since the probe started. For an empty log, the sum is 0.
-        last_line = deque(in_pod.moments(lines), maxlen=1)
-        clock_step = sum(logged_at - probe_time for logged_at, probe_time in last_line)
-        origin = started + clock_offset
+
+def _fit_shared_clock(clock: RunClock, lines: Sequence[str]) -> ToRunTime:
+    """Return the converter for the log of a probe that uses this host's clock."""
+    # The log's times are needed for the correction only if the host's clock has jumped.
+    moments = list(in_pod.moments(lines)) if clock.jumps() else []
+    return clock.of_process(moments)
+
+
+def _fit_node_clock(run_start: float, lines: Sequence[str]) -> ToRunTime:
+    """Return the converter for a probe's log. `run_start` is a timestamp of the node's clock."""
+    moments = list(in_pod.moments(lines))
+    if moments:
+        # The two times of the last line show how far the node's clock was stepped since the probe
+        # started.
+        logged_at, last_probe_time = moments[-1]
+        clock_step = logged_at - last_probe_time
         if abs(clock_step) > _MAX_LOG_DELAY:
-            origin -= clock_step
-        return lambda probe_time: probe_time - origin
-
-    return fit_log
+            run_start -= clock_step
+    return lambda probe_time: probe_time - run_start
 
 
 # Names of earlier releases.

@@ -25,7 +25,7 @@ from kubedrill.results.probe_names import NAMES
 from kubedrill.results.run import OWN, ProbeInfo, Sample, Window
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
-ADMITTED = 2.0
+POLICY_DELAY_SECONDS = 2.0
 
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
@@ -60,29 +60,29 @@ def pod_probes(
     ]
 
 
-def pod(
+def build_pod_manifests(
     name: str,
     node: str,
     probes: Sequence[PodProbe],
     timeout: float,
-    comfort: ProbePodTuning | None = None,
+    tuning: ProbePodTuning | None = None,
 ) -> str:
     """Return the manifests of the objects that the probe pod needs, and then of the pod itself.
 
     Args:
         timeout: the seconds that each request may take.
-        comfort: tuning options for the pod.
+        tuning: options for the pod.
     """
     secret = in_pod.secret(probes)
     prerequisites = [secret] if secret else []
     if any(probe.uses_api or probe.reads_endpoints for probe in probes):
         prerequisites += api_from_pod.permissions()
-    manifest = in_pod.pod_manifest(name, node, probes, timeout=timeout, comfort=comfort)
+    manifest = in_pod.pod_manifest(name, node, probes, timeout=timeout, comfort=tuning)
     return f"{to_yaml(prerequisites)}---\n{manifest}" if prerequisites else manifest
 
 
 def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
-    """Replace the pod in the manifests from `pod` with a DaemonSet on the given nodes.
+    """Replace the pod, which is the last object in a manifest, with a DaemonSet on some nodes.
 
     A pod without a controller would block a drain.
     """
@@ -125,18 +125,18 @@ def fill_gaps(
     for process in (*main, *standby):
         new_samples = {}
         for probe, samples in process.probes.items():
-            counting_samples = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
+            samples_after_boot = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
             windows = covered_windows.setdefault(probe, [])
             new_samples[probe] = tuple(
-                sample for sample in counting_samples if not is_within(sample.start, windows)
+                sample for sample in samples_after_boot if not is_within(sample.start, windows)
             )
-            if counting_samples:
-                windows.append((counting_samples[0].start, counting_samples[-1].start))
+            if samples_after_boot:
+                windows.append((samples_after_boot[0].start, samples_after_boot[-1].start))
         processes.append(replace(process, probes=new_samples))
     return processes
 
 
-def of_pod(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
+def list_counted_samples(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
     """Return a pod's samples of a probe, without failures that are due to the pod being new.
 
     Nodes learn a moment late that a network policy admits a new pod. That is no outage of the
@@ -148,7 +148,7 @@ def of_pod(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
         return samples
     for index, sample in enumerate(samples):
         if sample.outcome == "ok":
-            was_pod_new = sample.start - samples[0].start <= ADMITTED
+            was_pod_new = sample.start - samples[0].start <= POLICY_DELAY_SECONDS
             return samples[index:] if was_pod_new else samples
     return samples
 

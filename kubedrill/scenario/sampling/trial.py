@@ -1,8 +1,8 @@
 """Choose how often to send test requests, so that measuring does not overload the host.
 
 A drill (a failure test) measures downtime with probes, which are streams of test requests. Before
-it starts, `come_to_rest` waits for the host's CPU load to settle, and a `Trial` measures the CPU
-cost of a request. From these two results, `interval` calculates the time between requests.
+it starts, `await_settled_cpu` waits for the host's CPU load to settle, and a `Trial` measures the
+CPU cost of a request. `calculate_interval` turns these two results into the time between requests.
 """
 
 from __future__ import annotations
@@ -21,39 +21,40 @@ from kubedrill.system.wait import Clock, until
 
 # The shortest and the longest interval, in seconds. An outage can be up to two intervals longer
 # than measured, and drills have limits of 2 and 3 s, which rarer requests could not decide.
-SHORTEST = 0.1
-LONGEST = 0.5
+SHORTEST_INTERVAL = 0.1
+LONGEST_INTERVAL = 0.5
 # Share of the free cores that sampling may take. The rest is for the work that a drill causes in
 # the cluster.
-SHARE = 0.5
+CPU_SHARE = 0.5
 # The most seconds to wait for the CPU load to settle.
-REST = 30
+SETTLE_TIMEOUT = 30
 # Seconds in which each probe must answer for the first time.
-ANSWERED = 60
+FIRST_RESPONSE_TIMEOUT = 60
 # The number of further requests on each probe after its first response.
-_TRIES = 3
+_TIMED_REQUESTS = 3
 
 
 @old_parameters(lanes="probes")
-def interval(cost: float, probes: int, free: float) -> float:
+def calculate_interval(cost: float, probes: int, free: float) -> float:
     """Return the seconds between two requests of a probe.
 
-    All probes together should take no more than SHARE of the free cores.
+    All probes together should take no more than CPU_SHARE of the free cores.
 
     Args:
         cost: seconds of one core that a request takes.
         probes: the number of probes.
         free: number of cores that nothing else uses.
     """
-    if cost * probes >= LONGEST * SHARE * free:  # also if no core is free
-        return LONGEST
+    cpu_seconds_per_round = cost * probes
+    if cpu_seconds_per_round >= LONGEST_INTERVAL * CPU_SHARE * free:  # also if no core is free
+        return LONGEST_INTERVAL
     # Round up to a multiple of 0.05 s.
-    twentieths_of_a_second = math.ceil(20 * cost * probes / (SHARE * free))
-    return max(SHORTEST, twentieths_of_a_second / 20)
+    twentieths_of_a_second = math.ceil(20 * cost * probes / (CPU_SHARE * free))
+    return max(SHORTEST_INTERVAL, twentieths_of_a_second / 20)
 
 
 @dataclass(frozen=True)
-class Free:
+class IdleCpu:
     """The host's idle CPU capacity.
 
     Args:
@@ -66,27 +67,28 @@ class Free:
 
 
 @old_parameters(diary="cpu_log")
-def come_to_rest(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time) -> Free:
+def await_settled_cpu(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time) -> IdleCpu:
     """Wait until the host's CPU load is low or has stopped falling. Return the idle cores."""
     began_at = now()
 
-    def is_at_rest(state: tuple[bool, float]) -> tuple[bool, str]:
+    # `state` is the result of `cpu_log.rest`.
+    def is_settled(state: tuple[bool, float]) -> tuple[bool, str]:
         has_settled, idle_share = state
         return has_settled, f"{idle_share:.0%} idle"
 
     try:
-        settled, idle = until(
+        settled, idle_share = until(
             lambda: cpu_log.rest(began_at),
-            is_at_rest,
-            within=REST,
+            is_settled,
+            within=SETTLE_TIMEOUT,
             every=1,
             what="cores at rest",
             clock=clock,
         )
     except TimedOut:
         settled = False
-        _, idle = cpu_log.rest(began_at)
-    return Free(idle * cpu_log.cores, settled)
+        _, idle_share = cpu_log.rest(began_at)
+    return IdleCpu(idle_share * cpu_log.cores, settled)
 
 
 class Trial:
@@ -96,7 +98,7 @@ class Trial:
         self.probes = probes
         self._timeout = timeout
         self._clock = clock
-        self._fastest: dict[str, float] = {}
+        self._fastest_seconds: dict[str, float] = {}
 
     def cost(self, patience: float = 1.0) -> float:
         """Return the seconds of one core that a request takes, as the mean of all probes.
@@ -113,13 +115,13 @@ class Trial:
         until(
             self._request_each,
             lambda failures: (not failures, "; ".join(failures)),
-            within=ANSWERED * patience,
+            within=FIRST_RESPONSE_TIMEOUT * patience,
             what="a response on each probe",
             clock=self._clock,
         )
-        for _ in range(_TRIES):
+        for _ in range(_TIMED_REQUESTS):
             self._request_each()
-        return fmean(self._fastest.values())
+        return fmean(self._fastest_seconds.values())
 
     def close(self) -> None:
         """Close all connections."""
@@ -138,7 +140,18 @@ class Trial:
             outcome, detail = probe.ask(self._timeout)
             seconds = self._clock.monotonic() - began_at
             if outcome == "ok":
-                self._fastest[name] = min(seconds, self._fastest.get(name, seconds))
+                self._fastest_seconds[name] = min(seconds, self._fastest_seconds.get(name, seconds))
             else:
                 failures.append(f"{name}: {detail}")
         return failures
+
+
+# Names of earlier releases.
+come_to_rest = await_settled_cpu
+interval = calculate_interval
+Free = IdleCpu
+SHORTEST = SHORTEST_INTERVAL
+LONGEST = LONGEST_INTERVAL
+SHARE = CPU_SHARE
+REST = SETTLE_TIMEOUT
+ANSWERED = FIRST_RESPONSE_TIMEOUT

@@ -58,12 +58,12 @@ class WaitLog:
     def start(self) -> None:
         """Log several times a second how long the nodes have waited for a core, until `stop`."""
 
-        def follow() -> None:
+        def keep_polling() -> None:
             while not self._stop.wait(_POLL_INTERVAL):
                 self.note()
 
         if self._files or self._limit_files:
-            threading.Thread(target=follow, name="core-waits", daemon=True).start()
+            threading.Thread(target=keep_polling, name="core-waits", daemon=True).start()
 
     def stop(self) -> None:
         """Stop the polling. A second call is harmless."""
@@ -102,8 +102,12 @@ def _parse_pressure(text: str) -> float:
 
 
 def _parse_throttled(text: str) -> float:
+    """Return the seconds of throttling in a cpu.stat, whose lines are NAME NUMBER."""
     counters = dict(line.split() for line in text.splitlines())
-    return sum(int(counters.get(key, 0)) / unit for key, unit in _THROTTLE_UNITS_PER_SECOND.items())
+    seconds = 0.0
+    for name, units_per_second in _THROTTLE_UNITS_PER_SECOND.items():
+        seconds += int(counters.get(name, 0)) / units_per_second
+    return seconds
 
 
 def read_load(cores: CpuLog, waits: WaitLog, slowdown: float) -> HostLoad:
@@ -121,7 +125,8 @@ def find_limit_files(own_cgroups: str, cgroups: Path = CGROUPS) -> list[Path]:
     """
     groups = {Path(name) for name in _DOCKER_PARENT_CGROUPS}
     for line in own_cgroups.splitlines():
-        own_group = Path(line.split(":", 2)[2].lstrip("/"))
+        _id, _controllers, path = line.split(":", 2)
+        own_group = Path(path.lstrip("/"))
         groups |= {own_group, *own_group.parents}
     files = []
     for root in (cgroups, cgroups / "cpu"):
@@ -138,7 +143,7 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
     return [file for file in files if file.exists()]
 
 
-def of_containers(names: Sequence[str], now: Callable[[], float]) -> WaitLog:
+def create_for_containers(names: Sequence[str], now: Callable[[], float]) -> WaitLog:
     """Return a log for some containers of Docker."""
     container_ids = [Docker().inspect_container(name)["Id"] for name in names]
     limit_files = find_limit_files(Path("/proc/self/cgroup").read_text()) if names else []

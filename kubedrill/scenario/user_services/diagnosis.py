@@ -2,7 +2,7 @@
 
 With `--service`, a drill (a failure test) sends requests to the user's Service from "probe pods".
 If these all fail, this module looks for the cause in the API: missing endpoints, a wrong port, or a
-NetworkPolicy. Where it can, the diagnosis includes a command that fixes the problem.
+NetworkPolicy. If possible, the diagnosis includes a command that fixes the problem.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
 
 # The probe pods as a network client: their namespace and labels, for matching NetworkPolicies.
-PROBES = Client(manifest.NAMESPACE, {"app": PROBE_LABEL})
+PROBE_PODS = Client(manifest.NAMESPACE, {"app": PROBE_LABEL})
 
 
 @dataclass(frozen=True)
@@ -27,15 +27,15 @@ class Diagnosis:
     """Why a Service does not respond, and what helps.
 
     Args:
-        down: whether the Service has no ready pod, and so serves nobody. If False, it may work for
-            all clients except the probe pods.
+        is_down: whether the Service has no ready pod, and so serves nobody. If False, it may work
+            for all clients except the probe pods.
     """
 
-    why: str
-    down: bool = False
+    reason: str
+    is_down: bool = False
 
 
-def pods_of(api: Kube, service: Object) -> list[Object]:
+def list_selected_pods(api: Kube, service: Object) -> list[Object]:
     """Return the pods that a Service with a selector selects.
 
     Raises:
@@ -58,58 +58,50 @@ class Diagnoser:
         self._context = context
         # The objects that could not be read. The diagnosis names them, since they may hold the
         # cause.
-        self._unread: list[str] = []
+        self._unreadable_objects: list[str] = []
 
-    def of_service(self, service: Object | None, port: int, detail: str) -> Diagnosis:
+    def diagnose_service(self, service: Object | None, port: int, request_error: str) -> Diagnosis:
         """Return why requests to a Service fail.
 
         Args:
             service: None if the user may not read it.
             port: a port of the Service.
-            detail: the error of the newest request.
+            request_error: the error message of the newest request.
         """
         # The Service did respond, but with an HTTP status that does not count as good.
-        if detail.startswith("returned "):
-            status = detail.removeprefix("returned ")
+        if request_error.startswith("returned "):
+            status = request_error.removeprefix("returned ")
             return Diagnosis(
                 f"it responds with {status}; name another path, or accept that: "
                 f"--good 200-299,{status}"
             )
-        self._unread = [] if service else ["the Service"]
-        diagnosis = self._diagnose_endpoints(service, port, detail) if service else None
+        self._unreadable_objects = [] if service else ["the Service"]
+        diagnosis = self._diagnose_endpoints(service, port, request_error) if service else None
         if diagnosis:
             return diagnosis
-        if egress := self.of_egress():
-            return Diagnosis(egress)
-        # The API shows no cause, so guess from the error.
-        if "no such host" in detail:
-            reason = (
-                "its name does not resolve: "
-                "there is no such Service, or it is headless and has no ready pod"
-            )
-        elif detail.endswith(REFUSED):
-            reason = (
-                "the connection is refused: "
-                "the Service has no ready pod, or its targetPort is wrong"
-            )
-        else:
-            reason = "a network policy, a service mesh or a wrong port may keep the probe pods out"
-        unread = f" (kubedrill could not read {', '.join(self._unread)})" if self._unread else ""
-        return Diagnosis(f"{reason}{unread}")
+        egress_problem = self.explain_egress()
+        if egress_problem:
+            return Diagnosis(egress_problem)
+        reason = _guess_cause(request_error)
+        if self._unreadable_objects:
+            reason += f" (kubedrill could not read {', '.join(self._unreadable_objects)})"
+        return Diagnosis(reason)
 
-    def of_egress(self) -> str:
+    def explain_egress(self) -> str:
         """Return a diagnosis if NetworkPolicies limit the probe pods' egress; otherwise ''."""
-        policies = unreachable.limiting_egress(self._list_policies(PROBES.namespace), PROBES)
+        policies = unreachable.limiting_egress(
+            self._list_policies(PROBE_PODS.namespace), PROBE_PODS
+        )
         if not policies:
             return ""
         command = unreachable.creation_command(
-            unreachable.free_egress_policy(PROBES), self._context
+            unreachable.free_egress_policy(PROBE_PODS), self._context
         )
-        names = _name_policies(policies)
+        names = _describe_policies(policies)
         return f"egress of the probe pods is limited by {names}; to allow it: {command}"
 
     def _diagnose_endpoints(
-        self, service: Object, port_number: int, detail: str
+        self, service: Object, port_number: int, request_error: str
     ) -> Diagnosis | None:
         """Return a reason that lies in the Service or its pods; None if there is none."""
         spec = service["spec"]
@@ -121,18 +113,28 @@ class Diagnoser:
         if not spec.get("selector"):
             return self._diagnose_without_selector(service)
         try:
-            pods = pods_of(self._api, service)
+            pods = list_selected_pods(self._api, service)
         except ApiUnavailable as error:
-            self._unread.append(_describe_unreadable(f"pods in {namespace}", error))
+            self._unreadable_objects.append(_describe_unreadable(f"pods in {namespace}", error))
             return None
-        if reason := unreachable.explain_missing_endpoints(service, pods):
-            return Diagnosis(reason, down=True)
+        reason = unreachable.explain_missing_endpoints(service, pods)
+        if reason:
+            return Diagnosis(reason, is_down=True)
 
-        pod = (unreachable.serving(pods) or pods)[0]
+        # Examine one pod, preferably a ready one.
+        ready_pods = unreachable.serving(pods)
+        pod = ready_pods[0] if ready_pods else pods[0]
+        return self._diagnose_route(service, port_number, pod, request_error)
+
+    def _diagnose_route(
+        self, service: Object, port_number: int, pod: Object, request_error: str
+    ) -> Diagnosis | None:
+        """Return why requests do not reach a pod of a Service; None if no reason is found."""
+        spec = service["spec"]
         port = _find_port(spec, port_number)
         # With 'lookup' in the error, the DNS server has refused the connection, and not the
         # Service.
-        is_refused = detail.endswith(REFUSED) and "lookup " not in detail
+        is_refused = request_error.endswith(REFUSED) and "lookup " not in request_error
         port_problem = unreachable.explain_wrong_port(port, pod, refused=is_refused)
         policy_problem = self._explain_ingress(service, port, pod)
         problems = [problem for problem in (port_problem, policy_problem) if problem]
@@ -151,13 +153,13 @@ class Diagnoser:
         if not target_port:
             return ""
         all_policies = self._list_policies(service["metadata"]["namespace"])
-        policies = unreachable.denying_ingress(all_policies, PROBES, pod, target_port)
+        policies = unreachable.denying_ingress(all_policies, PROBE_PODS, pod, target_port)
         if not policies:
             return ""
-        admission = unreachable.admitting_policy(policies[0], service, PROBES, target_port)
+        admission = unreachable.admitting_policy(policies[0], service, PROBE_PODS, target_port)
         command = unreachable.creation_command(admission, self._context)
         return (
-            f"its pods are selected by {_name_policies(policies)}, "
+            f"its pods are selected by {_describe_policies(policies)}, "
             f"and no rule admits the probe pods to port {target_port}; "
             f"to admit them, and nobody else: {command}"
         )
@@ -170,11 +172,13 @@ class Diagnoser:
         try:
             slices = self._api.items(path, labelSelector=f"kubernetes.io/service-name={name}")
         except ApiUnavailable as error:
-            self._unread.append(_describe_unreadable(f"endpointslices in {namespace}", error))
+            self._unreadable_objects.append(
+                _describe_unreadable(f"endpointslices in {namespace}", error)
+            )
             return None
         if any(endpoint_slice.get("endpoints") for endpoint_slice in slices):
             return None
-        return Diagnosis("it has no selector and no endpoints", down=True)
+        return Diagnosis("it has no selector and no endpoints", is_down=True)
 
     def _list_policies(self, namespace: str) -> Sequence[Object]:
         try:
@@ -182,8 +186,22 @@ class Diagnoser:
                 f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies"
             )
         except ApiUnavailable as error:
-            self._unread.append(_describe_unreadable(f"networkpolicies in {namespace}", error))
+            self._unreadable_objects.append(
+                _describe_unreadable(f"networkpolicies in {namespace}", error)
+            )
             return ()
+
+
+def _guess_cause(error: str) -> str:
+    """Guess the cause from the error of a request, if the API shows none."""
+    if "no such host" in error:
+        return (
+            "its name does not resolve: "
+            "there is no such Service, or it is headless and has no ready pod"
+        )
+    if error.endswith(REFUSED):
+        return "the connection is refused: the Service has no ready pod, or its targetPort is wrong"
+    return "a network policy, a service mesh or a wrong port may keep the probe pods out"
 
 
 def _find_port(spec: Object, number: int) -> Object:
@@ -195,7 +213,7 @@ def _find_port(spec: Object, number: int) -> Object:
     return (tcp_ports or ports)[0]
 
 
-def _name_policies(policies: Sequence[Object]) -> str:
+def _describe_policies(policies: Sequence[Object]) -> str:
     names = ", ".join(
         f"{policy['metadata']['namespace']}/{policy['metadata']['name']}" for policy in policies
     )

@@ -5,8 +5,8 @@ services with `--url` and `--service`, and limits with `--within`. Each service 
 stream of test requests, whose results are samples. A service `inside` the cluster is called from a
 probe pod.
 
-`Services` is a part of `Lab`, the drill's handle on the cluster. `Watched` tracks the pods behind
-the Services. A Service was "hit" if a fault affected one of its pods, and otherwise "spared".
+`Services` is a part of `Lab`, the drill's handle on the cluster. A Service was "hit" if a fault
+affected one of its pods, and otherwise "spared". A probe is "silent" while all its requests fail.
 `hello` is the small sample application that drills deploy.
 """
 
@@ -30,11 +30,11 @@ from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.results.run import ProbeFigures, Requirement, Sample
 from kubedrill.scenario.observer import Observer
-from kubedrill.scenario.probe_limits import OF_HELLO, ProbeLimits
+from kubedrill.scenario.probe_limits import HELLO_PROBES, ProbeLimits
 from kubedrill.scenario.recording.recorder import ServiceSelector
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
-from kubedrill.scenario.user_services.watched import Watched
+from kubedrill.scenario.user_services.watched import WatchedServices
 from kubedrill.system import live_line
 
 # The probe program of older images logs this error when it is given a service of the user's.
@@ -48,19 +48,11 @@ _SILENT_SECONDS = 4
 _PODS_TIMEOUT = 120
 # Seconds for which it then waits until their requests succeed again.
 _REQUESTS_TIMEOUT = 60
+_HELLO_PORT = 80
 
 
-def _have_enough_samples(silent_probes: dict[str, list[Sample]]) -> tuple[bool, str]:
-    """Return whether each probe has failed for long enough to count as silent."""
-    are_enough = all(
-        samples and samples[-1].end - samples[0].start >= _SILENT_SECONDS
-        for samples in silent_probes.values()
-    )
-    return are_enough, "too few requests"
-
-
-class RunRecorder(Observer, Protocol):
-    """The part of `Lab` that has the samples, and takes notes and requirements."""
+class _MeasuringLab(Observer, Protocol):
+    """The members of `Lab` that this module uses."""
 
     monitor: Monitor
     probe_limits: ProbeLimits
@@ -74,38 +66,45 @@ class RunRecorder(Observer, Protocol):
 
     def say(self, text: str) -> None: ...
 
-    def add_requirement(self, one: Requirement) -> None: ...
+    def add_requirement(self, requirement: Requirement) -> None: ...
 
 
 class Services:
     """The services of the user's that a run samples.
 
     Attributes:
-        untested: the probes whose limit the run could not test, each with the reason.
+        watched: tracks the pods behind the Services.
+        untested_reasons: by probe, why the run could not test its limit.
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
-        has_table: whether the report has a table that shows spared Services, so that no notes are
-            needed.
+        has_table: whether the report has a table that shows which Services were spared. Notes and
+            warnings about that are then left out.
         is_rehearsal: whether this is `invoke rehearse`, which has itself installed the application
             on the workers. Their data may then be deleted.
     """
 
-    def __init__(self, lab: RunRecorder) -> None:
+    def __init__(self, lab: _MeasuringLab) -> None:
         self._lab = lab
         self._diagnoses: dict[str, Diagnosis] = {}
-        self.watched = Watched()
-        self.untested: dict[str, str] = {}
+        self.watched = WatchedServices()
+        self.untested_reasons: dict[str, str] = {}
         self.target = ""
         self.has_table = False
         self.is_rehearsal = False
 
-    def aim(self, nodes: Sequence[str]) -> Target | None:
+    def choose_target_node(self, nodes: Sequence[str]) -> Target | None:
         """Choose the node for a fault: the one with pods of the most watched Services.
 
         With `target`, only nodes of that zone or label qualify, and Inconclusive is raised if there
         is none. Without it, return None if no node has such a pod.
         """
         if not self.target:
-            return self.watched.aim(self._lab.api, nodes)
+            return self.watched.choose_target_node(self._lab.api, nodes)
+        candidates, role = self._select_target_nodes(nodes)
+        chosen = self.watched.choose_target_node(self._lab.api, candidates)
+        return chosen or Target(candidates[0], role, "--target")
+
+    def _select_target_nodes(self, nodes: Sequence[str]) -> tuple[list[str], str]:
+        """Return the nodes that match `--target`, and a phrase for them, such as 'is in zone-a'."""
         key, equals, value = self.target.partition("=")
         if equals:
             role = f"has the label {self.target}"
@@ -119,23 +118,26 @@ class Services:
             values = {labels[node][key] for node in nodes if key in labels.get(node, ())}
             listing = ", ".join(sorted(values)) or "none"
             raise Inconclusive(f"--target: no worker {role}; their values of {key}: {listing}")
-        return self.watched.aim(self._lab.api, candidates) or Target(
-            candidates[0], role, "--target"
-        )
+        return candidates, role
 
     def add(self, service: OwnService, found: Object | None = None) -> str:
-        """Sample a service, and return the name of its probe. `found` is its object, if known."""
+        """Add a service to be sampled, and return the name of its probe.
+
+        `found` is the Service's object in the API, if the caller has already read it.
+        """
         # Number the service if another one already has a probe of the same name.
-        service = own_service.beside(service, self._lab.monitor.own)
+        service = own_service.beside(service, self._lab.monitor.own_services)
         if service.inside:
-            # `place` gives the Service's namespace and name, and `located` adds its URL.
-            found = found or self._read_service(*own_service.place(service))
+            if not found:
+                namespace, name = own_service.place(service)
+                found = self._read_service(namespace, name)
+            # Add the Service's URL.
             service = own_service.located(service, found)
             self.watched.add(service, found)
         else:
             # Send one request now, and raise if the URL does not respond well.
             own_service.require_good(service)
-        self._lab.monitor.own.append(service)
+        self._lab.monitor.own_services.append(service)
         return service.probe_name
 
     def _read_service(self, namespace: str, name: str) -> Object | None:
@@ -158,10 +160,12 @@ class Services:
         try:
             with live_line.running("your Services to have all their pods again"):
                 lab.expect_quietly(
-                    lambda: self.watched.back(lab.api), lambda result: result, within=_PODS_TIMEOUT
+                    lambda: self.watched.check_pods_returned(lab.api),
+                    lambda result: result,
+                    within=_PODS_TIMEOUT,
                 )
         except TimedOut:
-            _, incomplete_services = self.watched.back(lab.api)
+            _, incomplete_services = self.watched.check_pods_returned(lab.api)
             subject = incomplete_services or "a Service"
             lab.note(f"{subject} had fewer ready pods at the end than before")
             return
@@ -171,53 +175,60 @@ class Services:
             live_line.running("requests to your Services to succeed again"),
         ):
             lab.expect_quietly(
-                lab.monitor.list_own_failing,
+                lab.monitor.list_failing_own_probes,
                 lambda failing: (not failing, ""),
                 within=_REQUESTS_TIMEOUT,
             )
 
-    def conclude(self) -> None:
+    def add_final_notes(self) -> None:
         """Add the final notes: spared Services, and why a probe never got a good response.
 
         A Service that never had a ready pod also fails the run.
         """
         monitor = self._lab.monitor
-        self.watched.look(self._lab.api)
+        self.watched.detect_hits(self._lab.api)
         self._warn_of_crowding()
         if monitor.names():
             self._note_spared_services()
         for probe, samples in monitor.samples().items():
             # Diagnose only probes that have enough samples, and no success among them.
-            if len(samples) < FEWEST or any(sample.outcome == "ok" for sample in samples):
+            has_succeeded = any(sample.outcome == "ok" for sample in samples)
+            if len(samples) < FEWEST or has_succeeded:
                 continue
-            if probe in monitor.inside_names() and self._diagnose(probe, samples[-1]).down:
+            if (
+                probe in monitor.list_pod_probe_names()
+                and self._diagnose(probe, samples[-1]).is_down
+            ):
                 text = f"{monitor.find_probe(probe).title}: a pod is ready"
-                self._lab.add_requirement(Requirement(text, "never", False))
+                self._lab.add_requirement(Requirement(text, measured="never", ok=False))
 
     def _note_spared_services(self) -> None:
+        """Add a note for each Service whose pods no fault is known to have hit."""
         # A Service was not spared if one of its ready pods was seen to terminate, whatever the
         # cause.
         disturbed_probes: set[str] = set()
         for pod in self._lab.monitor.recorder.read().pods:
             if pod.stopping and pod.ready:
                 disturbed_probes.update(pod.probes)
-        for text in self.watched.spared(only_unknown=self.has_table, disturbed=disturbed_probes):
+        for text in self.watched.describe_spared(
+            only_unknown=self.has_table, disturbed=disturbed_probes
+        ):
             self._lab.note(text)
 
     def require_limit(self, probe: str, at_most: float, kind: str = "") -> None:
-        """Record the requirement for a limit of `--within`. Call this after `conclude`.
+        """Record the requirement for a limit of `--within`. Call this after `add_final_notes`.
 
         The requirement is undecided if the probe never got through, or if no fault affected the
         Service.
 
         Args:
-            kind: that of a `RequestLimit`; '' for the longest outage.
+            kind: what is limited, such as RECOVERY_TIME; '' for the longest outage.
         """
         diagnosis = self._diagnoses.get(probe)
-        if diagnosis and not diagnosis.down and not self._has_ever_succeeded(probe):
-            self.untested[probe] = "the probe never got a good response"
-        elif self.watched.missed(probe) and not self._lab.figures(probe).downtime:
-            self.untested[probe] = rules.NOT_HIT
+        if diagnosis and not diagnosis.is_down and not self._has_ever_succeeded(probe):
+            self.untested_reasons[probe] = "the probe never got a good response"
+        elif self.watched.was_missed(probe) and not self._lab.figures(probe).downtime:
+            self.untested_reasons[probe] = rules.NOT_HIT
         if kind == RECOVERY_TIME:
             self._lab.probe_limits.require_recovery(probe, at_most)
         else:
@@ -229,7 +240,7 @@ class Services:
     def never_had_pod(self, probe: str) -> bool:
         """Return whether a probe's Service was found without a ready pod, and never responded."""
         diagnosis = self._diagnoses.get(probe)
-        return diagnosis is not None and diagnosis.down and not self._has_ever_succeeded(probe)
+        return diagnosis is not None and diagnosis.is_down and not self._has_ever_succeeded(probe)
 
     def list_selectors(self) -> list[ServiceSelector]:
         """Return the Services whose pods the run records.
@@ -238,11 +249,11 @@ class Services:
         """
         selectors = self.watched.list_selectors()
         if not self._lab.shared:
-            for probe in OF_HELLO:
+            for probe in HELLO_PROBES:
                 selectors.append(ServiceSelector(probe, self._lab.namespace, {"app": "hello"}))
         return selectors
 
-    def warn_before(self, targets: Sequence[str]) -> None:
+    def warn_if_all_pods_hit(self, targets: Sequence[str]) -> None:
         """Warn of each watched Service whose pods are all on the nodes of the next fault."""
         if self.has_table or not targets:
             return
@@ -272,9 +283,9 @@ class Services:
 
         Raises:
             Unmet: the Service has no ready pod.
-            Inconclusive: it may serve others than the probe.
+            Inconclusive: the Service may work for all clients except the probe pods.
         """
-        services = [service for service in self._lab.monitor.own if service.inside]
+        services = [service for service in self._lab.monitor.own_services if service.inside]
         find_silent = partial(self._find_silent_probes, services)
         try:
             silent_probes = self._lab.expect_quietly(
@@ -290,14 +301,15 @@ class Services:
         if not diagnoses:
             return
         message = f"before any fault, pods got no good response from {', '.join(diagnoses)}"
-        if any(diagnosis.down for diagnosis in diagnoses.values()):
+        if any(diagnosis.is_down for diagnosis in diagnoses.values()):
             raise Unmet(message)
         raise Inconclusive(message)
 
     def _find_silent_probes(self, services: Sequence[OwnService]) -> dict[str, list[Sample]]:
         """Return the samples of each of these Services' probes that has had no success yet."""
-        pods = self._lab.monitor.heard()
+        pods = self._lab.monitor.read_pod_samples()
         for pod in pods:
+            # `noise` is the output of a pod other than samples.
             if any(_OLD_PROBE_ERROR in line for line in pod.noise):
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",
@@ -316,11 +328,11 @@ class Services:
         return silent_probes
 
     def _diagnose(self, probe: str, newest: Sample) -> Diagnosis:
-        """Return why a probe of the pods has had no good response. Note the reason once."""
+        """Return why a probe that runs in a pod has never succeeded. Note the reason once."""
         if probe not in self._diagnoses:
             name, diagnosis = self._find_cause(probe, newest.detail)
             self._lab.note(
-                f"{name} gave the probe pods no good response ({newest.detail}): {diagnosis.why}"
+                f"{name} gave the probe pods no good response ({newest.detail}): {diagnosis.reason}"
             )
             self._diagnoses[probe] = diagnosis
         return self._diagnoses[probe]
@@ -329,22 +341,33 @@ class Services:
         """Return the name of a probe's target, and why requests fail with the error `detail`."""
         lab = self._lab
         diagnoser = Diagnoser(lab.api, lab.context())
-        for service in lab.monitor.own:
+        for service in lab.monitor.own_services:
             if service.probe_name == probe:
-                service_object = self.watched.found(probe)
+                service_object = self.watched.get_service_object(probe)
                 port = own_service.port(service, service_object)
-                return service.name, diagnoser.of_service(service_object, port, detail)
+                return service.name, diagnoser.diagnose_service(service_object, port, detail)
         # The built-in probes of the pod: `pod-service` calls `hello`, and the other one queries
         # DNS.
         if probe == "pod-service":
-            name = f"{lab.namespace}/hello"
-            try:
-                hello = self._read_service(lab.namespace, "hello")
-                diagnosis = diagnoser.of_service(hello, 80, detail)
-            except KubedrillError as error:
-                return name, Diagnosis(error.what)
-            # `down` would fail the run, but a problem of `hello` says nothing about the user's
-            # Services.
-            return name, replace(diagnosis, down=False)
-        reason = diagnoser.of_egress() or "the cluster's domain may not be cluster.local"
+            return f"{lab.namespace}/hello", self._diagnose_hello(diagnoser, detail)
+        reason = diagnoser.explain_egress() or "the cluster's domain may not be cluster.local"
         return "DNS", Diagnosis(reason)
+
+    def _diagnose_hello(self, diagnoser: Diagnoser, detail: str) -> Diagnosis:
+        try:
+            hello = self._read_service(self._lab.namespace, "hello")
+            diagnosis = diagnoser.diagnose_service(hello, _HELLO_PORT, detail)
+        except KubedrillError as error:
+            return Diagnosis(error.what)
+        # A Service that is down fails the run, but a problem of `hello` says nothing about the
+        # user's Services.
+        return replace(diagnosis, is_down=False)
+
+
+def _have_enough_samples(silent_probes: dict[str, list[Sample]]) -> tuple[bool, str]:
+    """Return whether each probe has failed for long enough to count as silent."""
+    are_enough = all(
+        samples and samples[-1].end - samples[0].start >= _SILENT_SECONDS
+        for samples in silent_probes.values()
+    )
+    return are_enough, "too few requests"

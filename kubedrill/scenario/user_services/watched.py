@@ -22,33 +22,35 @@ from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.scenario.recording.recorder import ServiceSelector
-from kubedrill.scenario.user_services.diagnosis import pods_of
+from kubedrill.scenario.user_services.diagnosis import list_selected_pods
 from kubedrill.system.wait import CheckResult
 
 
 @dataclass
 class _ServicePods:
-    """What is known of a Service's pods.
+    """One Service, and the state of its pods.
 
     Args:
+        service: the Service as the user has named it on the command line.
         service_object: the Service in the API; None if the user may not read it.
-        pods: the ready pods before the first fault; None if they are unknown.
-        is_compared: whether the last attempt to compare `pods` with the present pods succeeded.
+        initial_pods: the ready pods before the first fault; None if they are unknown.
+        is_compared: whether the present pods could be read at the last check for hits.
     """
 
     service: OwnService
     service_object: Object | None
-    pods: list[Object] | None = None
+    initial_pods: list[Object] | None = None
     is_hit: bool = False
     is_compared: bool = False
 
     @property
     def name(self) -> str:
+        """The Service's NAMESPACE/NAME."""
         return "/".join(own_service.place(self.service))
 
     @property
-    def nodes(self) -> set[str]:
-        return {pod["spec"]["nodeName"] for pod in self.pods or ()}
+    def initial_nodes(self) -> set[str]:
+        return {pod["spec"]["nodeName"] for pod in self.initial_pods or ()}
 
     @property
     def selector(self) -> dict[str, str] | None:
@@ -59,21 +61,21 @@ class _ServicePods:
 
     def count_pods_outside(self, node: str) -> int:
         """Return how many of the pods would survive the loss of a node."""
-        return sum(pod["spec"]["nodeName"] != node for pod in self.pods or ())
+        return sum(pod["spec"]["nodeName"] != node for pod in self.initial_pods or ())
 
-    def read(self, api: Kube) -> list[Object] | None:
+    def read_ready_pods(self, api: Kube) -> list[Object] | None:
         """Return the ready pods; None if they cannot be known now."""
         if self.service_object and self.selector:
             with contextlib.suppress(ApiUnavailable):
-                return unreachable.serving(pods_of(api, self.service_object))
+                return unreachable.serving(list_selected_pods(api, self.service_object))
         return None
 
 
-class Watched:
+class WatchedServices:
     """The user's Services that a run measures, by the name of their probe.
 
     Attributes:
-        aimed: whether the drill has tried to choose the node of its fault by their pods.
+        was_asked_for_target: whether the drill has called `choose_target_node`.
         has_drained: whether the drill has drained a node.
         placement: for each Service, its number of ready pods on each node before the first fault. A
             Service is missing if its pods are unknown.
@@ -82,81 +84,87 @@ class Watched:
     def __init__(self) -> None:
         self._services: dict[str, _ServicePods] = {}
         self.has_drained = False
-        self.aimed = False
+        self.was_asked_for_target = False
         self.placement: dict[str, dict[str, int]] = {}
 
-    def add(self, service: OwnService, found: Object | None) -> None:
-        """Add a Service with its object; None if the user may not read it."""
-        self._services[service.probe_name] = _ServicePods(service, found)
+    def add(self, service: OwnService, service_object: Object | None) -> None:
+        """Add a Service. `service_object` is None if the user may not read it from the API."""
+        self._services[service.probe_name] = _ServicePods(service, service_object)
 
-    def found(self, probe: str) -> Object | None:
+    def get_service_object(self, probe: str) -> Object | None:
         """Return the Service object of a probe; None if the user may not read it."""
         return self._services[probe].service_object
 
-    def begin(self, api: Kube) -> None:
+    def record_ready_pods(self, api: Kube) -> None:
         """Record the ready pods of each Service. Call this before any fault."""
         for service in self._services.values():
-            service.pods = service.read(api)
-            if service.pods is not None:
-                nodes = Counter(pod["spec"]["nodeName"] for pod in service.pods)
+            service.initial_pods = service.read_ready_pods(api)
+            if service.initial_pods is not None:
+                nodes = Counter(pod["spec"]["nodeName"] for pod in service.initial_pods)
                 self.placement.setdefault(service.name, dict(nodes))
 
-    def aim(self, api: Kube, nodes: Sequence[str]) -> Target | None:
+    def choose_target_node(self, api: Kube, nodes: Sequence[str]) -> Target | None:
         """Choose the node for a fault: the one that runs pods of the most Services.
 
         In a tie, choose the node whose loss leaves a Service with the fewest pods. Return None if
         no node has such a pod.
         """
-        self.aimed = True
-        self.begin(api)
+        self.was_asked_for_target = True
+        self.record_ready_pods(api)
 
-        def list_services(node: str) -> list[_ServicePods]:
-            return [service for service in self._services.values() if node in service.nodes]
-
-        def rank(node: str) -> tuple[int, int]:
-            services = list_services(node)
-            fewest_survivors = min(service.count_pods_outside(node) for service in services)
-            return -len(services), fewest_survivors
-
-        candidates = [node for node in nodes if list_services(node)]
+        candidates = [node for node in nodes if self.had_pod_on(node)]
         if not candidates:
             return None
-        target = min(candidates, key=rank)
-        names = dict.fromkeys(service.name for service in list_services(target))
+        target = min(candidates, key=self._rank_as_target)
+        names = dict.fromkeys(service.name for service in self._list_services_on(target))
         return Target(target, f"runs a pod of {', '.join(names)}")
 
-    def on(self, node: str) -> bool:
-        """Return whether a node had a pod of one of the Services before the first fault."""
-        return any(node in service.nodes for service in self._services.values())
+    def _rank_as_target(self, node: str) -> tuple[int, int]:
+        """Return a sort key that is lowest for the node whose loss does the most harm."""
+        services = self._list_services_on(node)
+        fewest_survivors = min(service.count_pods_outside(node) for service in services)
+        return -len(services), fewest_survivors
 
-    def struck(self, nodes: Collection[str]) -> None:
+    def _list_services_on(self, node: str) -> list[_ServicePods]:
+        return [service for service in self._services.values() if node in service.initial_nodes]
+
+    def had_pod_on(self, node: str) -> bool:
+        """Return whether a node had a pod of one of the Services before the first fault."""
+        return bool(self._list_services_on(node))
+
+    def mark_nodes_hit(self, nodes: Collection[str]) -> None:
         """Mark the Services that had a pod on one of these nodes as hit."""
         for service in self._services.values():
-            if not service.nodes.isdisjoint(nodes):
+            if not service.initial_nodes.isdisjoint(nodes):
                 service.is_hit = True
 
-    def slowed(self, service: str) -> None:
+    def mark_service_hit(self, service: str) -> None:
         """Mark the Service NAMESPACE/NAME as hit, by a fault that slows or blocks it as a whole."""
         for service_pods in self._services.values():
             if service_pods.name == service:
                 service_pods.is_hit = True
 
-    def look(self, api: Kube) -> None:
+    def detect_hits(self, api: Kube) -> None:
         """Mark a Service as hit if one of its pods is gone, has restarted, or was ever unready."""
         for service in self._services.values():
-            if not service.pods or service.is_hit:
+            if not service.initial_pods or service.is_hit:
                 continue
-            present_pods = service.read(api)
+            present_pods = service.read_ready_pods(api)
             service.is_compared = present_pods is not None
             if present_pods is not None:
-                unchanged = {_fingerprint(pod) for pod in present_pods}
-                service.is_hit = any(_fingerprint(pod) not in unchanged for pod in service.pods)
+                present_fingerprints = {_fingerprint(pod) for pod in present_pods}
+                service.is_hit = any(
+                    _fingerprint(pod) not in present_fingerprints for pod in service.initial_pods
+                )
 
-    def back(self, api: Kube) -> CheckResult:
+    def check_pods_returned(self, api: Kube) -> CheckResult:
         """Return whether all Services have their ready pods back, and which ones do not."""
         incomplete_services = []
         for service in self._services.values():
-            if service.pods and len(service.read(api) or ()) < len(service.pods):
+            if not service.initial_pods:
+                continue
+            ready_pods = service.read_ready_pods(api) or []
+            if len(ready_pods) < len(service.initial_pods):
                 incomplete_services.append(service.name)
         return not incomplete_services, ", ".join(dict.fromkeys(incomplete_services))
 
@@ -173,20 +181,23 @@ class Watched:
         """Return the node of each ready pod, by Service."""
         nodes = {}
         for service in self._services.values():
-            nodes[service.name] = [pod["spec"]["nodeName"] for pod in service.read(api) or ()]
+            ready_pods = service.read_ready_pods(api) or []
+            nodes[service.name] = [pod["spec"]["nodeName"] for pod in ready_pods]
         return nodes
 
     def was_hit(self, probe: str) -> bool:
         """Return whether a fault is known to have hit a pod of a probe's Service."""
         return probe in self._services and self._services[probe].is_hit
 
-    def missed(self, probe: str) -> bool:
-        """Return whether the drill aimed at a probe's Service, but hit no pod of any Service."""
+    def was_missed(self, probe: str) -> bool:
+        """Return whether the drill meant to hit a probe's Service, but hit no Service at all."""
         is_compared = probe in self._services and self._services[probe].is_compared
         is_any_hit = any(service.is_hit for service in self._services.values())
-        return self.aimed and is_compared and not is_any_hit
+        return self.was_asked_for_target and is_compared and not is_any_hit
 
-    def spared(self, *, only_unknown: bool = False, disturbed: Collection[str] = ()) -> list[str]:
+    def describe_spared(
+        self, *, only_unknown: bool = False, disturbed: Collection[str] = ()
+    ) -> list[str]:
         """Return a sentence for each Service whose pods no fault is known to have hit.
 
         Args:
@@ -199,8 +210,9 @@ class Watched:
             if probe in disturbed:
                 continue
             name = service.name
-            seems_spared = bool(service.pods) and not service.is_hit
-            if service.pods is None or (seems_spared and not service.is_compared):
+            seems_spared = bool(service.initial_pods) and not service.is_hit
+            is_unknown = service.initial_pods is None or (seems_spared and not service.is_compared)
+            if is_unknown:
                 lacks_selector = service.service_object and not service.selector
                 reason = "it has no selector" if lacks_selector else "cannot list pods"
                 sentences.append(f"it is unknown whether a pod of {name} was hit ({reason})")

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
+from kubedrill._renamed import OldName
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
@@ -59,17 +60,13 @@ class Watching:
             )
         if len({service.text for service in named_services}) < len(named_services):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
-        # `beside` numbers a service if an earlier one has the same probe name.
-        distinct: list[OwnService] = []
-        for service in named_services:
-            distinct.append(own_service.beside(service, distinct))
-        watching = cls(tuple(distinct), tuple(limits), target.strip())
-        watching.judged()  # raises if a limit is invalid
+        watching = cls(_make_probe_names_unique(named_services), tuple(limits), target.strip())
+        watching.parse_limits()  # raises if a limit is invalid
         return watching
 
-    def judged(self) -> list[Limit]:
+    def parse_limits(self) -> list[Limit]:
         """Return the parsed limits, each with the name of its probe."""
-        return [Limit.within(text, self.services) for text in self.limits]
+        return [Limit.parse_within(text, self.services) for text in self.limits]
 
     def require_good(self) -> None:
         """Send one request to each URL, and raise if the response is not good.
@@ -88,6 +85,17 @@ class Watching:
     def loads(cls, text: str) -> Watching:
         """Parse the JSON that `dumps` has written. An empty text gives an empty object."""
         return _ADAPTER.validate_json(text) if text else cls()
+
+    # Name of earlier releases.
+    judged = OldName("parse_limits")
+
+
+def _make_probe_names_unique(services: Sequence[OwnService]) -> tuple[OwnService, ...]:
+    """Add a number to each service whose probe would have the same name as an earlier one's."""
+    numbered: list[OwnService] = []
+    for service in services:
+        numbered.append(own_service.beside(service, numbered))
+    return tuple(numbered)
 
 
 _ADAPTER = TypeAdapter(Watching)
