@@ -52,6 +52,6 @@ class EventKind:
             raise ValueError(f"the event {self.name} needs a default_limit")
 
     @classmethod
-    def of_drill(cls, name: str) -> EventKind:
+    def for_drill(cls, name: str) -> EventKind:
         """Return the EventKind under which a whole drill appears in the results."""
         return cls(name, EventCategory.DRILL, None, Disruption.OTHER)

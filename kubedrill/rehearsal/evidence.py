@@ -35,9 +35,9 @@ Window = tuple[float, float]
 # An application must recover within this many seconds after a node became NotReady.
 RECOVERY_SECONDS = 5
 # Seconds after which an operation of the user's own client has failed, whatever its result.
-CLIENT_PATIENCE = 5.0
+CLIENT_TIMEOUT_SECONDS = 5.0
 # Seconds after which a request of `--slow` has failed. The probe (cmd/probe/own.go) enforces it.
-SLOW_PATIENCE = 60.0
+SLOW_TIMEOUT_SECONDS = 60.0
 
 
 class RowKind(StrEnum):

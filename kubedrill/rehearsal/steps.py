@@ -57,7 +57,10 @@ def rehearse(
     # Print the plan before anything needs Docker. `prepare_site` ends a dry run.
     if dry_run.is_on():
         _print_plan(plan, console)
-    with result_files.reserve(out), prepare_site(plan, console, name=name, keep=keep) as site:
+    with (
+        result_files.reserve_out_directory(out),
+        prepare_site(plan, console, name=name, keep=keep) as site,
+    ):
         runs_twice = settings.with_fixes and plan.manifests.has_fixes
         result = _rehearse_once(plan, site, is_last=not runs_twice)
         fixed_result = None
@@ -65,7 +68,7 @@ def rehearse(
             console.say("the same events again, with the fixes")
             fixed_result = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))
-        result = result_files.finish(plan, result, fixed_result, out)
+        result = result_files.finish_report(plan, result, fixed_result, out)
         show(result)
     return result
 
@@ -87,21 +90,18 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
     remarks = []
     kept_installation = None
     for number, (run_plan, drill) in enumerate(plan.runs):
-        remaining = [later for _, later in plan.runs[number:]]
-        is_last_run = len(remaining) == 1
-        # Drills that test Kubernetes controllers share one installation. That needs an audit log
-        # that is on from the start: if the API server were restarted between the drills to enable
-        # it, a drill would miss the controllers' first watches.
-        is_shared = site.is_audited and all(later and later.controllers for later in remaining)
+        remaining_drills = [later for _, later in plan.runs[number:]]
+        is_last_run = len(remaining_drills) == 1
+        is_shared = _can_share_installation(site, remaining_drills)
         # Skip the removal of the application if the cluster is our own, and no later run reinstalls
         # it.
         stays = is_last and not site.borrowed and (is_shared or is_last_run)
-        result, installed = _run(
+        result, installed = _install_play_and_judge(
             run_plan, site, drill, kept_installation, stays=stays, is_last=is_last_run
         )
-        kept_installation = (
-            installation.keep(installed, result.run) if stays and installed else None
-        )
+        kept_installation = None
+        if stays and installed:
+            kept_installation = installation.keep(installed, result.run)
         # If the old version does not start, only note that, unless the user has chosen the events.
         # A pull request that repairs a broken application must be able to pass.
         if result.old_version_failed and not plan.settings.event:
@@ -111,15 +111,29 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         is_main_run = run_plan is plan and drill is None
         if (is_main_run and not result.run.cells) or (stays and not kept_installation):
             break  # the application does not even start
+    return _merge_results(results, remarks)
+
+
+def _can_share_installation(site: Site, drills: Sequence[Scenario | None]) -> bool:
+    """Return whether these runs can share one installation: all test Kubernetes controllers.
+
+    That needs an audit log that is on from the start: if the API server were restarted between the
+    drills to enable it, a drill would miss the controllers' first watches.
+    """
+    return site.is_audited and all(drill and drill.controllers for drill in drills)
+
+
+def _merge_results(results: Sequence[RehearsalResult], remarks: list[str]) -> RehearsalResult:
+    """Return the first result with the remarks added, judged together with the later results."""
     first, *later = results
     first = replace(first, run=notes.add_notes(first.run, remarks))
-    later_outcomes = tuple(verdict.outcome_of(result.run) for result in later)
+    later_outcomes = tuple(verdict.summarize_run(result.run) for result in later)
     evidence = replace(first.evidence, later_runs=later_outcomes)
     run = verdict.judge(first.run, first.samples, evidence)
-    return result_files.join(replace(first, run=run, evidence=evidence), later)
+    return result_files.link_later_runs(replace(first, run=run, evidence=evidence), later)
 
 
-def _run(
+def _install_play_and_judge(
     plan: RehearsalPlan,
     site: Site,
     drill: Scenario | None,
@@ -159,7 +173,7 @@ def _run(
             raise
 
     scenario = player.as_drill(body, drill)
-    parts = player.runner_parts(drill, cluster_goes=stays and is_last and not site.kept)
+    parts = player.runner_parts(drill, deletes_cluster=stays and is_last and not site.kept)
     # `measure` calls `body`, which fills in the variables above. It records an error of `body` in
     # `measured.ending`.
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
@@ -168,5 +182,5 @@ def _run(
             plan.rows.all, plan.limits, plan.advice, played, measured.ending, measured.doubts
         )
         run = verdict.judge(measured.run, measured.samples, evidence)  # 4. judge
-        result = result_files.keep(measured, run, evidence, site.console)  # 5. report
+        result = result_files.save_run(measured, run, evidence, site.console)  # 5. report
     return replace(result, old_version_failed=old_version_failed), installed

@@ -42,7 +42,7 @@ from kubedrill.kube.volumes import HOSTNAME
 from kubedrill.probes import manifest
 from kubedrill.probes.in_pod import ACCOUNT, ProbePodTuning
 from kubedrill.providers.base import File, Node, names
-from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Offer
+from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, ClusterResources
 from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.plan.manifests import stub_of
 from kubedrill.scenario.lab import Lab
@@ -75,32 +75,35 @@ class _Removal(Objects):
     It gets only stubs, because the journal must not store the content of Secrets.
 
     Args:
-        unhook: the script from `build_unhook`; '' for none.
+        webhook_removal: the script from `build_webhook_removal`; '' for none.
     """
 
     sentence = "apply the application of a rehearsal"
-    unhook: str = ""
+    webhook_removal: str = ""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         (plan,) = super().plans(cluster, mark)
         # Delete the webhooks both before and after the objects. As long as a controller runs, it
         # may register its webhook again.
-        unhook = [Command.shell(ANY_CONTROL_PLANE, self.unhook)] if self.unhook else []
-        return (replace(plan, inject=(), undo=(*unhook, *plan.undo, *unhook)),)
+        webhook_removal = (
+            [Command.shell(ANY_CONTROL_PLANE, self.webhook_removal)] if self.webhook_removal else []
+        )
+        return (replace(plan, inject=(), undo=(*webhook_removal, *plan.undo, *webhook_removal)),)
 
 
 def remove_afterwards(
-    lab: Lab, stubs: Sequence[Object], unhook: str = ""
+    lab: Lab, stubs: Sequence[Object], webhook_removal: str = ""
 ) -> AbstractContextManager[object]:
     """Delete objects when the `with` block ends. Raise at its start if one already exists.
 
     Args:
-        unhook: the script from `build_unhook`, which runs before and after the deletion.
+        webhook_removal: the script from `build_webhook_removal`, which runs before and after the
+            deletion.
     """
-    return journalled(lab, _Removal(as_yaml(stubs), unhook))
+    return journalled(lab, _Removal(as_yaml(stubs), webhook_removal))
 
 
-def build_unhook(lab: Lab, stubs: Sequence[Object]) -> str:
+def build_webhook_removal(lab: Lab, stubs: Sequence[Object]) -> str:
     """Return a script that deletes the webhook configurations that the application registers.
 
     An application may register a webhook at run time, so that no manifest names it. If it outlived
@@ -115,6 +118,7 @@ def build_unhook(lab: Lab, stubs: Sequence[Object]) -> str:
         existing_uids += [
             item["metadata"]["uid"] for item in lab.read(partial(lab.api.items, path))
         ]
+    # Both lists become patterns of `case`. An empty pattern is invalid, so "none" replaces it.
     return f"""set -e
 calls=$(kubectl get {",".join(webhooks.RESOURCES)} --output=go-template='{_WEBHOOK_CALLS_TEMPLATE}')
 echo "$calls" | while read -r uid service name; do
@@ -161,7 +165,7 @@ def as_yaml(objects: Sequence[Object]) -> str:
     return to_yaml([dict(item) for item in objects])
 
 
-def find_spared_node(lab: Lab) -> Node:
+def find_undisturbed_node(lab: Lab) -> Node:
     """Return a node that the run does not disrupt, for kubedrill's own pods.
 
     Normal events disrupt workers, so this is a control plane node. A drill of controllers
@@ -170,8 +174,8 @@ def find_spared_node(lab: Lab) -> Node:
     return lab.workers()[-1] if lab.controllers.is_audited else lab.control_planes()[0]
 
 
-def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
-    """Return the manifest of a helper pod on `node`, normally that of `find_spared_node`.
+def build_helper_pod(name: str, node: str, container: Object) -> dict[str, Any]:
+    """Return the manifest of a helper pod on `node`, normally that of `find_undisturbed_node`.
 
     The pod has the probe pod's labels, so NetworkPolicies treat both alike. If `node` is '', the
     scheduler picks one.
@@ -192,7 +196,7 @@ def outside_events(name: str, node: str, container: Object) -> dict[str, Any]:
     }
 
 
-def comfort_probes(lab: Lab, services: Sequence[Object]) -> None:
+def tune_probe_pod(lab: Lab, services: Sequence[Object]) -> None:
     """Tune the probe pod, so that it sends on time while starting pods compete for the CPU.
 
     The pod gets a CPU request, and the cluster IPs of the Services. Without the IPs, each request
@@ -225,7 +229,7 @@ def find_free_millicores(lab: Lab, name: str) -> int:
     return int(1000 * free)
 
 
-def read_offer(lab: Lab) -> Offer:
+def read_cluster_resources(lab: Lab) -> ClusterResources:
     """Return the cluster's node labels, worker size, StorageClasses and PriorityClasses."""
 
     def list_items(path: str) -> list[dict[str, Any]]:
@@ -239,7 +243,7 @@ def read_offer(lab: Lab) -> Offer:
         room[resource] = min(amounts)
     storage_classes = list_items("/apis/storage.k8s.io/v1/storageclasses")
     priority_classes = list_items("/apis/scheduling.k8s.io/v1/priorityclasses")
-    return Offer(
+    return ClusterResources(
         workers=[labels_of(node) for node in workers],
         control_planes=[labels_of(nodes[name]) for name in names(lab.control_planes())],
         room=room,
@@ -272,7 +276,7 @@ def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
+def move_dns_to_control_plane(lab: Lab, *, move_back: bool) -> Iterator[None]:
     """Move CoreDNS to the control plane. If an event disrupted DNS, every probe would fail.
 
     Args:
@@ -284,9 +288,14 @@ def spare_dns(lab: Lab, *, move_back: bool) -> Iterator[None]:
         if any(pod.node not in control_planes for pod in pods) and not _is_dns_pinned(lab):
             node = control_planes[0]
             if move_back:
-                undo.enter_context(journalled(lab, Script(node, _patch_dns(""), _patch_dns(None))))
+                undo.enter_context(
+                    journalled(
+                        lab,
+                        Script(node, _build_dns_patch_command(""), _build_dns_patch_command(None)),
+                    )
+                )
             else:
-                lab.node(node).run(["sh", "-c", _patch_dns("")])
+                lab.node(node).run(["sh", "-c", _build_dns_patch_command("")])
             lab.say("CoreDNS moves to the control plane, so that events hit only your pods")
         yield
 
@@ -302,7 +311,7 @@ def _is_dns_pinned(lab: Lab) -> bool:
 def place_dns_early(control_plane: Node) -> None:
     """Let kubeadm put CoreDNS on the control plane, if it has yet to install CoreDNS."""
     path = f"{kubeadm_config.PATCHES}/corednsdeployment-rehearsal+strategic.json"
-    control_plane.write([File(path, _select_dns_node(""))])
+    control_plane.write([File(path, _build_dns_patch(""))])
 
 
 def let_nodes_read_volumes(control_plane: Node) -> None:
@@ -334,16 +343,16 @@ def await_system_pods(lab: Lab) -> None:
     lab.expect_quietly(are_ready, lambda result: result, within=60)
 
 
-def _patch_dns(label_value: str | None) -> str:
+def _build_dns_patch_command(label_value: str | None) -> str:
     """Return the command that sets CoreDNS's nodeSelector for the control plane label.
 
     The value '' pins CoreDNS to the control plane. None removes the selector.
     """
-    patch = _select_dns_node(label_value)
+    patch = _build_dns_patch(label_value)
     return f"kubectl --namespace kube-system patch deployment coredns --patch '{patch}'"
 
 
-def _select_dns_node(label_value: str | None) -> str:
+def _build_dns_patch(label_value: str | None) -> str:
     """Return the patch of CoreDNS's nodeSelector, as JSON."""
     pod = {"spec": {"nodeSelector": {CONTROL_PLANE: label_value}}}
     return json.dumps({"spec": {"template": pod}})

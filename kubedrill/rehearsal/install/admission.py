@@ -42,20 +42,33 @@ _OWNERS = "object.metadata.?ownerReferences.orValue([])"
 # The name of the owner `o` without its last suffix: that of its Deployment or CronJob.
 _PARENT = 'o.name.substring(0, o.name.lastIndexOf("-"))'
 _HAS_HASH = 'object.metadata.?labels[?"pod-template-hash"].hasValue()'
-# Each entry is a CEL list of KIND/NAME strings: the objects that the admitted pod may come from. In
-# order: the pod by its name, the pod by its generateName, its owner by name, its owner by
-# generateName, its Deployment (whose ReplicaSets are called NAME-HASH), and its CronJob (whose Jobs
-# are called NAME-MINUTE). `*` stands for the five random characters that the API server appends to
-# a generateName.
-_ORIGINS = (
-    '["Pod/" + object.metadata.?name.orValue("")]',
-    f'(size({_OWNERS}) == 0 ? ["Pod/" + object.metadata.?generateName.orValue("") + "*"] : [])',
-    f'{_OWNERS}.map(o, o.kind + "/" + o.name)',
+# Each of these is a CEL list of KIND/NAME strings: the objects that the admitted pod may come from.
+# `*` stands for the five random characters that the API server appends to a generateName.
+_POD_BY_NAME = '["Pod/" + object.metadata.?name.orValue("")]'
+_POD_BY_GENERATE_NAME = (
+    f'(size({_OWNERS}) == 0 ? ["Pod/" + object.metadata.?generateName.orValue("") + "*"] : [])'
+)
+_OWNER_BY_NAME = f'{_OWNERS}.map(o, o.kind + "/" + o.name)'
+_OWNER_BY_GENERATE_NAME = (
     f"{_OWNERS}.map(o, size(o.name) > 5, "
-    'o.kind + "/" + o.name.substring(0, size(o.name) - 5) + "*")',
+    'o.kind + "/" + o.name.substring(0, size(o.name) - 5) + "*")'
+)
+# A Deployment's ReplicaSets are called NAME-HASH.
+_OWNING_DEPLOYMENT = (
     f'{_OWNERS}.map(o, o.kind == "ReplicaSet" && o.name.contains("-") && {_HAS_HASH}, '
-    f'"Deployment/" + {_PARENT})',
-    f'{_OWNERS}.map(o, o.kind == "Job" && o.name.matches("-[0-9]{{8}}$"), "CronJob/" + {_PARENT})',
+    f'"Deployment/" + {_PARENT})'
+)
+# A CronJob's Jobs are called NAME-MINUTE.
+_OWNING_CRON_JOB = (
+    f'{_OWNERS}.map(o, o.kind == "Job" && o.name.matches("-[0-9]{{8}}$"), "CronJob/" + {_PARENT})'
+)
+_ORIGINS = (
+    _POD_BY_NAME,
+    _POD_BY_GENERATE_NAME,
+    _OWNER_BY_NAME,
+    _OWNER_BY_GENERATE_NAME,
+    _OWNING_DEPLOYMENT,
+    _OWNING_CRON_JOB,
 )
 
 
@@ -106,12 +119,9 @@ def list_mutations(
         loaded: the full names of the images that were loaded onto the nodes.
     """
     pod_mutations: list[Object] = []
+    containers = find_containers(written)
     pulled = sorted(
-        {
-            item["image"]
-            for item in find_containers(written)
-            if _would_pull_loaded_image(item, loaded)
-        }
+        {item["image"] for item in containers if _would_pull_loaded_image(item, loaded)}
     )
     if pulled:
         condition = f"c.image in {json.dumps(pulled)}"
@@ -120,18 +130,26 @@ def list_mutations(
         if factor < 1:
             pod_mutations += _lower_requests(resource, factor)
     pod_mutations += _move_to_workers(fitted.aliases, fitted.avoided)
-    # A StorageClass with a cloud's driver gets the cluster's local provisioner instead.
+    class_mutations = _localize_storage_classes(written, fitted)
+    by_resource = {"pods": pod_mutations, "storageclasses": class_mutations}
+    return {resource: mutations for resource, mutations in by_resource.items() if mutations}
+
+
+def _localize_storage_classes(written: Sequence[Located], fitted: Fit) -> list[Object]:
+    """Return mutations that give StorageClasses with a cloud's driver the local provisioner."""
     class_mutations = []
     own_classes = {item.name for item in written if item["kind"] == "StorageClass"}
-    if classes := sorted(own_classes.intersection(fitted.of_a_cloud)):
+    classes = sorted(own_classes.intersection(fitted.cloud_storage_classes))
+    if classes:
         local_class = storage.storage_class("", default=False)
         fields = {key: local_class[key] for key in ("provisioner", "volumeBindingMode")}
-        patches = [_patch("add", f"/{key}", json.dumps(value)) for key, value in fields.items()]
+        patches = [
+            _build_patch("add", f"/{key}", json.dumps(value)) for key, value in fields.items()
+        ]
         class_mutations.append(
             _patch_if(f"object.metadata.name in {json.dumps(classes)}", *patches)
         )
-    by_resource = {"pods": pod_mutations, "storageclasses": class_mutations}
-    return {resource: mutations for resource, mutations in by_resource.items() if mutations}
+    return class_mutations
 
 
 def _would_pull_loaded_image(container: Object, loaded: Collection[str]) -> bool:
@@ -151,7 +169,7 @@ def _change_containers(condition: str, field: str, value: str) -> Iterator[Objec
         index = f"{containers}.map(other, string(other.name)).indexOf(string(c.name))"
         path = f'"/spec/{key}/" + string({index}) + "/{field}"'
         patch = f'JSONPatch{{op: "add", path: {path}, value: {value}}}'
-        yield _mutate(f"{containers}.map(c, {condition}, {patch})")
+        yield _build_mutation(f"{containers}.map(c, {condition}, {patch})")
 
 
 def _lower_requests(resource: str, factor: float) -> Iterator[Object]:
@@ -186,27 +204,28 @@ def _move_to_workers(
         for value, alias in by_value.items():
             selects = f'object.spec.?nodeSelector[?{json.dumps(key)}].orValue("")'
             yield _patch_if(
-                f"{selects} == {json.dumps(value)}", _patch("add", path, json.dumps(alias))
+                f"{selects} == {json.dumps(value)}", _build_patch("add", path, json.dumps(alias))
             )
-    if keys := sorted({*aliases, *avoided}):
+    keys = sorted({*aliases, *avoided})
+    if keys:
         terms = f"object.spec.?{_AFFINITY}.?nodeSelectorTerms.orValue([])"
         names_key = f"t.?matchExpressions.orValue([]).exists(e, e.key in {json.dumps(keys)})"
         # Leave a DaemonSet's pod alone: its affinity also names its node, in matchFields.
         condition = f"{terms}.exists(t, !has(t.matchFields) && {names_key})"
-        yield _patch_if(condition, _patch("remove", f"/spec/{_AFFINITY.replace('.?', '/')}"))
+        yield _patch_if(condition, _build_patch("remove", f"/spec/{_AFFINITY.replace('.?', '/')}"))
 
 
-def _patch(operation: str, path: str, value: str = "") -> str:
+def _build_patch(operation: str, path: str, value: str = "") -> str:
     """Return one JSON patch operation in CEL. `value` is a CEL expression; '' for none."""
     fields = f'op: "{operation}", path: {json.dumps(path)}'
     return f"JSONPatch{{{fields}, value: {value}}}" if value else f"JSONPatch{{{fields}}}"
 
 
 def _patch_if(condition: str, *patches: str) -> Object:
-    return _mutate(f"{condition} ? [{', '.join(patches)}] : []")
+    return _build_mutation(f"{condition} ? [{', '.join(patches)}] : []")
 
 
-def _mutate(expression: str) -> Object:
+def _build_mutation(expression: str) -> Object:
     """Return a mutation that applies the JSON patches of an expression in CEL.
 
     An ApplyConfiguration would refuse pods that repeat a variable or a port (Kubernetes' pull
@@ -225,16 +244,7 @@ def build_policies(
     Args:
         version: the version of the policy API, such as 'v1beta1'.
     """
-    marks = [
-        _patch_if(
-            "!has(object.metadata.annotations)",
-            _patch("add", _ANNOTATIONS, f'{{"{_ADAPTED_ANNOTATION}": "true"}}'),
-        ),
-        _patch_if(
-            "true",
-            _patch("add", f"{_ANNOTATIONS}/{_ADAPTED_ANNOTATION.replace('/', '~1')}", '"true"'),
-        ),
-    ]
+    marks = _mark_as_adapted()
     namespaces = scope.list_namespaces()
     in_namespaces = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": namespaces}
     policies = []
@@ -261,6 +271,22 @@ def build_policies(
         policies.append({**header, "kind": KIND, "spec": {**spec, "mutations": [*changes, *marks]}})
         policies.append({**header, "kind": f"{KIND}Binding", "spec": {"policyName": name}})
     return policies
+
+
+def _mark_as_adapted() -> list[Object]:
+    """Return the mutations that add the annotation, whether or not the object has others."""
+    return [
+        _patch_if(
+            "!has(object.metadata.annotations)",
+            _build_patch("add", _ANNOTATIONS, f'{{"{_ADAPTED_ANNOTATION}": "true"}}'),
+        ),
+        _patch_if(
+            "true",
+            _build_patch(
+                "add", f"{_ANNOTATIONS}/{_ADAPTED_ANNOTATION.replace('/', '~1')}", '"true"'
+            ),
+        ),
+    ]
 
 
 @contextlib.contextmanager

@@ -96,46 +96,55 @@ class Applier:
         # controllers (`is_audited`) disrupts the control plane itself, so there they stay on the
         # workers.
         if not is_judged and not self._lab.controllers.is_audited:
-            objects = fitting.spare_from_events(objects)
-        fitted = fitting.fit(objects, manifests.inventory, adjustments.read_offer(self._lab))
-        start = Startup(self._lab, application, fitted.objects, excuse)
-        with start.blaming():
+            objects = fitting.pin_to_control_plane(objects)
+        fitted = fitting.fit(
+            objects, manifests.inventory, adjustments.read_cluster_resources(self._lab)
+        )
+        startup = Startup(self._lab, application, fitted.objects, excuse)
+        with startup.assigning_blame():
             name = "rehearsal" if is_judged else "needs"
-            self.install_first(start, [FittedVersion(manifests, fitted.objects)], fitted, name)
-        start.await_workloads(needs_pods=is_judged)
-        return application, start
+            self.install_first(startup, [FittedVersion(manifests, fitted.objects)], fitted, name)
+        startup.await_workloads(needs_pods=is_judged)
+        return application, startup
 
     def install_first(
-        self, start: Startup, versions: Sequence[FittedVersion], fitted: fitting.Fit, name: str
+        self, startup: Startup, versions: Sequence[FittedVersion], fitted: fitting.Fit, name: str
     ) -> Deployer:
         """Prepare the cluster for all versions of an application, and install the first version.
 
         Args:
-            start: watches the pods while Helm runs.
+            startup: watches the pods while Helm runs.
             versions: one version, or the old and the new one if a release is rehearsed.
             fitted: the adaptations of all these versions to the cluster.
             name: the name of the Helm release, unless a chart has its own.
         """
         with_chart = [version.manifests for version in versions if version.manifests.chart]
-        chart_objects: list[Located] = []
-        for manifests in with_chart:
-            chart_objects += [
-                item for item in manifests.with_later_hooks().placed if item.is_of_chart
-            ]
+        chart_objects = _list_chart_objects(with_chart)
         # Helm cannot skip single objects, so a chart gets placeholder CRDs for unknown kinds.
-        without_crd = guards.lacking_crds(chart_objects, self._list_api_groups())
+        without_crd = guards.list_objects_without_crd(chart_objects, self._list_api_groups())
         fake_crds = guards.list_fake_crds(without_crd)
         helm = self._prepare_helm(versions, name)
-        # These objects are not applied here, but will appear and must be removed, too.
-        created_later = [claim for version in versions for claim in version.manifests.claims()]
-        created_later += helm.list_records() if helm else []
-        # Fitting drops a chart's StorageClass that has a cloud's driver, but Helm still creates it.
-        created_later += [stub_of(item) for item in chart_objects if item["kind"] == "StorageClass"]
+        created_later = _list_created_later(versions, chart_objects, helm)
         objects = [item for version in versions for item in version.objects]
         everything = self._register_removal(
             [*fake_crds, *objects], created_later, chart_objects, helm
         )
         self._prepare_cluster(fitted)
+        self._adapt_chart_pods(chart_objects, everything, fitted)
+        if helm and with_chart and not self._stays:
+            self._undo.callback(helm.uninstall)
+        # Foundations are the Namespaces and the generated classes, which are applied first.
+        foundations = guards.list_foundations(
+            filter(is_foundation, everything), chart_objects, versions[0].objects
+        )
+        deployer = Deployer(self._lab, self.apply, helm, versions)
+        deployer.install(startup, versions[0], foundations)
+        return deployer
+
+    def _adapt_chart_pods(
+        self, chart_objects: Sequence[Located], everything: Sequence[Located], fitted: fitting.Fit
+    ) -> None:
+        """Install the admission policies that adapt a chart's pods, if they need any changes."""
         mutations = admission.list_mutations(chart_objects, fitted, self._site.images)
         if chart_objects and mutations:
             # In a user's cluster, `everything` lacks the namespaces that were there before.
@@ -144,15 +153,6 @@ class Applier:
             self._undo.enter_context(
                 admission.adapting(self._lab, self._site, mutations, scope, stays=self._stays)
             )
-        if helm and with_chart and not self._stays:
-            self._undo.callback(helm.uninstall)
-        # Foundations are the Namespaces and the generated classes, which are applied first.
-        foundations = guards.list_foundations(
-            filter(is_foundation, everything), chart_objects, versions[0].objects
-        )
-        deployer = Deployer(self._lab, self.apply, helm, versions)
-        deployer.install(start, versions[0], foundations)
-        return deployer
 
     def _prepare_helm(self, versions: Sequence[FittedVersion], name: str) -> Helm | None:
         """Return the Helm runner for these versions; None if kubectl alone installs them."""
@@ -171,7 +171,7 @@ class Applier:
     def select(self, manifests: Manifests) -> tuple[list[Located], list[Located]]:
         """Return the objects to apply, and the custom resources skipped for lack of a CRD."""
         objects = manifests.to_apply(self._site.images)
-        left_out = guards.lacking_crds(objects, self._list_api_groups())
+        left_out = guards.list_objects_without_crd(objects, self._list_api_groups())
         if left_out:
             self._lab.note(guards.describe_left_out(left_out))
             guards.require_no_pods(left_out)
@@ -185,7 +185,7 @@ class Applier:
         self,
         objects: Sequence[Located],
         created: Sequence[Object],
-        of_charts: Sequence[Located],
+        chart_objects: Sequence[Located],
         helm: Helm | None,
     ) -> list[Located]:
         """Arrange that the new objects are deleted afterwards. Return the objects to apply.
@@ -194,7 +194,7 @@ class Applier:
 
         Args:
             created: stubs of the objects that controllers and Helm will create later.
-            of_charts: the objects that come from Helm charts.
+            chart_objects: the objects that come from Helm charts.
 
         Raises:
             Inconclusive: the user's cluster already has one of the objects.
@@ -205,11 +205,11 @@ class Applier:
         existing = _find_existing(self._lab, stubs)
         if self._site.borrowed:
             records = self._list_releases(helm) if helm else set()
-            guards.require_no_conflict(existing | records, of_charts)
+            guards.require_no_conflict(existing | records, chart_objects)
             objects = [item for item in objects if not guards.exists(item, existing)]
         new = [item for item in stubs if not guards.exists(item, existing)]
         if new and not self._stays:
-            self._webhook_removal_script = adjustments.build_unhook(self._lab, new)
+            self._webhook_removal_script = adjustments.build_webhook_removal(self._lab, new)
             self._undo.enter_context(
                 adjustments.remove_afterwards(self._lab, new, self._webhook_removal_script)
             )
@@ -233,7 +233,9 @@ class Applier:
             self._is_first_installation = False
             self._undo.enter_context(kube_proxy.request_cpu(lab, stays=not self._site.borrowed))
             if not lab.controllers.is_audited:
-                self._undo.enter_context(adjustments.spare_dns(lab, move_back=self._moves_dns_back))
+                self._undo.enter_context(
+                    adjustments.move_dns_to_control_plane(lab, move_back=self._moves_dns_back)
+                )
             self._undo.enter_context(adjustments.shorten_conntrack(lab))
         for line in fitted.lines:
             note = f"adapted: {line}"
@@ -256,6 +258,25 @@ class Applier:
         except KubedrillError as error:
             reasons = refusals.describe(error.evidence or [error.what])
             raise Unmet(f"{_REFUSED}: {reasons}") from error
+
+
+def _list_chart_objects(with_chart: Sequence[Manifests]) -> list[Located]:
+    """Return the objects that the charts of these versions render, including all hooks."""
+    chart_objects: list[Located] = []
+    for manifests in with_chart:
+        chart_objects += [item for item in manifests.with_later_hooks().placed if item.is_of_chart]
+    return chart_objects
+
+
+def _list_created_later(
+    versions: Sequence[FittedVersion], chart_objects: Sequence[Located], helm: Helm | None
+) -> list[Object]:
+    """Return stubs of the objects that are not applied, but will appear and must be removed."""
+    created_later = [claim for version in versions for claim in version.manifests.claims()]
+    created_later += helm.list_records() if helm else []
+    # Fitting drops a chart's StorageClass that has a cloud's driver, but Helm still creates it.
+    created_later += [stub_of(item) for item in chart_objects if item["kind"] == "StorageClass"]
+    return created_later
 
 
 def _find_existing(lab: Lab, stubs: Sequence[Object]) -> set[ObjectKey]:

@@ -29,7 +29,7 @@ from kubedrill.scenario.lab import Lab
 _CRD = "CustomResourceDefinition"
 _KINDS_APPLIED_FIRST = ("Namespace", _CRD, "PriorityClass", "StorageClass")
 # The API server's message when a PersistentVolumeClaim would get smaller.
-_CANNOT_SHRINK = "field can not be less than"
+_CANNOT_SHRINK_MESSAGE = "field can not be less than"
 
 
 class FittedVersion(NamedTuple):
@@ -64,30 +64,30 @@ class Deployer:
         self._helm = helm
         # The keys of the plain manifests that accompany a chart. kubectl manages them in all
         # versions.
-        self._beside_charts: set[tuple[str, ...]] = set()
+        self._keys_beside_charts: set[tuple[str, ...]] = set()
         for manifests, objects in versions:
             if manifests.chart:
-                self._beside_charts.update(
+                self._keys_beside_charts.update(
                     key_of(item) for item in objects if not _belongs_to_chart(item)
                 )
 
     def install(
-        self, start: Startup, version: FittedVersion, foundations: Sequence[Located]
+        self, startup: Startup, version: FittedVersion, foundations: Sequence[Located]
     ) -> None:
         """Install the first version.
 
         Args:
-            start: watches the pods while Helm runs, and raises if one cannot start.
+            startup: watches the pods while Helm runs, and raises if one cannot start.
             foundations: the Namespaces and generated classes of all versions.
         """
         first = list(foundations)
         if self._helm and version.manifests.chart:
             first = self._leave_namespaces_to_chart(self._helm, version, foundations)
-        before_helm, after_helm = self._list_for_kubectl(version)
+        before_helm, after_helm = self._split_for_kubectl(version)
         self._apply_crds_first([*first, *before_helm])
         if self._helm:
             self._lab.note(self._helm.describe())
-            self._run_helm(start, "install", self._list_helm_arguments(self._helm, version))
+            self._run_helm(startup, "install", self._list_helm_arguments(self._helm, version))
         self._apply(after_helm)
 
     def _leave_namespaces_to_chart(
@@ -101,7 +101,7 @@ class Deployer:
         chart_namespaces = {
             item.name for item in version.objects if _is_namespace(item) and _belongs_to_chart(item)
         }
-        before_helm, _ = self._list_for_kubectl(version)
+        before_helm, _ = self._split_for_kubectl(version)
         needed_namespaces = {item["metadata"]["namespace"] for item in before_helm}
         first = []
         for item in foundations:
@@ -113,34 +113,36 @@ class Deployer:
 
     def change(
         self,
-        start: Startup,
+        startup: Startup,
         present: FittedVersion,
         wanted: FittedVersion,
         *,
-        is_back: bool,
-        meanwhile: Callable[[], None],
+        is_rollback: bool,
+        on_poll: Callable[[], None],
     ) -> None:
         """Replace the version `present` with `wanted`, and delete the objects that `wanted` lacks.
 
         Args:
-            is_back: whether this is a rollback to the first version.
-            meanwhile: called at each poll while Helm runs.
+            is_rollback: whether this is a rollback to the first version.
+            on_poll: called at each poll while Helm runs.
         """
         self._delete([item for item in present.objects if _is_short_lived(item)], wait=True)
-        before_helm, after_helm = self._list_for_kubectl(wanted)
+        before_helm, after_helm = self._split_for_kubectl(wanted)
         if not self._helm:
             self._lab.change("applying the objects of this version, and deleting the others")
         # `is_never_upgraded` marks the files in a chart's crds/, which Helm only installs once.
         self._apply_crds_first([item for item in before_helm if not item.is_never_upgraded])
-        if self._helm and is_back:
-            self._run_helm(start, "rollback", ["--", self._helm.name, "1"], meanwhile)
+        if self._helm and is_rollback:
+            first_revision = "1"
+            self._run_helm(startup, "rollback", ["--", self._helm.name, first_revision], on_poll)
         elif self._helm:
             self._run_helm(
-                start, "upgrade", self._list_helm_arguments(self._helm, wanted), meanwhile
+                startup, "upgrade", self._list_helm_arguments(self._helm, wanted), on_poll
             )
         self._apply(after_helm)
         wanted_keys = set(map(key_of, wanted.objects))
-        applied = [item for group in self._list_for_kubectl(present) for item in group]
+        old_before_helm, old_after_helm = self._split_for_kubectl(present)
+        applied = [*old_before_helm, *old_after_helm]
         obsolete = [item for item in applied if key_of(item) not in wanted_keys]
         self._delete([item for item in obsolete if not item.is_never_upgraded], wait=False)
 
@@ -153,9 +155,11 @@ class Deployer:
         # Without a chart, Helm gets all objects but those excluded here. A CRD belongs to a Helm
         # release only if it was rendered from templates/.
         is_standalone_crd = item["kind"] == _CRD and "/templates/" not in item.template
-        return not (is_standalone_crd or is_foundation(item) or key_of(item) in self._beside_charts)
+        return not (
+            is_standalone_crd or is_foundation(item) or key_of(item) in self._keys_beside_charts
+        )
 
-    def _list_for_kubectl(self, version: FittedVersion) -> tuple[list[Located], list[Located]]:
+    def _split_for_kubectl(self, version: FittedVersion) -> tuple[list[Located], list[Located]]:
         """Return the objects to apply before Helm, and those that need a CRD from Helm."""
         helm_objects = [item for item in version.objects if self._is_for_helm(item, version)]
         later_kinds = charts.list_custom_versions(helm_objects)
@@ -186,26 +190,26 @@ class Deployer:
 
     def _run_helm(
         self,
-        start: Startup,
+        startup: Startup,
         verb: str,
         arguments: Sequence[str],
-        meanwhile: Callable[[], None] = lambda: None,
+        on_poll: Callable[[], None] = lambda: None,
     ) -> None:
-        """Run Helm. Meanwhile give up on what cannot start."""
+        """Run Helm, and raise early if one of the pods cannot start."""
         assert self._helm, "this application has Helm"
         command = f"helm {verb}"
         self._lab.change(f"$ {command}")
         with self._helm.running([verb, *arguments]) as running:
 
             def has_ended() -> bool:
-                meanwhile()
+                on_poll()
                 return running.done()
 
-            start.await_task(command, has_ended)
+            startup.await_command(command, has_ended)
         result = running.result()
         if result.status:
             why = refusals.describe(result.stderr.splitlines())
-            if verb == "rollback" and _CANNOT_SHRINK in why:
+            if verb == "rollback" and _CANNOT_SHRINK_MESSAGE in why:
                 why += "; a claim that has grown cannot shrink again, in production either"
             raise Unmet(f"{command} failed: {why}")
 

@@ -25,6 +25,7 @@ from kubedrill.kube.selectors import Labels
 from kubedrill.rehearsal.plan.manifests import copy_objects
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+# "[PREFIX/]NAME=VALUE", within the lengths that Kubernetes allows.
 _VALID_LABEL = re.compile(r"([a-z0-9.-]{1,253}/)?[a-zA-Z0-9][\w.-]{0,62}=[\w.-]{0,63}", re.ASCII)
 _LOCAL_PROVISIONERS = (storage.PROVISIONER, "kubernetes.io/no-provisioner")
 # In objects of these kinds, a key such as nodeSelector is schema or data, not a pod's setting.
@@ -37,7 +38,7 @@ _Fields = dict[str, Any]
 
 
 @dataclass(frozen=True)
-class Offer:
+class ClusterResources:
     """What a cluster offers to pods: node labels, capacity, and the names of its classes.
 
     Args:
@@ -64,7 +65,7 @@ class Fit:
         aliases: by label key, a map from each value that pods ask for to the nodes' value that
             replaces it.
         avoided: the keys of `labels` that some pods tried to avoid.
-        of_a_cloud: the names of the StorageClasses whose driver the cluster lacks.
+        cloud_storage_classes: the names of the StorageClasses whose driver the cluster lacks.
     """
 
     objects: list[Located]
@@ -73,10 +74,10 @@ class Fit:
     factors: dict[str, float] = field(default_factory=dict, compare=False)
     aliases: dict[str, dict[str, str]] = field(default_factory=dict, compare=False)
     avoided: list[str] = field(default_factory=list, compare=False)
-    of_a_cloud: list[str] = field(default_factory=list, compare=False)
+    cloud_storage_classes: list[str] = field(default_factory=list, compare=False)
 
 
-def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
+def fit(objects: Sequence[Located], inventory: Inventory, offer: ClusterResources) -> Fit:
     """Return adapted copies of the objects, preceded by any classes that had to be added.
 
     Helm renders a chart by itself, so `admission.py` repeats these changes on a chart's pods.
@@ -86,14 +87,14 @@ def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
     _add_priority_classes(fitted, offer)
     _add_storage_classes(fitted, offer)
     for resource in UNITS:
-        factor = _find_factor(fitted, inventory, offer, resource)
+        factor = _find_request_factor(fitted, inventory, offer, resource)
         fitted.factors[resource] = factor
         if factor < 1:
             _lower_requests(fitted, resource, factor)
     return fitted
 
 
-def spare_from_events(objects: Sequence[Located]) -> list[Located]:
+def pin_to_control_plane(objects: Sequence[Located]) -> list[Located]:
     """Return copies whose pods run on the control plane, which a rehearsal does not disrupt."""
     spared = copy_objects(objects)
     for item in spared:
@@ -122,7 +123,7 @@ def _find_values(value: object, key: str, kind: type) -> Iterator[Any]:
                 yield from _find_values(inner, key, kind)
 
 
-def _fit_labels(fitted: Fit, inventory: Inventory, offer: Offer) -> None:
+def _fit_labels(fitted: Fit, inventory: Inventory, offer: ClusterResources) -> None:
     """Make every node selector and required node affinity match some node."""
     labels = _NodeLabels(fitted, offer)
     serving = {key_of(workload.item) for workload in inventory.serving}
@@ -135,7 +136,8 @@ def _fit_labels(fitted: Fit, inventory: Inventory, offer: Offer) -> None:
         for selector in _find_values(item, "nodeSelector", dict):
             for key, value in selector.items():
                 if isinstance(value, str):
-                    (selector[key],) = labels.resolve_values(key, [value])
+                    (resolved_value,) = labels.resolve_values(key, [value])
+                    selector[key] = resolved_value
         for terms in _find_values(item, "nodeSelectorTerms", list):
             labels.satisfy_affinity(terms)
     for item in items:
@@ -172,23 +174,25 @@ class _NodeLabels:
     with other values, the pods are changed to ask for one of those values (an alias).
     """
 
-    def __init__(self, fitted: Fit, offer: Offer) -> None:
+    def __init__(self, fitted: Fit, offer: ClusterResources) -> None:
         self._fitted = fitted
         self._offer = offer
 
     def satisfy_affinity(self, terms: Sequence[object]) -> None:
         """Make the first of the nodeSelectorTerms match, unless any term already matches."""
-        alternatives = [list(_list_demands(term)) for term in terms]
+        alternatives = [list(_list_label_requirements(term)) for term in terms]
         if not alternatives:
             return
-        for demands in alternatives:
-            if all(map(self._is_met, demands)):
+        for requirements in alternatives:
+            if all(map(self._is_met, requirements)):
                 return
-        for demand in alternatives[0]:
-            if demand["operator"] == "In":
-                demand["values"] = self.resolve_values(demand["key"], demand["values"])
-            elif not self._is_met(demand):
-                self.resolve_values(demand["key"], ["true"])
+        for requirement in alternatives[0]:
+            if requirement["operator"] == "In":
+                requirement["values"] = self.resolve_values(
+                    requirement["key"], requirement["values"]
+                )
+            elif not self._is_met(requirement):
+                self.resolve_values(requirement["key"], ["true"])
 
     def resolve_values(self, key: str, wanted: Sequence[str]) -> list[str]:
         """Return the label values that a pod should ask for. Plan a new label if necessary."""
@@ -196,7 +200,7 @@ class _NodeLabels:
         if set(present).intersection(wanted):
             return list(wanted)
         if present:
-            return [self._alias(key, value, present) for value in wanted]
+            return [self._assign_alias(key, value, present) for value in wanted]
         label = f"{key}={wanted[0]}"
         # Skip an invalid label. The API server will reject the object with a clearer message.
         if _VALID_LABEL.fullmatch(label):
@@ -204,7 +208,7 @@ class _NodeLabels:
             self._fitted.lines.append(f"all workers get the label {label}")
         return list(wanted)
 
-    def _alias(self, key: str, value: str, present: Sequence[str]) -> str:
+    def _assign_alias(self, key: str, value: str, present: Sequence[str]) -> str:
         """Return the existing value that replaces `value`. Aliases are assigned round-robin."""
         aliases = self._fitted.aliases.setdefault(key, {})
         if value not in aliases:
@@ -212,11 +216,11 @@ class _NodeLabels:
             self._fitted.lines.append(f"pods for {key}={value} run on {key}={aliases[value]}")
         return aliases[value]
 
-    def _is_met(self, demand: _Fields) -> bool:
-        present = set(self._list_values(demand["key"]))
-        if demand["operator"] == "Exists":
+    def _is_met(self, requirement: _Fields) -> bool:
+        present = set(self._list_values(requirement["key"]))
+        if requirement["operator"] == "Exists":
             return bool(present)
-        return not present.isdisjoint(demand["values"])
+        return not present.isdisjoint(requirement["values"])
 
     def _list_values(self, key: str) -> list[str]:
         """Return the values of a label, those of workers first."""
@@ -224,7 +228,7 @@ class _NodeLabels:
         return list(dict.fromkeys(labels[key] for labels in nodes if key in labels))
 
 
-def _list_demands(term: object) -> Iterator[_Fields]:
+def _list_label_requirements(term: object) -> Iterator[_Fields]:
     """Yield the expressions of a node selector term that only a label can satisfy: Exists, In."""
     for expressions in _find_values(term, "matchExpressions", list):
         for expression in expressions:
@@ -236,7 +240,7 @@ def _list_demands(term: object) -> Iterator[_Fields]:
                         yield expression
 
 
-def _find_missing(fitted: Fit, key: str, known: Collection[str]) -> dict[str, Located]:
+def _find_unknown_names(fitted: Fit, key: str, known: Collection[str]) -> dict[str, Located]:
     """Return the unknown names that objects have under a key, each with the first such object."""
     missing: dict[str, Located] = {}
     for item in fitted.objects:
@@ -246,35 +250,37 @@ def _find_missing(fitted: Fit, key: str, known: Collection[str]) -> dict[str, Lo
     return missing
 
 
-def _names_of(fitted: Fit, kind: str) -> list[str]:
+def _list_names(fitted: Fit, kind: str) -> list[str]:
     return [item.name for item in fitted.objects if item["kind"] == kind]
 
 
-def _add_priority_classes(fitted: Fit, offer: Offer) -> None:
-    known_names = [*offer.priority_classes, *_names_of(fitted, "PriorityClass")]
-    for name, referrer in _find_missing(fitted, "priorityClassName", known_names).items():
+def _add_priority_classes(fitted: Fit, offer: ClusterResources) -> None:
+    known_names = [*offer.priority_classes, *_list_names(fitted, "PriorityClass")]
+    for name, referrer in _find_unknown_names(fitted, "priorityClassName", known_names).items():
         header = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
-        fitted.objects.insert(0, referrer.like({**header, "metadata": _metadata(name), "value": 0}))
+        fitted.objects.insert(
+            0, referrer.like({**header, "metadata": _build_class_metadata(name), "value": 0})
+        )
         fitted.lines.append(f"the PriorityClass {name} is created, with the usual priority")
 
 
-def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
+def _add_storage_classes(fitted: Fit, offer: ClusterResources) -> None:
     """Replace the StorageClasses that are missing or need a cloud's driver with local ones."""
-    own_drivers = [*_LOCAL_PROVISIONERS, *_names_of(fitted, "CSIDriver")]
+    own_drivers = [*_LOCAL_PROVISIONERS, *_list_names(fitted, "CSIDriver")]
     cloud_classes = {}
     for item in fitted.objects:
         if item["kind"] == "StorageClass" and item.get("provisioner") not in own_drivers:
             cloud_classes[item.name] = item
-    fitted.of_a_cloud += cloud_classes
+    fitted.cloud_storage_classes += cloud_classes
     fitted.objects = [item for item in fitted.objects if item not in cloud_classes.values()]
-    known_names = [*offer.storage_classes, *_names_of(fitted, "StorageClass")]
+    known_names = [*offer.storage_classes, *_list_names(fitted, "StorageClass")]
     for volume in fitted.objects:
         # Claims bind to a static PersistentVolume even if its StorageClass does not exist.
         if volume["kind"] == "PersistentVolume":
             known_names += _find_values(volume, "storageClassName", str)
-    for name, referrer in _find_missing(fitted, "storageClassName", known_names).items():
+    for name, referrer in _find_unknown_names(fitted, "storageClassName", known_names).items():
         local_class: _Fields = storage.storage_class(name, default=False)
-        local_class["metadata"] |= _metadata(name)
+        local_class["metadata"] |= _build_class_metadata(name)
         fitted.objects.insert(0, referrer.like(local_class))
         fitted.lines.append(f"the StorageClass {name} gives directories of nodes")
         cloud_classes.pop(name, None)
@@ -283,12 +289,14 @@ def _add_storage_classes(fitted: Fit, offer: Offer) -> None:
         fitted.lines.append(f"the StorageClass {name} {fate}: the cluster lacks its driver")
 
 
-def _metadata(name: str) -> _Fields:
+def _build_class_metadata(name: str) -> _Fields:
     """Return a class's metadata. The API ignores the namespace, but our code expects one."""
     return {"name": name, "namespace": "default"}
 
 
-def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str) -> float:
+def _find_request_factor(
+    fitted: Fit, inventory: Inventory, offer: ClusterResources, resource: str
+) -> float:
     """Return the factor, at most 1, by which the requests of a resource must be lowered.
 
     The pods must fit even during a rollout, and while one worker is down.
@@ -296,7 +304,9 @@ def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str)
     total = 0.0
     largest = 0.0
     for item in fitted.objects:
-        per_pod = sum(_requested(part, resource) for part in _find_values(item, "resources", dict))
+        per_pod = sum(
+            _read_request(part, resource) for part in _find_values(item, "resources", dict)
+        )
         total += per_pod * _count_pods(item, inventory, len(offer.workers))
         largest = max(largest, per_pod)
     per_worker = _USABLE_SHARE * offer.room[resource]
@@ -312,7 +322,7 @@ def _find_factor(fitted: Fit, inventory: Inventory, offer: Offer, resource: str)
 def _lower_requests(fitted: Fit, resource: str, factor: float) -> None:
     unit, size = UNITS[resource]
     for resources in _find_values(fitted.objects, "resources", dict):
-        requested = _requested(resources, resource)
+        requested = _read_request(resources, resource)
         if requested:
             lowered = f"{max(1, int(requested * factor / size))}{unit}"
             resources["requests"] = {**(resources.get("requests") or {}), resource: lowered}
@@ -321,7 +331,7 @@ def _lower_requests(fitted: Fit, resource: str, factor: float) -> None:
     )
 
 
-def _requested(resources: Object, resource: str) -> float:
+def _read_request(resources: Object, resource: str) -> float:
     """Return a container's request of a resource. Without a request, the API copies the limit."""
     for part in ("requests", "limits"):
         amounts = resources.get(part) or {}

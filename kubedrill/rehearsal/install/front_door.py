@@ -1,11 +1,11 @@
 """Check which Ingress and HTTPRoute rules work, before a rehearsal measures them.
 
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A "door"
+with events such as a rollout, a drain or a node failure, and measures the downtime. A route
 (`PlannedRoute`) is one rule of an Ingress or HTTPRoute, with the ingress controller that serves it.
-Each door that works becomes a row of the result table.
+Each route that works becomes a row of the result table.
 
-If the application has no ingress controller, kubedrill runs Traefik for it. Each door is tested
+If the application has no ingress controller, kubedrill runs Traefik for it. Each route is tested
 with two curl requests: one through the controller, and one directly to the backend Service. `lab`
 is the current run's handle on the cluster: it calls the API, waits, and logs progress.
 """
@@ -52,81 +52,81 @@ _SERVER_ERROR = 500
 
 
 class Statuses(NamedTuple):
-    """The HTTP statuses of a door's two test requests; 0 if there was no response.
+    """The HTTP statuses of a route's two test requests; 0 if there was no response.
 
     Args:
-        door: the status through the ingress controller.
+        via_controller: the status through the ingress controller.
         direct: the status directly from the backend Service.
     """
 
-    door: int
+    via_controller: int
     direct: int
 
     @property
     def is_redirected(self) -> bool:
         """Whether the controller itself redirects, which shows nothing about the pods."""
-        return 300 <= self.door < 400 and self.door != self.direct
+        return 300 <= self.via_controller < 400 and self.via_controller != self.direct
 
 
 @contextlib.contextmanager
-def open_doors(
-    lab: Lab, site: Site, doors: Sequence[PlannedRoute], wanted: Settings, *, has_rules: bool
+def open_routes(
+    lab: Lab, site: Site, routes: Sequence[PlannedRoute], settings: Settings, *, has_rules: bool
 ) -> Iterator[Rows]:
-    """Yield the rows of the doors that work, with a note for each door that does not.
+    """Yield the rows of the routes that work, with a note for each route that does not.
 
     Traefik runs until the `with` block ends.
 
     Args:
-        wanted: the rehearsal's settings, with the headers to send and the statuses to accept.
+        settings: the rehearsal's settings, with the headers to send and the statuses to accept.
         has_rules: whether the Ingresses from `copy_rule` are already in the cluster.
 
     Raises:
         Unmet: the application responds to a route with a server error. This fails the run.
     """
-    node = adjustments.find_spared_node(lab)
+    node = adjustments.find_undisturbed_node(lab)
     notes = []
-    traefik_doors = [door for door in doors if door.needs_traefik]
+    traefik_routes = [route for route in routes if route.needs_traefik]
     try:
-        if traefik_doors:
+        if traefik_routes:
             # Download the Traefik binary, and copy it to the node.
             conda_tools.send("traefik", traefik.BINARY, [node], site.console)
             notes.append("Traefik serves your routes, without their annotations and filters")
     except BuildFailed as error:
         notes.append(f"routes without a controller are not measured: {error.what}")
-        doors = [door for door in doors if not door.needs_traefik]
-        traefik_doors = []
-    if not doors:
+        routes = [route for route in routes if not route.needs_traefik]
+        traefik_routes = []
+    if not routes:
         yield Rows(notes=tuple(notes))
         return
-    objects = objects_for(traefik_doors, node.name)
+    objects = build_test_objects(traefik_routes, node.name)
     if has_rules:
         objects = [item for item in objects if item["kind"] != "Ingress"]
     with adjustments.add_objects(lab, site.console, objects):
-        statuses = _try_doors(lab, site, doors, wanted)
-        # If a controller redirects, it probably wants HTTPS. Try those doors again on port 443.
-        pairs = zip(doors, statuses, strict=True)
-        tls_doors = [door.over_tls() if codes.is_redirected else door for door, codes in pairs]
-        if tls_doors != list(doors):
-            statuses = _try_doors(lab, site, tls_doors, wanted)
-        rows = judge_doors(tls_doors, statuses, wanted)
+        statuses = _test_routes(lab, site, routes, settings)
+        # If a controller redirects, it probably wants HTTPS. Try those routes again on port 443.
+        pairs = zip(routes, statuses, strict=True)
+        tls_routes = [route.over_tls() if codes.is_redirected else route for route, codes in pairs]
+        if tls_routes != list(routes):
+            statuses = _test_routes(lab, site, tls_routes, settings)
+        rows = judge_routes(tls_routes, statuses, settings)
         yield replace(rows, notes=(*notes, *rows.notes))
 
 
-def objects_for(doors: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]]:
+def build_test_objects(routes: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]]:
     """Return the pod from which curl tests the routes, and the objects that it needs.
 
-    If `doors` is not empty, the pod also runs Traefik for them. It uses the image of the sample
+    If `routes` is not empty, the pod also runs Traefik for them. It uses the image of the sample
     application `hello`, which has curl, and mounts the Traefik binary from the node.
     """
-    if not doors:
-        return [adjustments.outside_events(TRAEFIK, node, {"name": "idle", "image": HELLO})]
+    if not routes:
+        return [adjustments.build_helper_pod(TRAEFIK, node, {"name": "idle", "image": HELLO})]
     container = {
         "name": "traefik",
         "image": HELLO,
         "command": ["/traefik", *_TRAEFIK_ARGUMENTS],
         "volumeMounts": [{"name": "binary", "mountPath": "/traefik", "readOnly": True}],
     }
-    pod = adjustments.outside_events(TRAEFIK, node, container)
+    pod = adjustments.build_helper_pod(TRAEFIK, node, container)
     pod["spec"] |= {
         "serviceAccountName": f"kubedrill-{TRAEFIK}",
         "automountServiceAccountToken": True,
@@ -142,21 +142,21 @@ def objects_for(doors: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]
         },
     }
     identity = rbac.identity(f"kubedrill-{TRAEFIK}", manifest.NAMESPACE, traefik.FOR_INGRESSES)
-    copies = [copy_rule(door, number) for number, door in enumerate(doors, 1)]
+    copies = [copy_rule(route, number) for number, route in enumerate(routes, 1)]
     return [*identity, *copies, service, pod]
 
 
-def copy_rule(door: PlannedRoute, number: int) -> dict[str, Any]:
-    """Return an Ingress for kubedrill's Traefik with only this door's rule.
+def copy_rule(route: PlannedRoute, number: int) -> dict[str, Any]:
+    """Return an Ingress for kubedrill's Traefik with only this route's rule.
 
     The user's own Ingress or HTTPRoute is meant for another controller.
     """
-    backend = door.rule.backend
-    service = {"name": backend.name, "port": {"number": door.backend_port}}
-    path = {"path": door.rule.path, "pathType": "Prefix", "backend": {"service": service}}
+    backend = route.rule.backend
+    service = {"name": backend.name, "port": {"number": route.backend_port}}
+    path = {"path": route.rule.path, "pathType": "Prefix", "backend": {"service": service}}
     rule: dict[str, Any] = {"http": {"paths": [path]}}
-    if door.rule.host:
-        rule["host"] = door.rule.host
+    if route.rule.host:
+        rule["host"] = route.rule.host
     metadata = {
         "name": f"kubedrill-{TRAEFIK}-{number}",
         "namespace": backend.namespace,
@@ -166,15 +166,15 @@ def copy_rule(door: PlannedRoute, number: int) -> dict[str, Any]:
     return {**header, "spec": {"rules": [rule]}}
 
 
-def _try_doors(
-    lab: Lab, site: Site, doors: Sequence[PlannedRoute], wanted: Settings
+def _test_routes(
+    lab: Lab, site: Site, routes: Sequence[PlannedRoute], settings: Settings
 ) -> list[Statuses]:
-    """Test the doors until all work or the time runs out. Return their latest statuses."""
-    statuses = [Statuses(0, 0)] * len(doors)
+    """Test the routes until all work or the time runs out. Return their latest statuses."""
+    statuses = [Statuses(0, 0)] * len(routes)
     requests = []
-    for door in doors:
-        requests.append(_request(door, door.controller, door.port, wanted))
-        requests.append(_request(door, door.backend, door.backend_port, wanted))
+    for route in routes:
+        requests.append(_build_curl_config(route, route.controller, route.port, settings))
+        requests.append(_build_curl_config(route, route.backend, route.backend_port, settings))
     kubectl_exec = ("exec", "--stdin", f"--namespace={manifest.NAMESPACE}", TRAEFIK)
     curl = (*kubectl_exec, "--", "curl", "-K", "-")
 
@@ -184,31 +184,31 @@ def _try_doors(
             lines = lab.kubectl(*curl, stdin="next\n".join(requests), check=False).stdout.split()
         codes = [int(line) for line in lines if line.isdecimal()]
         if len(codes) == len(requests):
-            # Each door has two requests: through its controller, and to its Service.
+            # Each route has two requests: through its controller, and to its Service.
             statuses[:] = map(Statuses, codes[::2], codes[1::2])
         return statuses
 
     def all_work(newest: Sequence[Statuses]) -> CheckResult:
-        pairs = zip(doors, newest, strict=True)
-        return all(_is_final(door, status_pair, wanted) for door, status_pair in pairs), ""
+        pairs = zip(routes, newest, strict=True)
+        return all(_is_final(route, status_pair, settings) for route, status_pair in pairs), ""
 
-    # A timeout is no error here: `judge_doors` reports each door that does not work.
+    # A timeout is no error here: `judge_routes` reports each route that does not work.
     with contextlib.suppress(TimedOut):
         lab.expect_quietly(send, all_work, within=_START_SECONDS, every=0.1)
     return statuses
 
 
-def _request(door: PlannedRoute, service: str, port: int, wanted: Settings) -> str:
+def _build_curl_config(route: PlannedRoute, service: str, port: int, settings: Settings) -> str:
     """Return the lines of curl's configuration for one request."""
     namespace, _, name = service.partition("/")
     scheme = "https" if port == 443 else "http"
     address = f"{name}.{namespace}"
-    host = door.rule.host or address
+    host = route.rule.host or address
     options = [
-        ("url", f"{scheme}://{host}:{port}{door.rule.path}"),
+        ("url", f"{scheme}://{host}:{port}{route.rule.path}"),
         ("connect-to", f"::{address}:"),
         ("header", f"Host: {host}"),
-        *(("header", header) for header in wanted.header),
+        *(("header", header) for header in settings.header),
         ("output", "/dev/null"),
         ("max-time", "2"),
         ("write-out", "%{http_code}\n"),
@@ -217,49 +217,55 @@ def _request(door: PlannedRoute, service: str, port: int, wanted: Settings) -> s
     return "".join([*lines, "silent\ninsecure\ngloboff\n"])
 
 
-def _is_final(door: PlannedRoute, statuses: Statuses, wanted: Settings) -> bool:
-    """Return whether a door needs no further tries: it works, or its controller redirects."""
-    return _works(door, statuses, wanted) or (statuses.is_redirected and bool(statuses.direct))
+def _is_final(route: PlannedRoute, statuses: Statuses, settings: Settings) -> bool:
+    """Return whether a route needs no further tries: it works, or its controller redirects."""
+    return _works(route, statuses, settings) or (statuses.is_redirected and bool(statuses.direct))
 
 
-def _works(door: PlannedRoute, statuses: Statuses, wanted: Settings) -> bool:
+def _works(route: PlannedRoute, statuses: Statuses, settings: Settings) -> bool:
     if statuses.is_redirected:
         return False
-    return routing.probe_of(door, wanted).is_good(statuses.door) or _is_own_refusal(door, statuses)
+    return routing.build_probe(route, settings).is_good(
+        statuses.via_controller
+    ) or _is_refused_by_application(route, statuses)
 
 
-def _is_own_refusal(door: PlannedRoute, statuses: Statuses) -> bool:
+def _is_refused_by_application(route: PlannedRoute, statuses: Statuses) -> bool:
     """Return whether a 4xx status comes from the application, as it does without a login."""
     # A controller other than our Traefik may itself give 404 for a Service without pods.
-    is_ambiguous = statuses.door == _NOT_FOUND and not door.needs_traefik
-    return statuses.door == statuses.direct and 400 <= statuses.door < 500 and not is_ambiguous
+    is_ambiguous = statuses.via_controller == _NOT_FOUND and not route.needs_traefik
+    return (
+        statuses.via_controller == statuses.direct
+        and 400 <= statuses.via_controller < 500
+        and not is_ambiguous
+    )
 
 
-def judge_doors(
-    doors: Sequence[PlannedRoute], statuses: Sequence[Statuses], wanted: Settings
+def judge_routes(
+    routes: Sequence[PlannedRoute], statuses: Sequence[Statuses], settings: Settings
 ) -> Rows:
-    """Return the rows of the doors that work, with a note for each door that does not.
+    """Return the rows of the routes that work, with a note for each route that does not.
 
     Raises:
         Unmet: the application responds to a route with a server error. This fails the run.
     """
     working = []
-    # For each working door, a 4xx status that its probe must also accept; 0 for none.
+    # For each working route, a 4xx status that its probe must also accept; 0 for none.
     expected = []
     notes = []
-    for door, codes in zip(doors, statuses, strict=True):
-        if _works(door, codes, wanted):
-            working.append(door)
-            is_good = routing.probe_of(door, wanted).is_good(codes.door)
-            expected.append(0 if is_good else codes.door)
+    for route, codes in zip(routes, statuses, strict=True):
+        if _works(route, codes, settings):
+            working.append(route)
+            is_good = routing.build_probe(route, settings).is_good(codes.via_controller)
+            expected.append(0 if is_good else codes.via_controller)
         # Both requests got a server error.
         elif min(codes) >= _SERVER_ERROR:
             raise Unmet(
-                f"before any fault, {door.backend} responds to {door.name} with {codes.direct}"
+                f"before any fault, {route.backend} responds to {route.name} with {codes.direct}"
             )
         else:
-            at_door = codes.door or "no response"
+            via_controller = codes.via_controller or "no response"
             direct = codes.direct or "no response"
-            why = f"its controller gives {at_door}, and {door.backend} itself {direct}"
-            notes.append(f"the route {door.name} is not measured: before any fault, {why}")
-    return replace(routing.rows_of(working, wanted, expected), notes=tuple(notes))
+            why = f"its controller gives {via_controller}, and {route.backend} itself {direct}"
+            notes.append(f"the route {route.name} is not measured: before any fault, {why}")
+    return replace(routing.build_rows(working, settings, expected), notes=tuple(notes))

@@ -5,8 +5,8 @@ again. With `--name`, that is an existing cluster, whose objects and data must s
 functions here run before the installation. They also deal with custom resources whose CRD is
 missing, which are "left out" of the installation.
 
-`Inconclusive` ends a rehearsal without blaming the application. A stub is an object reduced to its
-apiVersion, kind, name and namespace. This module does no I/O.
+`Inconclusive` ends a rehearsal without blaming the application. A stub is an object reduced
+to its apiVersion, kind, name and namespace. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -43,7 +43,9 @@ class ObjectKey(NamedTuple):
         return cls(item["kind"], metadata["name"], metadata.get("namespace", ""))
 
 
-def lacking_crds(objects: Sequence[Located], served_groups: Collection[str]) -> list[Located]:
+def list_objects_without_crd(
+    objects: Sequence[Located], served_groups: Collection[str]
+) -> list[Located]:
     """Return the custom objects whose CRD neither the cluster nor the files have."""
     groups = set(served_groups)
     for item in objects:
@@ -54,7 +56,7 @@ def lacking_crds(objects: Sequence[Located], served_groups: Collection[str]) -> 
 
 
 def describe_left_out(left_out: Sequence[Located]) -> str:
-    """Return the note on the objects of `lacking_crds`."""
+    """Return the note on the objects of `list_objects_without_crd`."""
     kinds = sorted({item["kind"] for item in left_out})
     note = f"left out, since the cluster lacks their CRDs: {', '.join(kinds)}"
     return f"{note}; the rules of an HTTPRoute are still measured" if "HTTPRoute" in kinds else note
@@ -109,17 +111,17 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
 
 
 def list_foundations(
-    candidates: Iterable[Located], of_charts: Sequence[Located], first: Sequence[Located]
+    candidates: Iterable[Located], chart_objects: Sequence[Located], first: Sequence[Located]
 ) -> list[Located]:
     """Return the Namespaces and classes to apply first, each once, except those Helm creates.
 
     Args:
         candidates: the Namespaces, PriorityClasses and StorageClasses that the versions need.
-        of_charts: the objects that come from Helm charts.
+        chart_objects: the objects that come from Helm charts.
         first: the objects of the version that is installed first. Its Namespaces stay in the
             result, because the `Deployer` decides who creates them.
     """
-    created_by_helm = {(item["kind"], item.name) for item in of_charts}
+    created_by_helm = {(item["kind"], item.name) for item in chart_objects}
     created_by_helm -= {("Namespace", item.name) for item in first if item["kind"] == "Namespace"}
     foundations = {(item["kind"], item.name): item for item in candidates}
     return [item for key, item in foundations.items() if key not in created_by_helm]
@@ -154,7 +156,9 @@ def exists(item: Object, existing: Collection[ObjectKey]) -> bool:
     return key in existing or ObjectKey(key.kind, key.name) in existing
 
 
-def require_no_conflict(existing: Collection[ObjectKey], of_charts: Sequence[Located] = ()) -> None:
+def require_no_conflict(
+    existing: Collection[ObjectKey], chart_objects: Sequence[Located] = ()
+) -> None:
     """Refuse a user's cluster that has objects of the application.
 
     A namespace may be shared, unless a chart has it: Helm would delete it with the release.
@@ -162,7 +166,7 @@ def require_no_conflict(existing: Collection[ObjectKey], of_charts: Sequence[Loc
     Raises:
         Inconclusive: a rehearsal would replace one of the user's objects.
     """
-    chart_namespaces = [item.name for item in of_charts if item["kind"] == "Namespace"]
+    chart_namespaces = [item.name for item in chart_objects if item["kind"] == "Namespace"]
     conflicts = sorted(
         key for key in existing if key.kind != "Namespace" or key.name in chart_namespaces
     )

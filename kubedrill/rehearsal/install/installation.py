@@ -7,8 +7,8 @@ drill is a standalone failure scenario with its own checks, which `--event` can 
 
 A row is one line of the result table: a Service, route or workload that is measured. A probe sends
 one request again and again from kubedrill's probe pod; each result is a sample. A kept connection
-is a keep-alive connection that is reused for many requests. A "door" is a rule of an Ingress or
-HTTPRoute. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
+is a keep-alive connection that is reused for many requests.
+`lab` is the current run's handle on the cluster: it calls the API, waits, and logs
 progress. Raising `Unmet` fails the run; raising `Inconclusive` ends it without blaming the
 application.
 """
@@ -20,6 +20,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from kubedrill.application.metadata import named
+from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
 from kubedrill.judge.findings import controllers
@@ -56,16 +57,16 @@ class Installed:
     Args:
         start: decides who is to blame if the application does not start or respond.
         plan: the plan, updated with the rows that turned out to be measurable.
-        is_on_named_cluster: whether it runs in the user's existing cluster (`--name`).
-        doubtful: the names of its Kubernetes controllers that may have stopped watching the API,
-            because the previous drill did not pass.
+        is_on_existing_cluster: whether it runs in the user's existing cluster (`--name`).
+        controllers_to_restart: the names of its Kubernetes controllers that may have stopped
+            watching the API, because the previous drill did not pass.
     """
 
     application: Application
     start: Startup
     plan: RehearsalPlan
-    is_on_named_cluster: bool
-    doubtful: frozenset[str] = frozenset()
+    is_on_existing_cluster: bool
+    controllers_to_restart: frozenset[str] = frozenset()
 
 
 def keep(installed: Installed, run: Run) -> Installed:
@@ -78,22 +79,24 @@ def keep(installed: Installed, run: Run) -> Installed:
     if all(state not in ("failed", "undecided") for _, state in verdicts):
         return installed
     rows = [item for item, _ in verdicts if isinstance(item, controllers.ControllerRow)]
-    return replace(installed, doubtful=frozenset(row.name for row in rows if is_users(row.name)))
+    return replace(
+        installed, controllers_to_restart=frozenset(row.name for row in rows if is_users(row.name))
+    )
 
 
 def _resume(lab: Lab, kept: Installed) -> tuple[Application, Startup]:
-    """Reuse the application of the previous drill, after restarting its doubtful controllers."""
+    """Reuse the application of the previous drill, after restarting the marked controllers."""
     owned_pods = [pod for pod in lab.read(lab.api.pods) if pod.owner]
     pods_by_namespace: dict[str, list[str]] = {}
     for pod, workload in name_workloads(owned_pods).items():
-        if workload in kept.doubtful:
+        if workload in kept.controllers_to_restart:
             namespace, _, name = pod.partition("/")
             pods_by_namespace.setdefault(namespace, []).append(name)
     for namespace, pods in pods_by_namespace.items():
         lab.say(f"replacing the controllers in {namespace}, since the last drill did not pass")
         flags = (f"--namespace={namespace}", "--ignore-not-found", "--now")
         lab.kubectl_retrying("delete", "pods", *flags, "--", *pods)
-    application = kept.application.in_run(lab)
+    application = kept.application.reuse_in_run(lab)
     excuse = "an earlier drill has run on this application"
     start = Startup(lab, application, applied=(), excuse=excuse)
     start.await_workloads(needs_pods=True)
@@ -116,8 +119,8 @@ def install(
     """
     for note in plan.omissions:
         lab.note(note)
-    if plan.doors.broken:
-        raise Unmet("; ".join(plan.doors.broken))
+    if plan.routes.broken:
+        raise Unmet("; ".join(plan.routes.broken))
     if site.borrowed:
         guards.require_no_data_loss(_list_data_lost_in_drain(lab))
     # `first_undo` unwinds before `undo`, which holds the slow removal of the application.
@@ -128,25 +131,33 @@ def install(
             undo.callback(kube_proxy.await_restart, lab)
         applier = Applier(lab, site, undo, plan, stays=stays)
         first_undo.callback(applier.delete_webhooks)
-        if plan.needs.objects and not kept:
-            applier.install(plan.needs, is_judged=False)
-        if kept:
-            application, startup = _resume(lab, kept)
-        # This run rehearses a release, so it begins with the old version.
-        elif plan.upgrade:
-            release = Release(lab, applier, plan)
-            application, startup = release.install_old()
-            application.release = release
-        else:
-            application, startup = applier.install(plan.manifests, is_judged=True)
+        application, startup = _deploy(lab, plan, applier, kept)
         adjustments.await_system_pods(lab)
         try:
-            plan = plan.as_installed(application.with_services())
+            plan = plan.as_installed(application.inventory_with_services())
         except InvalidSpec as error:
             raise Inconclusive(f"with all that operators have created, {error.what}") from error
-        with startup.blaming():
+        with startup.assigning_blame():
             plan = _start_measuring(lab, plan, site, application, undo)
         yield Installed(application, startup, plan, site.borrowed)
+
+
+def _deploy(
+    lab: Lab, plan: RehearsalPlan, applier: Applier, kept: Installed | None
+) -> tuple[Application, Startup]:
+    """Install the prerequisites and the application, or reuse those of the previous run."""
+    if plan.needs.objects and not kept:
+        applier.install(plan.needs, is_judged=False)
+    if kept:
+        application, startup = _resume(lab, kept)
+    # This run rehearses a release, so it begins with the old version.
+    elif plan.upgrade:
+        release = Release(lab, applier, plan)
+        application, startup = release.install_old()
+        application.release = release
+    else:
+        application, startup = applier.install(plan.manifests, is_judged=True)
+    return application, startup
 
 
 @contextlib.contextmanager
@@ -164,22 +175,40 @@ def _start_measuring(
     lab: Lab, plan: RehearsalPlan, site: Site, application: Application, undo: contextlib.ExitStack
 ) -> RehearsalPlan:
     """Start the probes and clients. Return the plan with the routes that work."""
-    if plan.doors.broken:
-        raise Unmet("; ".join(plan.doors.broken))
+    if plan.routes.broken:
+        raise Unmet("; ".join(plan.routes.broken))
     undo.enter_context(adjustments.admit_probes(lab, plan.called_ports()))
-    opening = front_door.open_doors(
-        lab, site, plan.doors.all, plan.settings, has_rules=plan.upgrade is not None
+    opening = front_door.open_routes(
+        lab, site, plan.routes.all, plan.settings, has_rules=plan.upgrade is not None
     )
     plan = plan.with_routes(undo.enter_context(opening))
-    inventory = application.with_services()
+    inventory = application.inventory_with_services()
     services = {named(service): service for service in inventory.services}
-    plan = replace(plan, rows=kubelet_requests.keep_working(lab, site, plan, services))
-    for note in (*plan.doors.notes, *plan.rows.notes):
+    plan = replace(plan, rows=kubelet_requests.replace_rejected_requests(lab, site, plan, services))
+    for note in (*plan.routes.notes, *plan.rows.notes):
         lab.note(note)
     plan = replace(plan, rows=_add_probes(lab, site, plan.rows, services, undo))
 
-    # Two kinds of rows get their samples from elsewhere than the probe pod: those of the user's own
-    # client programs, and those that only count a workload's ready pods.
+    sources_by_row = _start_other_sources(lab, plan, site, application, inventory, undo)
+    application.watch(plan.rows, sources_by_row)
+    descriptions = [f"{row.name} ({row.request})" for row in plan.rows.all]
+    lab.say(f"probes: {'; '.join(descriptions)}")
+    return plan
+
+
+def _start_other_sources(
+    lab: Lab,
+    plan: RehearsalPlan,
+    site: Site,
+    application: Application,
+    inventory: Inventory,
+    undo: contextlib.ExitStack,
+) -> dict[str, sources.SampleSource]:
+    """Start measuring the rows that the probe pod does not measure. Return their sources by row.
+
+    These are the rows of the user's own clients, and those that count a workload's ready pods.
+    """
+    services = {named(service): service for service in inventory.services}
     workloads = {str(workload): workload for workload in inventory.workloads}
     sources_by_row = {}
     clients_with_rows = zip(plan.settings.clients, plan.rows.of_kind(RowKind.CLIENT), strict=True)
@@ -192,10 +221,7 @@ def _start_measuring(
     for row in plan.rows.of_kind(RowKind.PODS):
         watching = sources.watch_ready_pods(lab, row, workloads[row.service])
         sources_by_row[row.name] = undo.enter_context(watching)
-    application.watch(plan.rows, sources_by_row)
-    descriptions = [f"{row.name} ({row.request})" for row in plan.rows.all]
-    lab.say(f"probes: {'; '.join(descriptions)}")
-    return plan
+    return sources_by_row
 
 
 def _add_probes(
@@ -206,7 +232,7 @@ def _add_probes(
     def add_probe(probe: OwnService) -> str:
         return lab.services.add(probe, services.get(service_of(probe)))
 
-    for probe in rows.in_probe_pod.values():
+    for probe in rows.probe_pod_requests.values():
         add_probe(probe)
     kept_probes = rows.list_kept_probes()
     request_rows = [row for row in rows.of_kind(RowKind.REQUEST) if row.service in services]

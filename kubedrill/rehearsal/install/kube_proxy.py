@@ -26,7 +26,7 @@ from kubedrill.scenario.lab import Lab
 _MILLICORES = 100
 _REQUESTS = {"cpu": f"{_MILLICORES}m"}
 _KUBECTL = "kubectl --namespace kube-system"
-_RECONNECT = """\
+_RECONNECT_SCRIPT = """\
 crictl ps --quiet --name '^kube-proxy$' | xargs --no-run-if-empty crictl stop
 systemctl restart kubelet
 """
@@ -40,13 +40,13 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
     traffic to pods that ended seconds ago, and a correct application fails the rehearsal.
     """
     with contextlib.ExitStack() as undo:
-        if _lacks_request(lab) and _has_room(lab):
+        if _lacks_request(lab) and _has_spare_cpu(lab):
             node = lab.control_planes()[0]
-            add = _set_requests(_REQUESTS)
+            add = _build_set_requests_script(_REQUESTS)
             if stays:
                 node.run(["sh", "-ec", add])
             else:
-                remove = _remove_request()
+                remove = _build_remove_request_script()
                 undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
                 # Wait before the application is installed. Its admission webhook could reject the
                 # new kube-proxy pods, without which the webhook itself is unreachable.
@@ -67,7 +67,7 @@ def request_cpu_early(control_plane: Node) -> None:
     script = [
         f"export KUBECONFIG={init_phases.SUPER_ADMIN_CONF}",
         f"{_KUBECTL} wait --for=create daemonset kube-proxy --timeout=10s",
-        _set_requests(_REQUESTS),
+        _build_set_requests_script(_REQUESTS),
     ]
     control_plane.run(["sh", "-ec", "\n".join(script)])
 
@@ -80,13 +80,13 @@ def _lacks_request(lab: Lab) -> bool:
     return False
 
 
-def _has_room(lab: Lab) -> bool:
+def _has_spare_cpu(lab: Lab) -> bool:
     """Return whether all nodes have CPU to spare, so that kube-proxy preempts no user's pod."""
     nodes = names([*lab.control_planes(), *lab.workers()])
     return all(adjustments.find_free_millicores(lab, node) >= 2 * _MILLICORES for node in nodes)
 
 
-def _set_requests(requests: Object) -> str:
+def _build_set_requests_script(requests: Object) -> str:
     """Return a script that sets kube-proxy's requests, and restarts all its pods together.
 
     Traffic still flows meanwhile, because kube-proxy's rules stay in the kernel.
@@ -99,11 +99,11 @@ def _set_requests(requests: Object) -> str:
     )
 
 
-def _remove_request() -> str:
+def _build_remove_request_script() -> str:
     """Return a script that removes the CPU request, unless the user has changed it since."""
     request = '{.spec.template.spec.containers[?(@.name=="kube-proxy")].resources.requests.cpu}'
     get = f"{_KUBECTL} get daemonset kube-proxy --ignore-not-found --output 'jsonpath={request}'"
-    remove = _set_requests({"cpu": None})
+    remove = _build_set_requests_script({"cpu": None})
     return f'cpu=$({get})\n[ "$cpu" = {_MILLICORES}m ] || exit 0\n{remove}'
 
 
@@ -115,4 +115,4 @@ def reconnect(lab: Lab, nodes: Sequence[str]) -> None:
     """
     for node in lab.workers():
         if node.name in nodes:
-            node.run(["sh", "-c", _RECONNECT])
+            node.run(["sh", "-c", _RECONNECT_SCRIPT])

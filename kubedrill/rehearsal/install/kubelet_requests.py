@@ -24,16 +24,18 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.scenario.lab import Lab
 
 
-def keep_working(lab: Lab, site: Site, plan: RehearsalPlan, services: Mapping[str, Object]) -> Rows:
+def replace_rejected_requests(
+    lab: Lab, site: Site, plan: RehearsalPlan, services: Mapping[str, Object]
+) -> Rows:
     """Return the plan's rows, with a TCP connection in place of each rejected request.
 
     Args:
         lab: the current run's handle on the cluster.
         services: the application's Services, by NAMESPACE/NAME.
     """
-    user_requests = {probe.text for probe in service_probes.read_given(plan.settings)}
+    user_requests = {probe.text for probe in service_probes.parse_service_flags(plan.settings)}
     requests = {}
-    for name, probe in plan.rows.in_probe_pod.items():
+    for name, probe in plan.rows.probe_pod_requests.items():
         service = services.get(service_probes.service_of(probe))
         # Try only requests that were copied from a readinessProbe, not those of `--service`.
         if probe.as_kubelet and probe.text not in user_requests and service:
@@ -47,12 +49,13 @@ def keep_working(lab: Lab, site: Site, plan: RehearsalPlan, services: Mapping[st
         configuration = "next\n".join(requests.values())
         result = lab.control_planes()[0].run(["curl", "-K", "-"], stdin=configuration, check=False)
     for name, status in zip(requests, result.stdout.split(), strict=False):
-        if status.startswith("4") and not rows.probes[name].is_good(int(status)):
+        is_client_error = status.startswith("4")
+        if is_client_error and not rows.probes[name].is_good(int(status)):
             note = (
                 f"{name} only gets connections: through its Service, the request of its "
                 f"readiness probe gives {status}; name another with --service"
             )
-            rows = replace(rows.only_connecting(name), notes=(*rows.notes, note))
+            rows = replace(rows.with_tcp_connection_only(name), notes=(*rows.notes, note))
     return rows
 
 
@@ -62,12 +65,14 @@ def _build_curl_config(probe: OwnService, service: Object) -> str:
     if not address or ports.is_headless(service) or not probe.url.startswith("http"):
         return ""
     headers = [f"{name}: {value}" for name, value in probe.headers]
+    if probe.host:
+        headers.append(f"Host: {probe.host}")
+    is_ipv6 = ":" in address
     options = [
         ("url", probe.url),
-        ("connect-to", f"::[{address}]:" if ":" in address else f"::{address}:"),
+        ("connect-to", f"::[{address}]:" if is_ipv6 else f"::{address}:"),
         ("user-agent", "kube-probe/1"),
         *(("header", header) for header in headers),
-        *([("header", f"Host: {probe.host}")] if probe.host else []),
         ("output", "/dev/null"),
         ("noproxy", "*"),
         # Give up soon: a NetworkPolicy may block the node. The probe will report real problems.

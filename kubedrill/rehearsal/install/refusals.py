@@ -8,7 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-# Matches only the reason. Both tools first quote the whole patch, which may contain a Secret.
+# Matches only the reason, as in 'Service "web" is invalid: ...', up to the next ' && '. Both tools
+# first quote the whole patch, which may contain a Secret.
 _REASON = re.compile(r'[\w.]+ "[^" ]+" is (invalid|forbidden): .*?(?= && |$)')
 # Matches the dump of a rejected struct, which is long and explains nothing.
 _VALUE_DUMP = re.compile(r"Invalid value: (\{.*\}|[\w.]+\{.*\}): ")
@@ -20,11 +21,8 @@ def describe(lines: Sequence[str]) -> str:
     """Return the reasons in an error's lines, each once."""
     reasons = []
     for line in lines:
-        if (
-            line.startswith(_IGNORED_PREFIXES)
-            or line.endswith("error when applying patch:")
-            or not line
-        ):
+        introduces_patch = line.endswith("error when applying patch:")
+        if not line or line.startswith(_IGNORED_PREFIXES) or introduces_patch:
             continue
         matches = [match[0] for match in _REASON.finditer(line)]
         for reason in matches or [line.removeprefix("Error: ")]:

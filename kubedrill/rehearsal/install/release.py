@@ -4,11 +4,10 @@ With `--from`, the `rehearse` command installs the old version of the user's app
 it to the new version, and rolls it back, while it measures the downtime. `Release` performs these
 three steps.
 
-A row is one line of the result table: a Service, route or workload that is measured. A "door" is a
-rule of an Ingress or HTTPRoute. If the application has no ingress controller, kubedrill's own
-Traefik serves copies of these rules. `lab` is the current run's handle on the cluster: it calls the
-API, waits, and logs progress. `Unmet` and its subclass `Unsettled` report that the application has
-failed.
+A row is one line of the result table: a Service, route or workload that is measured. If the
+application has no ingress controller, kubedrill's own Traefik serves copies of its routes. `lab` is
+the current run's handle on the cluster: it calls the API, waits, and logs progress. `Unmet` and its
+subclass `NotRecovered` report that the application has failed.
 """
 
 from __future__ import annotations
@@ -37,8 +36,8 @@ from kubedrill.rehearsal.plan.manifests import Manifests, stub, stub_of
 from kubedrill.rehearsal.plan.new_version import OLD_FAILED
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.rehearsal.play.setbacks import Unsettled
-from kubedrill.rehearsal.play.witness import Witness
+from kubedrill.rehearsal.play.setbacks import NotRecovered
+from kubedrill.rehearsal.play.witness import LogErrorCollector
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.user_services.diagnosis import PROBES
 
@@ -55,18 +54,19 @@ class OldVersionFailed(Inconclusive):
 class Release:
     """Installs the old version of an application, and switches between the old and the new one."""
 
-    def __init__(self, lab: Lab, installer: Applier, plan: RehearsalPlan) -> None:
+    def __init__(self, lab: Lab, applier: Applier, plan: RehearsalPlan) -> None:
         assert plan.upgrade, "this is the plan of a release"
         self._lab = lab
-        self._installer = installer
+        self._applier = applier
         self._plan = plan
         self._upgrade = plan.upgrade
-        self._application = Application(lab, installer.timeout, installer.secrets)
-        # Why the new version is not to blame if it does not start; '' if it is. `_fit` sets this.
+        self._application = Application(lab, applier.timeout, applier.secrets)
+        # Why the new version is not to blame if it does not start; '' if it is.
+        # `_adapt_both_versions` sets this.
         self._excuse = ""
-        self._fitted = self._fit()
-        self._old = self._select(plan.manifests, is_old=True)
-        self._new = self._select(plan.upgrade.manifests, is_old=False)
+        self._fitted = self._adapt_both_versions()
+        self._old = self._select_version(plan.manifests, is_old=True)
+        self._new = self._select_version(plan.upgrade.manifests, is_old=False)
         self._deployer: Deployer | None = None
         # The cluster's state before the first switch.
         self._original: release_damage.StoredState | None = None
@@ -75,72 +75,81 @@ class Release:
         """Install the old version, and wait until it is ready. Raise Inconclusive if it is not."""
         old = self._old
         new = self._new
-        start = Startup(self._lab, self._application, old.objects, OLD_FAILED, OldVersionFailed)
+        startup = Startup(self._lab, self._application, old.objects, OLD_FAILED, OldVersionFailed)
         old = old._replace(objects=[*old.objects, *self._copy_routes(is_old=True)])
         new = new._replace(objects=[*new.objects, *self._copy_routes(is_old=False)])
-        with start.blaming():
-            self._deployer = self._installer.install_first(
-                start, [old, new], self._fitted, "rehearsal"
+        with startup.assigning_blame():
+            self._deployer = self._applier.install_first(
+                startup, [old, new], self._fitted, "rehearsal"
             )
-        start.await_workloads(needs_pods=True)
-        return self._application, start
+        startup.await_workloads(needs_pods=True)
+        return self._application, startup
 
-    def forward(self) -> Iterator[EventPart]:
+    def upgrade(self) -> Iterator[EventPart]:
         """Release the new version. Yield the record of this event just before the change."""
         retired = self._upgrade.list_retired(self._application.rows, self._plan.manifests.inventory)
-        yield from self._switch("the new version is released", is_back=False, retired=retired)
+        yield from self._switch("the new version is released", is_rollback=False, retired=retired)
 
-    def back(self) -> Iterator[EventPart]:
+    def roll_back(self) -> Iterator[EventPart]:
         """Roll back to the old version. Yield the record of this event just before the change."""
-        yield from self._switch("the old version comes back", is_back=True, retired=())
+        yield from self._switch("the old version comes back", is_rollback=True, retired=())
 
     def _switch(
-        self, situation: str, *, is_back: bool, retired: Sequence[str]
+        self, situation: str, *, is_rollback: bool, retired: Sequence[str]
     ) -> Iterator[EventPart]:
         """Change the version, and wait until the application serves again.
 
         Args:
             situation: describes the change in the report.
-            is_back: whether this is the rollback.
+            is_rollback: whether this is the rollback.
             retired: the rows whose Service or port the target version lacks. They may keep failing.
 
         Raises:
-            Unsettled: the version did not start, has destroyed data, or does not serve.
+            NotRecovered: the version did not start, has destroyed data, or does not serve.
         """
         lab = self._lab
         all_rows = tuple(row.name for row in self._application.rows.all)
         part = EventPart(situation, lab.now(), hit=all_rows)
-        # Each `witness.look()` saves errors from the pods' logs, and returns the failing rows.
-        witness = Witness(lab, self._application, part)
+        error_collector = LogErrorCollector(lab, self._application, part)
         before = release_damage.read(lab)
         self._original = self._original or before
         yield part
-        target = self._old if is_back else self._new
-        excuse = "" if is_back else self._excuse
-        start = Startup(lab, self._application, target.objects, excuse, witness=witness.look)
+        target = self._old if is_rollback else self._new
+        excuse = "" if is_rollback else self._excuse
+        startup = Startup(
+            lab, self._application, target.objects, excuse, on_poll=error_collector.collect_errors
+        )
         try:
-            with start.blaming():
-                self._change(start, is_back=is_back)
-            start.await_workloads(needs_pods=False)
+            with startup.assigning_blame():
+                self._deploy_other_version(startup, is_rollback=is_rollback)
+            startup.await_workloads(needs_pods=False)
         except Unmet:
             lab.hold(_SECONDS_AFTER_FAILURE)
-            witness.look()
+            error_collector.collect_errors()
             raise
         self._application.await_old_pods()
-        harms = release_damage.list_harms(self._original, before, release_damage.read(lab))
+        self._require_no_damage(self._original, before)
+        self._await_responses(error_collector, retired)
+
+    def _require_no_damage(
+        self, original: release_damage.StoredState, before: release_damage.StoredState
+    ) -> None:
+        """Raise NotRecovered if the switch deleted data, or changed a Secret that is in use."""
+        lab = self._lab
+        harms = release_damage.list_harms(original, before, release_damage.read(lab))
         if harms:
             texts = [harm.text for harm in harms]
             lab.say("; ".join(texts))
             keys = [key for harm in harms for key in harm.keys]
-            raise Unsettled("; ".join(texts[:3]), EventFailure.HARMED, harms=keys)
-        self._await_responses(witness, retired)
+            raise NotRecovered("; ".join(texts[:3]), EventFailure.HARMED, harms=keys)
 
-    def _await_responses(self, witness: Witness, retired: Sequence[str]) -> None:
-        """Wait until the requests of all rows but the retired ones succeed, or raise Unsettled."""
+    def _await_responses(self, error_collector: LogErrorCollector, retired: Sequence[str]) -> None:
+        """Wait until all rows but the retired ones respond, or raise NotRecovered."""
         lab = self._lab
 
         def list_awaited() -> list[str]:
-            return [row for row in witness.look() if row not in retired]
+            failing_rows = error_collector.collect_errors()
+            return [row for row in failing_rows if row not in retired]
 
         with contextlib.suppress(TimedOut):
             lab.expect_quietly(list_awaited, lambda rows: (not rows, ""), within=_RESPOND_SECONDS)
@@ -149,27 +158,29 @@ class Release:
         if failing:
             problem = f"all pods are ready, but requests still fail: {', '.join(failing)}"
             lab.say(problem)
-            raise Unsettled(problem, EventFailure.STILL_FAILING, failing)
+            raise NotRecovered(problem, EventFailure.STILL_FAILING, failing)
 
-    def _change(self, start: Startup, *, is_back: bool) -> None:
+    def _deploy_other_version(self, startup: Startup, *, is_rollback: bool) -> None:
         """Deploy the other version, and update Traefik's copies of the routes to match.
 
         The copies change as soon as the user's own routes have, even while Helm is still running.
         """
         assert self._deployer, "the old version is installed"
-        present, wanted = (self._new, self._old) if is_back else (self._old, self._new)
-        routes = self._copy_routes(is_old=is_back)
-        copies_are_outdated = routes != self._copy_routes(is_old=not is_back)
+        present, wanted = (self._new, self._old) if is_rollback else (self._old, self._new)
+        routes = self._copy_routes(is_old=is_rollback)
+        copies_are_outdated = routes != self._copy_routes(is_old=not is_rollback)
         routes_before = self._read_routes(present) if copies_are_outdated else ""
 
-        def follow_routes(*, is_done: bool = False) -> None:
+        def update_route_copies(*, is_done: bool = False) -> None:
             nonlocal copies_are_outdated
             if copies_are_outdated and (is_done or self._read_routes(present) != routes_before):
                 copies_are_outdated = False
-                self._installer.apply(routes)
+                self._applier.apply(routes)
 
-        self._deployer.change(start, present, wanted, is_back=is_back, meanwhile=follow_routes)
-        follow_routes(is_done=True)
+        self._deployer.change(
+            startup, present, wanted, is_rollback=is_rollback, on_poll=update_route_copies
+        )
+        update_route_copies(is_done=True)
 
     def _read_routes(self, version: FittedVersion) -> str:
         """Return the specs of the user's routes in the cluster as text, to detect a change."""
@@ -178,15 +189,15 @@ class Release:
         result = self._lab.kubectl("get", *flags, stdin=adjustments.as_yaml(stubs), check=False)
         return result.stdout
 
-    def _fit(self) -> fitting.Fit:
+    def _adapt_both_versions(self) -> fitting.Fit:
         """Adapt both versions to the test cluster together, so that they get the same changes.
 
         A difference in the adaptations would restart pods that the real release does not restart.
         """
         old = self._plan.manifests
         new = self._upgrade.manifests
-        old_objects, old_left_out = self._installer.select(old.with_later_hooks())
-        new_objects, new_left_out = self._installer.select(new.with_later_hooks())
+        old_objects, old_left_out = self._applier.select(old.with_later_hooks())
+        new_objects, new_left_out = self._applier.select(new.with_later_hooks())
         # Custom resources without a CRD are left out. If the old version runs without one, then its
         # absence does not excuse a failure of the new version.
         dispensable = set(map(key_of, old_left_out))
@@ -194,27 +205,27 @@ class Release:
         self._excuse = guards.find_excuse(added)
         for item in old_objects:
             item.is_old = True
-        offer = adjustments.read_offer(self._lab)
+        offer = adjustments.read_cluster_resources(self._lab)
         return fitting.fit([*old_objects, *new_objects], old.inventory, offer)
 
-    def _select(self, manifests: Manifests, *, is_old: bool) -> FittedVersion:
+    def _select_version(self, manifests: Manifests, *, is_old: bool) -> FittedVersion:
         """Return one version's adapted objects, plus NetworkPolicies that admit the probe pod."""
         version_objects = [item for item in self._fitted.objects if item.is_old == is_old]
-        admissions = filter(None, map(_admit_probes, version_objects))
+        admissions = filter(None, map(_copy_policy_for_probes, version_objects))
         return FittedVersion(manifests, [*version_objects, *admissions])
 
     def _copy_routes(self, *, is_old: bool) -> list[Located]:
         """Return the routes of kubedrill's Traefik for one version."""
-        new_doors = {door.name: door for door in self._upgrade.doors.all}
-        doors = [door for door in self._plan.doors.all if door.needs_traefik]
+        new_routes = {route.name: route for route in self._upgrade.routes.all}
+        routes = [route for route in self._plan.routes.all if route.needs_traefik]
         copies = []
-        for number, door in enumerate(doors, 1):
-            rule = front_door.copy_rule(door if is_old else new_doors[door.name], number)
+        for number, route in enumerate(routes, 1):
+            rule = front_door.copy_rule(route if is_old else new_routes[route.name], number)
             copies.append(objects.of_kubedrill(rule))
         return copies
 
 
-def _admit_probes(item: Located) -> Located | None:
+def _copy_policy_for_probes(item: Located) -> Located | None:
     """Return a copy of a NetworkPolicy that also admits kubedrill's measuring pods.
 
     NetworkPolicies are additive, so the original can stay. Return None for any other object, and

@@ -39,10 +39,10 @@ class StoredState:
     """The objects of a cluster at one moment, without those that are being deleted.
 
     Args:
-        lasting: by kind and name, the metadata of the objects whose deletion loses data.
+        data_objects: by kind and name, the metadata of the objects whose deletion loses data.
     """
 
-    lasting: Mapping[tuple[str, str], Object]
+    data_objects: Mapping[tuple[str, str], Object]
     secrets: Sequence[Object]
     pods: Sequence[Object]
 
@@ -67,14 +67,14 @@ def read(lab: Lab) -> StoredState:
         items = lab.read(lambda: lab.api.items(path, patience=5, fieldSelector=selector))
         return [item for item in items if not is_deleting(item)]
 
-    lasting = {}
+    data_objects = {}
     for kind, path in _PATHS_OF_DATA_KINDS.items():
         for item in list_items(path):
             metadata = item["metadata"]
             name = named(item) if "namespace" in metadata else metadata["name"]
-            lasting[kind, name] = {"metadata": metadata}
+            data_objects[kind, name] = {"metadata": metadata}
     secrets = list_items("/api/v1/secrets", "type!=helm.sh/release.v1")
-    return StoredState(lasting, secrets, list_items("/api/v1/pods", "status.phase=Running"))
+    return StoredState(data_objects, secrets, list_items("/api/v1/pods", "status.phase=Running"))
 
 
 def list_harms(
@@ -92,13 +92,13 @@ def list_harms(
 def _list_losses(
     original: StoredState, before: StoredState, after: StoredState
 ) -> Iterator[ReleaseDamage]:
-    for (kind, name), item in before.lasting.items():
+    for (kind, name), item in before.data_objects.items():
         # Helm hooks and the claims of ephemeral volumes are meant to be deleted.
         is_temporary = list_hooks(item) or is_owned_by("Pod", item)
         is_accepted = "lost-data" in listed_rules(item, ACCEPT)
-        if is_temporary or is_accepted or (kind, name) not in original.lasting:
+        if is_temporary or is_accepted or (kind, name) not in original.data_objects:
             continue
-        current = after.lasting.get((kind, name))
+        current = after.data_objects.get((kind, name))
         if current is None or current["metadata"]["uid"] != item["metadata"]["uid"]:
             fate = "is gone" if current is None else "was made anew"
             text = f"the {kind} {name} {fate}, and {_LOSSES[kind]} is lost"

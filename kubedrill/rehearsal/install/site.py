@@ -57,7 +57,7 @@ TUNED = {
 }
 # For a cluster that never gets a second control plane node. Leader election is useless there, and
 # would write four leases a second.
-_WITHOUT_ELECTIONS = {
+_TUNED_WITHOUT_ELECTIONS = {
     **TUNED,
     "controllerManager": {**TUNED["controllerManager"], "leader-elect": "false"},
     "scheduler": {"leader-elect": "false"},
@@ -98,12 +98,32 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
     # Build the programs that the drills use, before the cluster is created.
     for drill in plan.drills:
         runner.build(drill, console)
-    instead = "to rehearse on a new cluster, leave out --name"
     # Enable the audit log from the start only if all drills test controllers, and the cluster is
     # disposable. Other drills, or the user of a kept cluster, may want their own audit settings.
-    is_audited = {drill.controllers for drill in plan.drills} == {True} and not (borrowed or keep)
-    # The pool finds or creates the cluster, and deletes a new one when it is closed.
-    pool = Pool(
+    all_drills_test_controllers = {drill.controllers for drill in plan.drills} == {True}
+    is_audited = all_drills_test_controllers and not (borrowed or keep)
+    pool = _create_pool(plan, name, keep=keep, is_audited=is_audited)
+    with (
+        dry_run.explained_by(lambda: runner.describe_builds(plan.drills)),
+        contextlib.closing(pool),
+        contextlib.ExitStack() as connections,
+    ):
+        cluster, images = _get_cluster_with_images(
+            plan, pool, needs, console, connections, borrowed=borrowed
+        )
+        yield Site(
+            cluster, console, _collect_image_names(images), borrowed, keep, is_audited=is_audited
+        )
+        if keep:
+            command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
+            console.say(f"the cluster stays; to use it: {command}")
+
+
+def _create_pool(plan: RehearsalPlan, name: str, *, keep: bool, is_audited: bool) -> Pool:
+    """Return the pool that finds or creates the cluster, and deletes a new one when closed."""
+    borrowed = bool(name)
+    instead = "to rehearse on a new cluster, leave out --name"
+    return Pool(
         name=name,
         fresh=not borrowed,
         keep=keep,
@@ -112,42 +132,50 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         once_serving=partial(_adjust_early, moves_dns=not plan.tests_controllers),
         plane_files=_list_audit_files if is_audited else None,
     )
+
+
+def _get_cluster_with_images(
+    plan: RehearsalPlan,
+    pool: Pool,
+    needs: Scenario,
+    console: Console,
+    connections: contextlib.ExitStack,
+    *,
+    borrowed: bool,
+) -> tuple[Cluster, list[load.Archive]]:
+    """Get the cluster from the pool, and load the images into it. Return both.
+
+    Args:
+        connections: keeps the pool's connections open after this function has returned.
+    """
     with (
-        dry_run.explained_by(lambda: runner.describe_builds(plan.drills)),
-        contextlib.closing(pool),
-        contextlib.ExitStack() as connections,
+        contextlib.ExitStack() as open_files,
+        ThreadPoolExecutor(_PARALLEL_IMAGES) as background,
     ):
-        with (
-            contextlib.ExitStack() as open_files,
-            ThreadPoolExecutor(_PARALLEL_IMAGES) as background,
-        ):
-            read_image = partial(_read_image, console, open_files)
-            # Read the images of `--image` first, so that a missing one fails before a cluster
-            # exists.
-            images = list(background.map(read_image, dict.fromkeys(plan.settings.image)))
-            # Export the other images from Docker in the background, while the cluster comes up.
-            exports = [
-                background.submit(_try_to_read, read_image, console, name)
-                for name in _find_in_docker(plan, console, images)
-            ]
-            cluster = _get_cluster(pool, needs, plan)
-            connections.enter_context(pool.kept_open())
-            # Lock the cluster against other kubedrill commands. A dry run ends here.
-            with only_one(cluster.spec.name):
-                dry_run.stop_before_change(
-                    f"apply the application to {runner.describe_cluster(cluster)}, drain and "
-                    "kill its workers, and remove the application"
-                )
-                exported = filter(None, (future.result() for future in as_completed(exports)))
-                load_image = partial(_load, cluster, console)
-                images = list(background.map(load_image, chain(images, exported)))
-                if borrowed and images:
-                    provider = local_platform(console).provider
-                    loaded_images.remove_replaced(provider, cluster, console)
-        yield Site(cluster, console, _names(images), borrowed, keep, is_audited=is_audited)
-        if keep:
-            command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
-            console.say(f"the cluster stays; to use it: {command}")
+        read_image = partial(_read_image, console, open_files)
+        # Read the images of `--image` first, so that a missing one fails before a cluster
+        # exists.
+        images = list(background.map(read_image, dict.fromkeys(plan.settings.image)))
+        # Export the other images from Docker in the background, while the cluster comes up.
+        exports = [
+            background.submit(_try_to_read, read_image, console, name)
+            for name in _find_in_docker(plan, console, images)
+        ]
+        cluster = _get_cluster(pool, needs, plan)
+        connections.enter_context(pool.kept_open())
+        # Lock the cluster against other kubedrill commands. A dry run ends here.
+        with only_one(cluster.spec.name):
+            dry_run.stop_before_change(
+                f"apply the application to {runner.describe_cluster(cluster)}, drain and "
+                "kill its workers, and remove the application"
+            )
+            exported = filter(None, (future.result() for future in as_completed(exports)))
+            load_image = partial(_load_into_nodes, cluster, console)
+            images = list(background.map(load_image, chain(images, exported)))
+            if borrowed and images:
+                provider = local_platform(console).provider
+                loaded_images.remove_replaced(provider, cluster, console)
+    return cluster, images
 
 
 def _list_audit_files(spec: ClusterSpec) -> list[File]:
@@ -173,11 +201,11 @@ def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
         raise Unsupported(
             f"{refused_events} cannot be played on this host; nothing was installed",
             error.lacks,
-            todo=[*error.todo, f"or remove {refused_events} from {_list_places(plan)}"],
+            todo=[*error.todo, f"or remove {refused_events} from {_name_event_flags(plan)}"],
         ) from error
 
 
-def _list_places(plan: RehearsalPlan) -> str:
+def _name_event_flags(plan: RehearsalPlan) -> str:
     """Return the flags in which the user has named events, for an error message."""
     keys = ["event"] if plan.settings.event else []
     if any(limit.event for limit in plan.limits.given):
@@ -208,7 +236,7 @@ def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenari
         InvalidSpec: a drill needs another cluster than the other events.
     """
     workers = int(plan.settings.workers)
-    arguments = TUNED if kept or plan.drills else _WITHOUT_ELECTIONS
+    arguments = TUNED if kept or plan.drills else _TUNED_WITHOUT_ELECTIONS
     # Keep the default timings. With the short ones, a node would be NotReady before its kubelet has
     # reconnected to the API server.
     if plan.tests_controllers:
@@ -256,12 +284,12 @@ def _find_in_docker(
     images = []
     for image in plan.images():
         full_name = archives.full_name(image)
-        if full_name and full_name not in _names(given) and docker.has_image(image):
+        if full_name and full_name not in _collect_image_names(given) and docker.has_image(image):
             images.append(image)
     return images
 
 
-def _load(cluster: Cluster, console: Console, archive: load.Archive) -> load.Archive:
+def _load_into_nodes(cluster: Cluster, console: Console, archive: load.Archive) -> load.Archive:
     with console.step(f"loaded {', '.join(archive.names)}"):
         fallback = load.distribute(archive, cluster.nodes)
     if fallback:
@@ -269,7 +297,7 @@ def _load(cluster: Cluster, console: Console, archive: load.Archive) -> load.Arc
     return archive
 
 
-def _names(images: Sequence[load.Archive]) -> frozenset[str]:
+def _collect_image_names(images: Sequence[load.Archive]) -> frozenset[str]:
     names: set[str] = set()
     for archive in images:
         names.update(archive.all_names())

@@ -32,13 +32,13 @@ _DEFAULT_BACKOFF_LIMIT = 6
 # The hint for a missing prerequisite.
 NEEDS = "to install it first: --needs PATH"
 # The hint for each thing that a pod can lack.
-_ADVICE = {
+_HINTS_BY_LACK = {
     "image": "load an image of your own with --image NAME",
     "node": "if it needs more nodes: --workers N",
     "configuration": "correct the pod's settings",
 }
 # The API's words for a missing service account.
-_NO_ACCOUNT = re.compile(r'serviceaccount "([^"]+)" not found')
+_MISSING_ACCOUNT_MESSAGE = re.compile(r'serviceaccount "([^"]+)" not found')
 
 
 @dataclass(frozen=True)
@@ -103,7 +103,7 @@ def find(
     items: Sequence[Object],
     events: Sequence[Object],
     missing: Collection[Reference],
-    prospects: StartOutlook,
+    outlook: StartOutlook,
 ) -> Iterator[StartProblem]:
     """Yield what hinders the workloads, Jobs and pods of an application.
 
@@ -122,29 +122,29 @@ def find(
             text = f"the hook Pod {named(item)} failed"
             yield StartProblem(named(item), text, patience=0, is_own_fault=True, pods=(item,))
         if list_hooks(item):
-            hooks |= {named(pod): item for pod in (item, *_pods_of(item, pods))}
+            hooks |= {named(pod): item for pod in (item, *_list_owned_pods(item, pods))}
     for pod in pods:
-        yield from _find_missing_prerequisite(pod, hooks.get(named(pod), pod), missing, prospects)
+        yield from _find_missing_prerequisite(pod, hooks.get(named(pod), pod), missing, outlook)
     for item in items:
         if item["kind"] != "Pod" and not _has_pods(item, pods):
-            yield from _find_rejected_pods(item, events, prospects)
+            yield from _find_rejected_pods(item, events, outlook)
 
 
 def _blame_install_order(
-    dependent: Object, lacking: Reference, prospects: StartOutlook
+    dependent: Object, lacking_object: Reference, outlook: StartOutlook
 ) -> Iterator[StartProblem]:
     """Yield the problem that an object is in the files, but not in the cluster when needed.
 
     Args:
         dependent: the pod, workload or hook that needs the object.
     """
-    kind, _, name = lacking
+    kind, _, name = lacking_object
     is_hook = bool(list_hooks(dependent))
     subject = f"the {'hook ' if is_hook else ''}{dependent['kind']} {named(dependent)}"
     why = "Helm has deleted it as a hook, or never created it"
-    if is_hook and prospects.is_applying:
+    if is_hook and outlook.is_applying:
         why = "Helm creates it only after that hook, or has deleted it"
-    elif prospects.is_applying:  # a later hook may still create it
+    elif outlook.is_applying:  # a later hook may still create it
         return
     text = f"{subject} cannot start without the {kind} {name}, although your files have it: {why}"
     yield StartProblem(f"{kind} {name}", text, _SHORTEST_PATIENCE, is_own_fault=True)
@@ -154,12 +154,14 @@ def _find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProb
     failure = find_condition(job, "Failed") or find_condition(job, "FailureTarget")
     if failure:
         text = f"the Job {named(job)} failed: {failure.get('message') or failure.get('reason')}"
-        newest_pod = _pods_of(job, pods)[-1:]
+        newest_pod = _list_owned_pods(job, pods)[-1:]
         yield StartProblem(named(job), text, patience=0, is_own_fault=True, pods=newest_pod)
         return
     # Count the failed pods, too, to notice the failure early. As soon as the Job has the condition,
     # Helm or a short TTL may delete it with its logs.
-    failed = [pod for pod in _pods_of(job, pods) if pod.get("status", {}).get("phase") == "Failed"]
+    failed = [
+        pod for pod in _list_owned_pods(job, pods) if pod.get("status", {}).get("phase") == "Failed"
+    ]
     has_own_rules = not {"podFailurePolicy", "backoffLimitPerIndex"}.isdisjoint(job["spec"])
     if len(failed) > job["spec"].get("backoffLimit", _DEFAULT_BACKOFF_LIMIT) and not has_own_rules:
         text = f"the Job {named(job)} failed: it has no retry left"
@@ -167,7 +169,7 @@ def _find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProb
 
 
 def _find_missing_prerequisite(
-    pod: Object, dependent: Object, missing: Collection[Reference], prospects: StartOutlook
+    pod: Object, dependent: Object, missing: Collection[Reference], outlook: StartOutlook
 ) -> Iterator[StartProblem]:
     """Yield a problem if a pod lacks an object, an image or a node.
 
@@ -177,32 +179,32 @@ def _find_missing_prerequisite(
     prefix = f"the pod {named(pod)} cannot start"
     for reference in list_references(pod):
         kind, _, name = reference
-        if reference in missing and reference in prospects.in_files:
-            yield from _blame_install_order(dependent, reference, prospects)
+        if reference in missing and reference in outlook.in_files:
+            yield from _blame_install_order(dependent, reference, outlook)
             return
         if reference in missing:
             text = f"{prefix}: your files have no {kind} {name}; {NEEDS}"
-            yield StartProblem(f"{kind} {name}", text, prospects.patience)
+            yield StartProblem(f"{kind} {name}", text, outlook.patience)
             return
     obstacle = objects.find_obstacle(pod)
     if obstacle.lacks:
         # Cut off the end of the scheduler's message, which is about claims and preemption.
         why = obstacle.why.partition(" no new claims")[0].partition(" preemption:")[0]
-        text = f"{prefix}: {why.rstrip('.')}; {_ADVICE[obstacle.lacks]}"
-        may_change = prospects.has_creator and obstacle.lacks != "image"
+        text = f"{prefix}: {why.rstrip('.')}; {_HINTS_BY_LACK[obstacle.lacks]}"
+        may_change = outlook.has_creator and obstacle.lacks != "image"
         patience = _LONG_PATIENCE if may_change else _MEDIUM_PATIENCE
         yield StartProblem(f"{named(pod)} {obstacle.lacks}", text, patience)
 
 
 def _find_rejected_pods(
-    item: Object, events: Sequence[Object], prospects: StartOutlook
+    item: Object, events: Sequence[Object], outlook: StartOutlook
 ) -> Iterator[StartProblem]:
     """Yield a problem if the API server rejects the pods of a workload or a Job."""
     kind, namespace, name = key_of(item)
     messages = []
     for event in sorted(events, key=objects.last_seen):
         subject = event["involvedObject"]
-        if (subject.get("namespace"), *_controller_of(subject)) == (namespace, kind, name):
+        if (subject.get("namespace"), *_identify_controller(subject)) == (namespace, kind, name):
             messages.append(event.get("message") or "")
     if not messages:
         return
@@ -210,33 +212,33 @@ def _find_rejected_pods(
     text = f"the API refuses the pods of the {kind} {named(item)}: {why}"
     # These are the API's words for a missing object, and for a webhook that does not run.
     lacks_object = "not found" in why or "failed calling webhook" in why
-    account = _NO_ACCOUNT.search(why)
-    lacking = ("ServiceAccount", namespace, account[1] if account else "")
-    if lacking in prospects.in_files and list_hooks(item):
-        yield from _blame_install_order(item, lacking, prospects)
+    account = _MISSING_ACCOUNT_MESSAGE.search(why)
+    lacking_object = ("ServiceAccount", namespace, account[1] if account else "")
+    if lacking_object in outlook.in_files and list_hooks(item):
+        yield from _blame_install_order(item, lacking_object, outlook)
     # Wait longer: the ServiceAccount may exist by now, and the Event be out of date.
-    elif lacking in prospects.in_files:
-        for problem in _blame_install_order(item, lacking, prospects):
+    elif lacking_object in outlook.in_files:
+        for problem in _blame_install_order(item, lacking_object, outlook):
             yield replace(problem, patience=_MEDIUM_PATIENCE)
     elif lacks_object:
-        yield StartProblem(named(item), f"{text}; {NEEDS}", prospects.patience)
+        yield StartProblem(named(item), f"{text}; {NEEDS}", outlook.patience)
     else:
         yield StartProblem(named(item), text, _SHORT_PATIENCE, is_own_fault=True)
 
 
-def _controller_of(reference: Object) -> tuple[str, str]:
+def _identify_controller(reference: Object) -> tuple[str, str]:
     """Return the kind and name of an object. A ReplicaSet stands for its Deployment."""
     if reference["kind"] == "ReplicaSet":
         return "Deployment", reference["name"].rpartition("-")[0]
     return reference["kind"], reference["name"]
 
 
-def _pods_of(item: Object, pods: Sequence[Object]) -> tuple[Object, ...]:
+def _list_owned_pods(item: Object, pods: Sequence[Object]) -> tuple[Object, ...]:
     """Return the pods of a workload or a Job, the oldest first."""
     kind, namespace, name = key_of(item)
     owned_pods = []
     for pod in pods:
-        owners = map(_controller_of, pod["metadata"].get("ownerReferences") or ())
+        owners = map(_identify_controller, pod["metadata"].get("ownerReferences") or ())
         if pod["metadata"]["namespace"] == namespace and (kind, name) in owners:
             owned_pods.append(pod)
     return tuple(sorted(owned_pods, key=lambda pod: pod["metadata"].get("creationTimestamp", "")))
@@ -244,7 +246,7 @@ def _pods_of(item: Object, pods: Sequence[Object]) -> tuple[Object, ...]:
 
 def _has_pods(item: Object, pods: Sequence[Object]) -> bool:
     """Return whether a workload or a Job has pods, or is meant to have none."""
-    return bool(_pods_of(item, pods)) or item["spec"].get("replicas") == 0
+    return bool(_list_owned_pods(item, pods)) or item["spec"].get("replicas") == 0
 
 
 def find_condition(item: Object, kind: str, status: str = "True") -> Object:
@@ -270,6 +272,8 @@ def find_crashes(items: Sequence[Object]) -> Iterator[StartupCrash]:
     for job in items:
         if job["kind"] != "Job" or find_condition(job, "Complete"):
             continue
-        failed = [pod for pod in _pods_of(job, pods) if pod["status"].get("phase") == "Failed"]
+        failed = [
+            pod for pod in _list_owned_pods(job, pods) if pod["status"].get("phase") == "Failed"
+        ]
         if failed:
             yield StartupCrash(f"the Job {named(job)}", len(failed), failed[-1])

@@ -4,7 +4,7 @@ The `rehearse` command installs the user's application in a test cluster, and ma
 each such change, a `Startup` polls the application's objects until they are ready. It gives up
 early if a pod can never start, or keeps crashing.
 
-It also assigns the blame. If the application is at fault, it raises `Unsettled`, a subclass of
+It also assigns the blame. If the application is at fault, it raises `NotRecovered`, a subclass of
 `Unmet`, and the run fails. If the cluster or a missing prerequisite is, it raises `Inconclusive`.
 `BrokenSource` means that kubedrill's own measurement broke, and is passed on unchanged. `lab` is
 the current run's handle on the cluster: it calls the API, waits, and logs progress.
@@ -34,16 +34,16 @@ from kubedrill.rehearsal.install.start_problems import StartOutlook
 from kubedrill.rehearsal.plan.manifests import stub_of
 from kubedrill.rehearsal.play import quotes, readiness
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.rehearsal.play.setbacks import Unsettled
+from kubedrill.rehearsal.play.setbacks import NotRecovered
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
 # Give up after this many crashes of a pod, if no other pod exists that it could be waiting for.
-_CRASHES_ALONE = 2
+_MAX_CRASHES_ALONE = 2
 # The limit if there are other pods, counted from when one of them last became ready. With the
 # kubelet's back-off, this many crashes take over a minute.
-_CRASHES_BESIDE_OTHERS = 4
+_MAX_CRASHES_BESIDE_OTHERS = 4
 # An operator counts as finished when it has created nothing for this many seconds.
 _SETTLE_SECONDS = 8
 # Seconds to wait for a Job that is not a Helm hook. It may never end, like a load generator.
@@ -51,8 +51,8 @@ _JOB_SECONDS = 30
 _Items = Sequence[Object]
 
 
-class _GivenUp(Exception):
-    """Carries a verdict past the handlers of timeouts."""
+class _StartAbandoned(Exception):
+    """Ends the wait early. It is no `Unmet`, so that the handlers of timeouts do not catch it."""
 
     def __init__(self, text: str, *, is_own_fault: bool) -> None:
         super().__init__(text)
@@ -65,8 +65,8 @@ class Startup:
     Args:
         applied: the objects that were applied.
         excuse: why the objects are not to blame if they fail; '' if nothing excuses them.
-        excused: the class of the error to raise for an excused failure.
-        witness: a callback that gets the application's objects at each poll. It is given only if
+        excused_error: the class of the error to raise for an excused failure.
+        on_poll: a callback that gets the application's objects at each poll. It is given only if
             the objects replace another version. That version has run in this cluster, so a timeout
             is then the application's fault.
     """
@@ -77,21 +77,20 @@ class Startup:
         application: Application,
         applied: _Items,
         excuse: str,
-        excused: type[Inconclusive] = Inconclusive,
-        witness: Callable[[_Items], object] | None = None,
+        excused_error: type[Inconclusive] = Inconclusive,
+        on_poll: Callable[[_Items], object] | None = None,
     ) -> None:
-        self._witness = witness
+        self._on_poll = on_poll
         self._lab = lab
         self._application = application
         self._excuse = excuse
-        self._excused = excused
+        self._excused_error = excused_error
         self._operator_objects = [item for item in applied if operators.may_create_pods(item)]
         # A Job, or a pod with RBAC permissions, may create objects that the manifests lack.
         creators = ("Job", "Role", "ClusterRole")
-        has_creator = any(item["kind"] in creators for item in applied)
-        has_creator = has_creator or any(
-            "." in item["apiVersion"] for item in self._operator_objects
-        )
+        has_job_or_role = any(item["kind"] in creators for item in applied)
+        has_custom_object = any("." in item["apiVersion"] for item in self._operator_objects)
+        has_creator = has_job_or_role or has_custom_object
         self._outlook = StartOutlook(set(map(key_of, applied)), has_creator=has_creator)
         # For each current problem, the time when it was first seen.
         self._problem_since: dict[str, float] = {}
@@ -105,12 +104,12 @@ class Startup:
         self._known_uids: set[str] = set()
         self._uids_changed_at = 0.0
 
-    def await_task(self, command: str, has_ended: Callable[[], bool]) -> None:
+    def await_command(self, command: str, has_ended: Callable[[], bool]) -> None:
         """Wait until a command such as `helm install` ends. Raise if an object cannot start."""
         self._outlook = replace(self._outlook, is_applying=True)
-        self._await(f"{command} ends", lambda _: (has_ended(), f"{command} is still running"))
+        self._await_check(f"{command} ends", lambda _: (has_ended(), f"{command} is still running"))
         # Poll once more: a Job that has just failed explains more than Helm's error message.
-        with self.blaming():
+        with self.assigning_blame():
             self._lab.read(self._poll)
         self._outlook = replace(self._outlook, is_applying=False)
 
@@ -124,8 +123,10 @@ class Startup:
             Unmet: the application itself is at fault.
             Inconclusive: the cluster lacks something, or the time ran out.
         """
-        self._await("all workloads are ready", partial(self._are_ready, needs_pods=needs_pods))
-        with self.blaming():
+        self._await_check(
+            "all workloads are ready", partial(self._are_ready, needs_pods=needs_pods)
+        )
+        with self.assigning_blame():
             try:
                 self._lab.expect_quietly(self._poll, _have_jobs_ended, within=_JOB_SECONDS)
             except TimedOut:
@@ -133,34 +134,34 @@ class Startup:
                 self._lab.note(f"not judged, since they go on running: {jobs}")
 
     @contextlib.contextmanager
-    def blaming(self) -> Iterator[None]:
+    def assigning_blame(self) -> Iterator[None]:
         """Convert a failure in the `with` block to the error that assigns the blame.
 
         Raises:
-            Unsettled: the application is at fault.
+            NotRecovered: the application is at fault.
             Inconclusive: there is an excuse, or the cluster is at fault.
         """
         try:
             yield
-        except (_GivenUp, Unmet) as error:
+        except (_StartAbandoned, Unmet) as error:
             if self._excuse:
-                raise self._excused(f"{error}; {self._excuse}") from error
-            if isinstance(error, Unsettled):
+                raise self._excused_error(f"{error}; {self._excuse}") from error
+            if isinstance(error, NotRecovered):
                 raise
             if isinstance(error, Unmet):
-                raise Unsettled(str(error), EventFailure.REFUSED) from error
+                raise NotRecovered(str(error), EventFailure.REFUSED) from error
             if error.is_own_fault:
-                raise Unsettled(str(error), EventFailure.NOT_STARTED) from error
+                raise NotRecovered(str(error), EventFailure.NOT_STARTED) from error
             raise Inconclusive(str(error)) from error
 
     @contextlib.contextmanager
-    def responding(self) -> Iterator[None]:
+    def explaining_failed_requests(self) -> Iterator[None]:
         """Wrap the first requests to the Services, and explain a failure with the pods' logs.
 
         The application is to blame only if a pod is unhealthy, a connection is refused, or a server
         error comes back. A timeout or a 4xx status may just mean that we sent the wrong request.
         """
-        with self.blaming():
+        with self.assigning_blame():
             try:
                 yield
             except BrokenSource:
@@ -174,9 +175,9 @@ class Startup:
                 if isinstance(error, Inconclusive) and error.cause == "busy" and not is_own_fault:
                     raise
                 text = self._with_logs(text, unhealthy_pods)
-                raise _GivenUp(text, is_own_fault=is_own_fault) from error
+                raise _StartAbandoned(text, is_own_fault=is_own_fault) from error
 
-    def _await(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
+    def _await_check(self, what: str, check: Callable[[_Items], CheckResult]) -> None:
         """Poll until `check` passes. On a timeout, raise with the pods' logs and failed probes."""
         last_state = what
 
@@ -186,7 +187,7 @@ class Startup:
             return holds, last_state
 
         timeout = self._application.timeout
-        with self.blaming():
+        with self.assigning_blame():
             try:
                 self._lab.expect(what, self._poll, check_and_note, within=timeout, every=0.5)
             except BrokenSource:
@@ -195,19 +196,24 @@ class Startup:
                 # An overloaded host already explains the timeout.
                 if isinstance(error, Inconclusive) and error.cause == "busy":
                     raise
-                items = self._lab.read(self._application.list_own)
-                crashes = list(start_problems.find_crashes(items))
-                pods = [crash.pod for crash in crashes] or self._list_unhealthy_pods()
-                text = f"after {timeout:g} s, {last_state}" if self._witness else str(error)
-                text = "; ".join([text, *self._list_failed_probes(pods)])
-                text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
-                raise _GivenUp(text, is_own_fault=bool(crashes or self._witness)) from error
+                text = f"after {timeout:g} s, {last_state}" if self._on_poll else str(error)
+                raise self._explain_timeout(text) from error
+
+    def _explain_timeout(self, text: str) -> _StartAbandoned:
+        """Return the error for a timeout: `text`, with the pods' failed probes and their logs."""
+        items = self._lab.read(self._application.list_own)
+        crashes = list(start_problems.find_crashes(items))
+        pods = [crash.pod for crash in crashes] or self._list_unhealthy_pods()
+        text = "; ".join([text, *self._list_failed_probes(pods)])
+        text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
+        replaces_working_version = bool(self._on_poll)
+        return _StartAbandoned(text, is_own_fault=bool(crashes) or replaces_working_version)
 
     def _poll(self) -> _Items:
         """Return the application's objects. Raise if waiting cannot help."""
         items = self._application.list_own()
-        if self._witness:
-            self._witness(items)
+        if self._on_poll:
+            self._on_poll(items)
         self._give_up_on_lasting_problems(items)
         self._give_up_on_crashes(items)
         return items
@@ -223,7 +229,7 @@ class Startup:
             # `limit` scales the seconds for slow nodes.
             if now - since >= self._lab.cluster.limit(problem.patience):
                 text = self._with_logs(problem.text, problem.pods)
-                raise _GivenUp(text, is_own_fault=problem.is_own_fault)
+                raise _StartAbandoned(text, is_own_fault=problem.is_own_fault)
         self._problem_since = current_problems
 
     def _find_missing(self, items: _Items) -> set[Reference]:
@@ -259,11 +265,11 @@ class Startup:
         # Keep waiting while an operator or a pod that is still starting may end the crashes.
         if self._operator_objects or len(working) < len(uncrashed_pods):
             return
-        allowed_crashes = _CRASHES_BESIDE_OTHERS if uncrashed_pods else _CRASHES_ALONE
+        allowed_crashes = _MAX_CRASHES_BESIDE_OTHERS if uncrashed_pods else _MAX_CRASHES_ALONE
         for crash in crashes:
             if crash.count - self._crashes_before.get(crash.subject, 0) >= allowed_crashes:
                 text = f"{crash.subject} has crashed {crash.count} times"
-                raise _GivenUp(self._with_logs(text, [crash.pod]), is_own_fault=True)
+                raise _StartAbandoned(self._with_logs(text, [crash.pod]), is_own_fault=True)
 
     def _is_uncrashed_pod(self, item: Object) -> bool:
         """Return whether an object is a pod that has never crashed."""
@@ -321,7 +327,8 @@ class Startup:
         """Return `text`, followed by the last log lines of up to three of the pods."""
         parts = [text]
         for pod in pods[:3]:
-            if lines := quotes.read_log(self._lab, pod, "--tail=3"):
+            lines = quotes.read_log(self._lab, pod, "--tail=3")
+            if lines:
                 parts.append(f"{pod['metadata']['name']} logged: {self._quote(lines)}")
         return "; ".join(parts)
 

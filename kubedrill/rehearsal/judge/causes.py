@@ -9,8 +9,8 @@ Failed requests that are close in time form a "burst". Each burst has "symptoms"
 failed) and "moments" (what the pods were doing). A cause is named only if it fits both. Causes come
 from "advice", the findings of the `checkup` rules in the manifests, or from the timing alone.
 
-A client row is measured by the user's own program, which reports only success or failure. `LAG` is
-the number of seconds by which our timestamps of pod changes may be off. This module does no I/O.
+A client row is measured by the user's own program, which reports only success or failure. This
+module does no I/O.
 """
 
 from __future__ import annotations
@@ -25,16 +25,22 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.judge import failures
 from kubedrill.judge.outages import count_failed, is_within
 from kubedrill.rehearsal.event_kinds import EventCategory
-from kubedrill.rehearsal.evidence import CLIENT_PATIENCE, Advice, EventFailure, PlayedEvent, RowKind
+from kubedrill.rehearsal.evidence import (
+    CLIENT_TIMEOUT_SECONDS,
+    Advice,
+    EventFailure,
+    PlayedEvent,
+    RowKind,
+)
 from kubedrill.rehearsal.judge import containers
-from kubedrill.rehearsal.judge.measured_row import LAG, MeasuredRow
+from kubedrill.rehearsal.judge.measured_row import WATCH_LAG_SECONDS, MeasuredRow
 from kubedrill.results.run import Sample
 
 UNKNOWN = "no cause is known; the timeline shows what happened at the first failed request"
 # Failed requests that are at most this many seconds apart belong to one burst, with one cause.
-_BURST_GAP = 1.5
+_BURST_GAP_SECONDS = 1.5
 # Seconds for which a pod that got ready in an event may still be starting.
-_WARM_UP = 15
+_WARM_UP_SECONDS = 15
 # What a StatefulSet or a Deployment appends to its name for a pod.
 _POD_SUFFIX = r"-\d{1,4}$|-\w+-\w{5}$"
 
@@ -57,11 +63,12 @@ class Moment(Flag):
     CALM = auto()  # none of the above
 
 
+# Short names for the members of both enums.
 ABSENT, CUT, ERROR, REJECTED = RequestSymptom
 NO_POD, STOPPING, NEW_POD, CALM = Moment
 _ANY_MOMENT = ~Moment(0)
 # For each group of `checkup` rules: the symptoms and the moments that their findings can explain.
-_RULES = {
+_EXPLAINED_BY_RULES = {
     ("one-replica", "no-budget", "all-at-once"): (ABSENT, NO_POD),
     ("one-node", "one-zone", "wrong-spread"): (ABSENT, NO_POD),
     ("not-owned", "early-hook", "stale-crd"): (ABSENT, NO_POD),
@@ -72,15 +79,15 @@ _RULES = {
     ("abrupt-end",): (ABSENT, STOPPING),
 }
 # The same table, by single rule.
-EXPLAINS = {rule: explained for rules, explained in _RULES.items() for rule in rules}
+EXPLAINS = {rule: explained for rules, explained in _EXPLAINED_BY_RULES.items() for rule in rules}
 # An ingress controller gives these statuses in place of its backend.
 _ROUTE_SYMPTOMS = {"502": ABSENT | CUT, "503": ABSENT | ERROR, "504": ABSENT | ERROR}
 # Templates for the causes that the timing alone shows. `_describe_moments` fills them in.
-_UNFINISHED = (
+_UNFINISHED_WORK = (
     "a stopping pod did not finish the work that it had taken; fix: after SIGTERM, let the "
     "{program} complete its open requests or jobs before it exits"
 )
-_STOPS_EARLY = (
+_STOPPED_TOO_EARLY = (
     "a stopping pod still got requests, but no longer served them; fix: let the {program} "
     "serve {time}, as with a preStop sleep"
 )
@@ -88,11 +95,11 @@ _UNFINISHED_OR_TOO_EARLY = (
     "a stopping pod did not finish the work that it had taken, or a new pod was ready before it "
     "could work; your client's results do not tell which"
 )
-_OR_UNFINISHED = f"or else {_UNFINISHED}"
-_TOO_EARLY = (
+_OR_UNFINISHED = f"or else {_UNFINISHED_WORK}"
+_READY_TOO_EARLY = (
     "a new pod was ready before it could serve; fix: a readiness probe that fails until then"
 )
-_REJECTS = (
+_NEW_PODS_REJECT = (
     "the new pods reject a request that the old ones served; fix: keep serving it for as "
     "long as clients send it"
 )
@@ -154,7 +161,7 @@ class FailedRequests:
         self._pods = measured.pods
         self._is_client = measured.row.kind is RowKind.CLIENT
         # The user's client reports a failure only when it gives up, up to this many seconds late.
-        self._patience = CLIENT_PATIENCE if self._is_client else 0
+        self._report_delay = CLIENT_TIMEOUT_SECONDS if self._is_client else 0
         self._bursts = list(self._find_bursts(failed))
 
     def match_advice(self, advice: Sequence[Advice]) -> list[Advice]:
@@ -207,9 +214,11 @@ class FailedRequests:
         return any(burst.is_explained_by(advice) for burst in self._bursts)
 
     def _find_bursts(self, failed: Sequence[Sample]) -> Iterator[Burst]:
-        """Split the failed requests into bursts, wherever they pause for over `_BURST_GAP`."""
+        """Split the failed requests into bursts, wherever there is a long pause between them."""
         pauses = [later.start - earlier.end for earlier, later in pairwise(failed)]
-        burst_starts = [number for number, pause in enumerate(pauses, 1) if pause > _BURST_GAP]
+        burst_starts = [
+            number for number, pause in enumerate(pauses, 1) if pause > _BURST_GAP_SECONDS
+        ]
         warm_up_burst = None
         for first, last in pairwise([0, *burst_starts, len(failed)]):
             burst = self._read_burst(failed[first:last])
@@ -236,35 +245,45 @@ class FailedRequests:
         if moments == CALM and self._has_young_pod(start):
             moments = NEW_POD
         is_ambiguous = moments == (STOPPING | NEW_POD)
-        if is_ambiguous and end - start >= LAG and self._fails_only_if_kept(end):
+        if (
+            is_ambiguous
+            and end - start >= WATCH_LAG_SECONDS
+            and self._fails_only_on_keep_alive(end)
+        ):
             moments = STOPPING
-        # Tell an outage from lost work. If a server drops one job, the client waits for a timeout.
+        is_outage = self._is_outage(failed, start, end)
+        if is_outage and self._is_client:
+            symptoms &= ~CUT
+        signalled = self._list_containers_after_sigterm(failed[0])
+        return Burst(start, end, symptoms, moments, signalled, is_outage or NO_POD in moments)
+
+    def _is_outage(self, failed: Sequence[Sample], start: float, end: float) -> bool:
+        """Return whether nothing was served during a burst, as opposed to some work being lost."""
+        # If a server drops one job, the client waits for a timeout.
         # Many quick failures in a row show instead that no server takes any job.
         quick_failures = [sample for sample in failed if sample.failure == failures.OPERATION]
         quick_seconds = sum(sample.end - sample.start for sample in quick_failures)
-        requests = self._measured.sent_in((start, end))
-        is_long = quick_seconds >= LAG or end - start > 3 * CLIENT_PATIENCE
-        is_outage = is_long and count_failed(requests) == len(requests)
-        if is_outage and self._is_client:
-            symptoms &= ~CUT
-        signalled = self._list_signalled(failed[0])
-        return Burst(start, end, symptoms, moments, signalled, is_outage or NO_POD in moments)
+        requests = self._measured.list_requests_in((start, end))
+        is_long = quick_seconds >= WATCH_LAG_SECONDS or end - start > 3 * CLIENT_TIMEOUT_SECONDS
+        return is_long and count_failed(requests) == len(requests)
 
     def _has_young_pod(self, time: float) -> bool:
         """Return whether a pod first became ready in this event, shortly before `time`."""
-        since = max(self._event.window[0], time - _WARM_UP)
+        event_start, _ = self._event.window
+        since = max(event_start, time - _WARM_UP_SECONDS)
         first_ready_times = [pod.ready[0][0] for pod in self._pods if pod.ready]
         return any(since <= ready_at <= time for ready_at in first_ready_times)
 
-    def _fails_only_if_kept(self, end: float) -> bool:
+    def _fails_only_on_keep_alive(self, end: float) -> bool:
         """Return whether only keep-alive connections still failed at the end of a burst.
 
         That points to a stopping pod. A faulty new pod would also fail new connections.
         """
-        new, *kept = (series.select((end - LAG, end)) for series in self._measured.series)
-        return bool(new) and not count_failed(new) and any(map(count_failed, kept))
+        last_moment = (end - WATCH_LAG_SECONDS, end)
+        on_new, *on_kept = (series.select(last_moment) for series in self._measured.series)
+        return bool(on_new) and not count_failed(on_new) and any(map(count_failed, on_kept))
 
-    def _list_signalled(self, failed: Sample) -> tuple[str, ...]:
+    def _list_containers_after_sigterm(self, failed: Sample) -> tuple[str, ...]:
         """Return the names of the containers that had received SIGTERM when a request failed.
 
         Older saved runs do not record container names. The name is then ''.
@@ -274,12 +293,12 @@ class FailedRequests:
             if not pod.stopping:
                 continue
             deleted_at, gone_at = pod.stopping
-            if failed.start - self._patience > gone_at + LAG:
+            if failed.start - self._report_delay > gone_at + WATCH_LAG_SECONDS:
                 continue
             # A container gets SIGTERM when its preStop hook has slept.
             sleeps = pod.sleeps or {"": pod.pre_stop or 0}
             for name, sleep in sleeps.items():
-                if deleted_at + sleep - LAG / 2 <= failed.end:
+                if deleted_at + sleep - WATCH_LAG_SECONDS / 2 <= failed.end:
                     names.add(name)
         return tuple(sorted(names))
 
@@ -301,37 +320,49 @@ class FailedRequests:
             return _ANY_MOMENT
         first = burst[0]
         last = burst[-1]
-        # The API does not show that the pods of a lost node are dead. Use the event's own record of
-        # the rows that lost all their pods.
-        if self._event.kind.nature is EventCategory.CRASH:
-            parts_without_pods = [
-                part for part in self._event.parts or () if self._row.name in part.wiped
-            ]
-            if any(
-                part.start <= last.start and first.start < part.end for part in parts_without_pods
-            ):
-                return NO_POD
-        moments = STOPPING if self._list_signalled(first) else Moment(0)
+        if self._has_lost_all_pods(first, last):
+            return NO_POD
+        moments = STOPPING if self._list_containers_after_sigterm(first) else Moment(0)
         ready_times = [window for pod in self._pods for window in pod.ready]
         # A pod must have been ready for a moment, because kube-proxy learns of it late.
         for sample in burst:
-            if not is_within(sample.start, ready_times) or not is_within(
-                sample.start - LAG / 2, ready_times
-            ):
+            was_ready = is_within(sample.start, ready_times)
+            was_ready_before = is_within(sample.start - WATCH_LAG_SECONDS / 2, ready_times)
+            if not (was_ready and was_ready_before):
                 moments |= NO_POD
         for ready_at, _ in ready_times:
-            earliest = first.start - self._patience - LAG
-            got_ready_at_start = earliest <= ready_at <= first.end + LAG / 2
+            earliest = first.start - self._report_delay - WATCH_LAG_SECONDS
+            got_ready_at_start = earliest <= ready_at <= first.end + WATCH_LAG_SECONDS / 2
             # A new pod that becomes ready should end an outage. If it did not, it was not serving.
-            got_ready_in_vain = first.start <= ready_at <= last.start - LAG
+            got_ready_in_vain = first.start <= ready_at <= last.start - WATCH_LAG_SECONDS
             if got_ready_at_start or got_ready_in_vain:
                 moments |= NEW_POD
         return moments or CALM
 
+    def _has_lost_all_pods(self, first: Sample, last: Sample) -> bool:
+        """Return whether all of the row's pods were on lost nodes between two requests.
+
+        The API does not show that the pods of a lost node are dead, so this uses the event's
+        record.
+        """
+        if self._event.kind.nature is not EventCategory.CRASH:
+            return False
+        for part in self._event.parts or ():
+            overlaps_burst = part.start <= last.start and first.start < part.end
+            if self._row.name in part.wiped and overlaps_burst:
+                return True
+        return False
+
     def _list_fatal_ends(self) -> list[containers.FailedContainer]:
         """Return the containers that failed when requests did. The kubelet reports them late."""
         bursts = [burst for burst in self._bursts if burst.symptoms & (ABSENT | CUT)]
-        times = [(burst.start - (self._patience or LAG), burst.end + 2 * LAG) for burst in bursts]
+        times = [
+            (
+                burst.start - (self._report_delay or WATCH_LAG_SECONDS),
+                burst.end + 2 * WATCH_LAG_SECONDS,
+            )
+            for burst in bursts
+        ]
         failed = containers.list_failed(self._pods, self._event)
         return [container for container in failed if is_within(container.end.time, times)]
 
@@ -342,10 +373,11 @@ class FailedRequests:
         last = self._bursts[-1]
         if event.kind.disruption is not Disruption.RELEASE:
             return
-        if first.start <= event.window[0] + LAG / 4 and event.kind.name == "rollback":
+        event_start, event_end = event.window
+        if first.start <= event_start + WATCH_LAG_SECONDS / 4 and event.kind.name == "rollback":
             yield "it was already failing when this event began; fix the release first"
-        elif last.symptoms & REJECTED and last.end >= event.window[1] - LAG:
-            yield _REJECTS
+        elif last.symptoms & REJECTED and last.end >= event_end - WATCH_LAG_SECONDS:
+            yield _NEW_PODS_REJECT
         if any(burst.symptoms & (ERROR | CUT) for burst in self._bursts):
             for part in event.parts or ():
                 logged_error = part.evidence.get(self._row.name)
@@ -360,7 +392,8 @@ class FailedRequests:
         # containers have received SIGTERM.
         signalled_by_sentence: dict[str, tuple[str, ...]] = {}
         for burst in bursts:
-            if sentence := self._choose_sentence(burst):
+            sentence = self._choose_sentence(burst)
+            if sentence:
                 signalled_by_sentence.setdefault(sentence, burst.signalled)
         all_containers = {name for pod in self._pods for name in pod.sleeps}
         for sentence, signalled in signalled_by_sentence.items():
@@ -380,9 +413,9 @@ class FailedRequests:
             return ""
         if burst.fits(CUT, STOPPING):
             is_ambiguous = self._is_client and NEW_POD in burst.moments
-            return _UNFINISHED_OR_TOO_EARLY if is_ambiguous else _UNFINISHED
+            return _UNFINISHED_OR_TOO_EARLY if is_ambiguous else _UNFINISHED_WORK
         if burst.fits(ABSENT | ERROR, NEW_POD) and STOPPING not in burst.moments:
-            return _TOO_EARLY
+            return _READY_TOO_EARLY
         # Do not guess for a client row: its outage may also be a leader election.
         is_stopping = burst.moments == STOPPING and not self._is_client
-        return _STOPS_EARLY if is_stopping and burst.symptoms & (ABSENT | ERROR) else ""
+        return _STOPPED_TOO_EARLY if is_stopping and burst.symptoms & (ABSENT | ERROR) else ""

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from kubedrill.judge import failures
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import ContainerEnd, PlayedEvent, PodLife
-from kubedrill.rehearsal.judge.measured_row import LAG
+from kubedrill.rehearsal.judge.measured_row import WATCH_LAG_SECONDS
 
 
 class FailedContainer(NamedTuple):
@@ -55,8 +55,7 @@ def has_unseen_end(pods: Sequence[PodLife], event: PlayedEvent) -> bool:
         if not pod.stopping or pod.node in lost_nodes:
             continue
         deleted_at, gone_at = pod.stopping
-        # LAG allows for the seconds by which we learn of a pod's changes late.
-        has_outlived_event = not pod.is_gone or gone_at > end + LAG
+        has_outlived_event = not pod.is_gone or gone_at > end + WATCH_LAG_SECONDS
         if start <= deleted_at <= end and has_outlived_event:
             return True
     return False

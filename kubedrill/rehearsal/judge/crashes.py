@@ -13,6 +13,7 @@ does no I/O.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from kubedrill.judge.outages import select_failed
 from kubedrill.rehearsal.evidence import EventPart
@@ -20,12 +21,19 @@ from kubedrill.rehearsal.judge.measured_row import MeasuredRow
 from kubedrill.report.cells import UNAVOIDABLE as UNAVOIDABLE
 from kubedrill.results.run import Gap
 
-_STUCK = "it is down until the node is back, or somebody removes the node and its pods"
+_STUCK_NOTE = "it is down until the node is back, or somebody removes the node and its pods"
 
 
-def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> tuple[float, float]:
-    """Return the worst percentage of failed requests until NotReady, and that span's seconds."""
-    worst = (0.0, 0.0)
+class CrashLoss(NamedTuple):
+    """The share of requests that failed until a dead node was NotReady, and how long that took."""
+
+    percent: float
+    seconds: float
+
+
+def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> CrashLoss:
+    """Return the worst loss of a row in any part of an event."""
+    worst = CrashLoss(0.0, 0.0)
     for part in parts:
         if part.eviction is None or not part.eviction.not_ready:
             continue
@@ -40,7 +48,7 @@ def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> tuple[flo
             sent = sum(request.start >= first_failure for request in requests)
             percent = round(100 * len(failed) / sent, 1)
             seconds = round(part.eviction.not_ready - first_failure, 1)
-            worst = max(worst, (percent, seconds))
+            worst = max(worst, CrashLoss(percent, seconds))
     return worst
 
 
@@ -58,7 +66,7 @@ def describe_defaults(row: str, outages: Sequence[Gap], parts: Sequence[EventPar
             if not waited_for_eviction:
                 continue
             if row in eviction.stuck:
-                return [_STUCK]
+                return [_STUCK_NOTE]
             duration = min(outage.end, eviction.nodes_returned) - outage.start
             was_cut_short = outage.end >= eviction.nodes_returned
             estimates.append((duration + eviction.default_delays[row], was_cut_short))

@@ -25,7 +25,7 @@ def find_impacts(measured: MeasuredRow, event: PlayedEvent) -> Iterator[tuple[De
     """Yield the faults of other Services that the clients of a row noticed, each with a note."""
     for part in list_parts_for(measured.row.name, event):
         # `held` is the time span in which the fault was in place.
-        requests = measured.sent_in(part.held)
+        requests = measured.list_requests_in(part.held)
         if part.dependency is None or not requests:
             continue
         failed = count_failed(requests)
@@ -43,5 +43,10 @@ def find_impacts(measured: MeasuredRow, event: PlayedEvent) -> Iterator[tuple[De
 
 def list_needed(measured: MeasuredRow, events: Sequence[PlayedEvent]) -> list[str]:
     """Return the Services without which the requests of a row fail."""
-    noticed = [dependency for event in events for dependency, _ in find_impacts(measured, event)]
-    return [dependency.service for dependency in noticed if not dependency.delay]
+    needed = []
+    for event in events:
+        for dependency, _ in find_impacts(measured, event):
+            # Without a delay, the Service was down rather than slow.
+            if not dependency.delay:
+                needed.append(dependency.service)
+    return needed

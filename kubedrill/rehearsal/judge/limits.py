@@ -30,7 +30,7 @@ from kubedrill.results.run import Cell
 
 # A widened limit is the baseline's value times this factor, plus the margin for its kind (in
 # seconds, or in percentage points for FAILURES).
-_FACTOR = 1.5
+_WIDENING_FACTOR = 1.5
 _MARGINS = {DOWNTIME: 3.0, RECOVERY_TIME: 3.0, FAILURES: 10.0, LATENCY: 0.05}
 # The margin for the loss of a node. The time until NotReady alone varies by this many seconds.
 _CRASH_MARGIN = 10.0
@@ -52,7 +52,7 @@ def list_given(limits: UserLimits, row: str, event: str) -> dict[str, float]:
     return {limit.kind: limit.value for limit in matching}
 
 
-def list_users(limits: UserLimits, row: str, event: EventKind) -> dict[str, float]:
+def list_user_limits(limits: UserLimits, row: str, event: EventKind) -> dict[str, float]:
     """Return the limits that the user has set for a cell, whether or not they name the event."""
     # Limits without an event do not apply if kubedrill takes a Service down on purpose: the
     # application has no say in how long that lasts.
@@ -61,9 +61,9 @@ def list_users(limits: UserLimits, row: str, event: EventKind) -> dict[str, floa
     return general | list_given(limits, row, event.name)
 
 
-def list_wanted(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str, float]:
+def list_effective_limits(limits: UserLimits, row: TableRow, event: EventKind) -> dict[str, float]:
     """Return the limits on the requests of a cell. The user's limits replace the defaults."""
-    wanted = list_users(limits, row.name, event)
+    wanted = list_user_limits(limits, row.name, event)
     # A slow request (`--slow`) takes seconds, so downtime means nothing. None may fail.
     if row.kind is RowKind.SLOW:
         return {FAILURES: 0} | wanted
@@ -85,59 +85,68 @@ def judges_failures(limits: Mapping[str, float]) -> bool:
 def find_baseline(limits: UserLimits, row: str, event: EventKind) -> Cell | None:
     """Return the same cell of the baseline, if it has missed a limit for certain."""
     for cell in limits.baseline:
-        # Check the state, not `missed`: reports of release e010544 list undecided limits there.
+        # Check the state, not `missed`: reports of an older kubedrill (e010544) list undecided
+        # limits there.
         if (cell.service, cell.event) == (row, event.name) and cell.state in ("failed", "known"):
             return cell
     return None
 
 
-def excuses_check(before: Cell | None, check: Cell) -> bool:
+def excuses_check(baseline_cell: Cell | None, check: Cell) -> bool:
     """Return whether a failed check had already failed in the same way in the baseline.
 
     A check is a cell without requests: that the event completes, or that `--verify` passes.
 
     Args:
-        before: the baseline's cell. Its `harms` name the objects that were affected.
+        baseline_cell: the baseline's cell. Its `harms` name the objects that were affected.
     """
-    if before is None or CHECK not in before.missed or before.problem != check.problem:
+    if (
+        baseline_cell is None
+        or CHECK not in baseline_cell.missed
+        or baseline_cell.problem != check.problem
+    ):
         return False
-    is_covered = set(check.harms) <= set(before.harms)
+    is_covered = set(check.harms) <= set(baseline_cell.harms)
     # A release that has destroyed data is excused only for the very same objects.
     if check.problem == "harmed":
         return is_covered and bool(check.harms)
-    return is_covered or not before.harms  # older reports name no objects of other problems
+    return is_covered or not baseline_cell.harms  # older reports name no objects of other problems
 
 
-def has_failed_alike(before: Cell, row: TableRow, kinds: Collection[str]) -> bool:
+def has_failed_alike(baseline_cell: Cell, row: TableRow, kinds: Collection[str]) -> bool:
     """Return whether the baseline's cell already had all these kinds of failed requests."""
     # Older reports count the failed requests, but do not record their kinds.
-    if not before.failures:
-        return bool(before.failed) or not kinds
-    known_failures = set(before.failures)
+    if not baseline_cell.failures:
+        return bool(baseline_cell.failed) or not kinds
+    known_failures = set(baseline_cell.failures)
     interchangeable = {*_GONE_POD_FAILURES, *_GONE_POD_FAILURES_BY_ROW.get(row.kind, ())}
     if known_failures & interchangeable:
         known_failures |= interchangeable
     return known_failures.issuperset(kinds)
 
 
-def widen(before: Cell, event: EventKind, kind: str, wanted: float) -> float:
-    """Return the limit `wanted`, raised if the baseline's cell `before` has missed it."""
+def widen(baseline_cell: Cell, event: EventKind, kind: str, wanted: float) -> float:
+    """Return the limit `wanted`, raised if the baseline's cell has missed it."""
     if kind == RECOVERY:
-        return _widen_recovery(before, wanted)
-    figures = {DOWNTIME: before.downtime, LATENCY: before.p99, RECOVERY_TIME: before.recovery}
+        return _widen_recovery(baseline_cell, wanted)
+    figures = {
+        DOWNTIME: baseline_cell.downtime,
+        LATENCY: baseline_cell.p99,
+        RECOVERY_TIME: baseline_cell.recovery,
+    }
     # The remaining kind is FAILURES.
-    figure = figures.get(kind, _percent_failed(before)) or 0
+    figure = figures.get(kind, _percent_failed(baseline_cell)) or 0
     allows_no_failure = kind == DOWNTIME and wanted == 0
-    is_exceeded = before.failed > 0 if allows_no_failure else figure > wanted
-    if kind not in before.missed or not is_exceeded:
+    is_exceeded = baseline_cell.failed > 0 if allows_no_failure else figure > wanted
+    if kind not in baseline_cell.missed or not is_exceeded:
         return wanted
-    if kind == RECOVERY_TIME and not before.has_recovered:
+    if kind == RECOVERY_TIME and not baseline_cell.has_recovered:
         return NEVER
     waits_for_node = event.nature is EventCategory.CRASH and kind in (DOWNTIME, RECOVERY_TIME)
     margin = _CRASH_MARGIN if waits_for_node else _MARGINS[kind]
     # An outage's length is known only within bounds. `at_most` is the upper one.
-    upper_bound = before.at_most if kind == DOWNTIME else figure
-    return round(_FACTOR * upper_bound + margin, 2)
+    upper_bound = baseline_cell.at_most if kind == DOWNTIME else figure
+    return round(_WIDENING_FACTOR * upper_bound + margin, 2)
 
 
 def _percent_failed(cell: Cell) -> float:
@@ -149,11 +158,12 @@ def _percent_failed(cell: Cell) -> float:
     return 100 * max(new_share, kept_share)
 
 
-def _widen_recovery(before: Cell, wanted: float) -> float:
+def _widen_recovery(baseline_cell: Cell, wanted: float) -> float:
     """Return the RECOVERY limit, raised if the baseline did not recover in time."""
-    if RECOVERY in before.missed:
+    if RECOVERY in baseline_cell.missed:
         return NEVER
-    if DOWNTIME not in before.missed:
+    if DOWNTIME not in baseline_cell.missed:
         return wanted
-    # Reports of release e010544, which have no `limits`, show a missing recovery only as downtime.
-    return wanted + _CRASH_MARGIN if before.limits else NEVER
+    # Reports of an older kubedrill (e010544), which have no `limits`, show a missing recovery only
+    # as downtime.
+    return wanted + _CRASH_MARGIN if baseline_cell.limits else NEVER

@@ -20,9 +20,9 @@ from kubedrill.rehearsal.evidence import Evidence, PodLife, RowKind, TableRow, W
 from kubedrill.results.run import ProbeInfo, Run, Sample
 
 # Seconds by which kubedrill may learn of a pod's deletion later than its kubelet.
-LAG = 2.0
+WATCH_LAG_SECONDS = 2.0
 # How an HTTP or a gRPC health check reports that the pod is not ready.
-_NOT_READY = ("503", failures.NOT_SERVING)
+_NOT_READY_FAILURES = ("503", failures.NOT_SERVING)
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ class MeasuredRow:
     faults: Sequence[recoveries.Period]
     api_stalls: Sequence[Window]
 
-    def sent_in(self, *windows: Window) -> list[Sample]:
+    def list_requests_in(self, *windows: Window) -> list[Sample]:
         """Return the requests of all series in these time spans, sorted by their start."""
         parts = [series.select(window) for series in self.series for window in windows]
         return outages.in_order(sample for part in parts for sample in part)
@@ -86,31 +86,49 @@ def measure_rows(
     api_stalls = list_api_stalls(samples, played.conditions.load)
     for row in evidence.rows:
         pods = [pod for pod in played.pods if row.name in pod.rows]
-        has_kept_connections = row.kept_lane and played.conditions.kept_connections
-        series = []
-        probe_names = [row.lane, row.kept_lane] if has_kept_connections else [row.lane]
-        for name in probe_names:
-            # A probe that never ran has no description, so make up a placeholder.
-            probe = probes.get(name) or ProbeInfo(name, row.name, 0.1, "service", "new")
-            requests = list(_classify_failures(row, samples.get(name, ()), pods))
-            series.append(RequestSeries(probe, requests, row.kind is RowKind.SLOW))
+        series = _collect_series(
+            row, pods, probes, samples, with_kept=played.conditions.kept_connections
+        )
         before_events = [sample for sample in series[0].samples if sample.end < first_event_start]
         latencies = outages.list_latencies(before_events)
         usual_latency = outages.percentile(latencies or [0], 50)
         yield MeasuredRow(row, series, pods, usual_latency, faults, api_stalls)
 
 
+def _collect_series(
+    row: TableRow,
+    pods: Sequence[PodLife],
+    probes: Mapping[str, ProbeInfo],
+    samples: Mapping[str, Sequence[Sample]],
+    *,
+    with_kept: bool,
+) -> list[RequestSeries]:
+    """Return a row's series over new connections, then the one over kept connections, if any."""
+    has_kept_connections = row.kept_lane and with_kept
+    series = []
+    probe_names = [row.lane, row.kept_lane] if has_kept_connections else [row.lane]
+    for name in probe_names:
+        # A probe that never ran has no description, so make up a placeholder.
+        probe = probes.get(name) or ProbeInfo(name, row.name, 0.1, "service", "new")
+        requests = list(_classify_failures(row, samples.get(name, ()), pods))
+        series.append(RequestSeries(probe, requests, row.kind is RowKind.SLOW))
+    return series
+
+
 def _classify_failures(
     row: TableRow, samples: Sequence[Sample], pods: Sequence[PodLife]
 ) -> Iterator[Sample]:
     """Yield the samples that count for a row, in order. Each failed one gets its kind."""
-    # For each deleted pod, the time from its deletion until it was gone, widened by LAG.
-    stopping = [(pod.stopping[0] - LAG, pod.stopping[1] + LAG) for pod in pods if pod.stopping]
+    stopping_times = []
+    for pod in pods:
+        if pod.stopping:
+            deleted_at, gone_at = pod.stopping
+            stopping_times.append((deleted_at - WATCH_LAG_SECONDS, gone_at + WATCH_LAG_SECONDS))
     for sample in outages.in_order(samples):
         if sample.outcome != "ok":
             sample = replace(sample, failure=failures.kind_of(sample))
         # Drop "not ready" responses while a pod is stopping. A stopping pod is right to fail its
         # health check, and that says nothing about the other pods.
-        says_not_ready = row.kind is RowKind.HEALTH and sample.failure in _NOT_READY
-        if not (says_not_ready and outages.is_within(sample.end, stopping)):
+        says_not_ready = row.kind is RowKind.HEALTH and sample.failure in _NOT_READY_FAILURES
+        if not (says_not_ready and outages.is_within(sample.end, stopping_times)):
             yield sample

@@ -28,7 +28,13 @@ from kubedrill.judge.outages import UNSEEN, is_within
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
 from kubedrill.rehearsal.event_kinds import EventCategory
-from kubedrill.rehearsal.evidence import CLIENT_PATIENCE, EventPart, Evidence, PlayedEvent, RowKind
+from kubedrill.rehearsal.evidence import (
+    CLIENT_TIMEOUT_SECONDS,
+    EventPart,
+    Evidence,
+    PlayedEvent,
+    RowKind,
+)
 from kubedrill.rehearsal.judge import dependencies, limits
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, RequestSeries, count_failures
 from kubedrill.results.run import Gap, Recovery, Requirement, Sample, Window
@@ -68,7 +74,7 @@ class RowJudge:
         self._event = event
         self.parts = dependencies.list_parts_for(self.row.name, event)
         self._conditions = evidence.played.conditions
-        self._users_limits = limits.list_users(evidence.limits, self.row.name, event.kind)
+        self._users_limits = limits.list_user_limits(evidence.limits, self.row.name, event.kind)
         self._baseline = limits.find_baseline(evidence.limits, self.row.name, event.kind)
         # After the loss of a node, until its pods are evicted, a row is in one of two states. If it
         # has pods left, each request reaches a dead or a living pod by chance. If it has lost all
@@ -83,11 +89,11 @@ class RowJudge:
                 else:
                     self._times_with_dead_pods.append((part.start, end))
 
-    def claim(self, wanted: Mapping[str, float]) -> Iterator[Claim]:
+    def check_limits(self, wanted: Mapping[str, float]) -> Iterator[Claim]:
         """Yield a claim for each limit, window and series. `wanted` maps kinds to limits."""
         for kind, limit in wanted.items():
             for span, series in product(self.list_windows(kind), self.measured.series):
-                yield self._claim_series(kind, limit, span, series)
+                yield self._check_series(kind, limit, span, series)
 
     def list_windows(self, kind: str) -> Iterator[LimitWindow]:
         """Yield the time windows in which a kind of limit is checked.
@@ -160,7 +166,7 @@ class RowJudge:
             api_stalls=self.measured.api_stalls,
             by_chance=self._times_with_dead_pods,
             others=others[0].select(span.window) if others else (),
-            patience=CLIENT_PATIENCE if self.row.kind is RowKind.CLIENT else 0,
+            patience=CLIENT_TIMEOUT_SECONDS if self.row.kind is RowKind.CLIENT else 0,
             is_slow=series.is_slow,
             # Whether the probe sent less than half as often as the user asked for.
             is_seldom=0 < 2 * self._conditions.interval < series.probe.interval,
@@ -168,7 +174,7 @@ class RowJudge:
             is_settled=bool(span.period and span.period.is_settled),
         )
 
-    def _claim_series(
+    def _check_series(
         self, kind: str, wanted: float, span: LimitWindow, series: RequestSeries
     ) -> Claim:
         """Check one series against the limit `wanted` in one window, allowing for the baseline."""
@@ -177,7 +183,7 @@ class RowJudge:
         # Only the user's own client program has a `patience`: it waits for each operation.
         is_client = bool(sampling.patience)
         if kind == DOWNTIME and kind not in self._users_limits and is_client:
-            samples = self._without_unavoidable(samples)
+            samples = self._excuse_unavoidable_failures(samples)
         # The time by which the fault had certainly begun.
         in_place = span.period.in_place if span.period and span.period.after == "fault" else None
 
@@ -207,12 +213,14 @@ class RowJudge:
         requirement = limit_words.as_requirement(result, series.probe, when, {EVENT: event})
         if result.doubt is not Doubt.LATE:
             return requirement
-        if reason := self._conditions.unsampled.get(self.row.name):
+        reason = self._conditions.unsampled.get(self.row.name)
+        if reason:
             excuse = f"no request was sent for {result.unseen:.1f} s: {reason}"
             return replace(requirement, undecided="other", excuse=excuse)
         # Requests after the window show that the probe has not died.
+        _, window_end = span.window
         is_probe_alive = (
-            series.samples and series.samples[-1].start >= span.window[1] - result.unseen / 2
+            series.samples and series.samples[-1].start >= window_end - result.unseen / 2
         )
         return replace(requirement, undecided="busy" if is_probe_alive else "other")
 
@@ -223,7 +231,7 @@ class RowJudge:
             return limits.widen(baseline, self._event.kind, kind, wanted)
         return wanted
 
-    def _without_unavoidable(self, samples: Sequence[Sample]) -> list[Sample]:
+    def _excuse_unavoidable_failures(self, samples: Sequence[Sample]) -> list[Sample]:
         """Return the samples, with failures before a lost node is NotReady counted as successes.
 
         This applies only if the row had pods on other nodes. The user's client runs one operation

@@ -45,7 +45,7 @@ SHALLOW = (
     "a connection or a health check shows no dependency; name a real request with "
     "--service NAMESPACE/NAME:PORT/PATH, or your own client in rehearse.yaml"
 )
-_ONLY_PLANNED = "slow requests need only survive planned events, such as a rollout or a drain"
+_ONLY_PLANNED_NOTE = "slow requests need only survive planned events, such as a rollout or a drain"
 # Seconds at the end of an event whose requests show why it did not complete.
 _LAST_SECONDS = 5
 
@@ -67,7 +67,7 @@ def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[Jud
         yield from judge.judge_checks()
 
 
-def is_of_a_cell(requirement: Requirement) -> bool:
+def belongs_to_cell(requirement: Requirement) -> bool:
     """Return whether a requirement comes from a cell, and not from a drill's own checks."""
     return EVENT in requirement.rule
 
@@ -106,7 +106,7 @@ class _EventJudge:
             reasons = (self._event.problem,) if self._event.problem else ()
             return JudgedCell(replace(cell, state="not played", notes=reasons, causes=reasons))
         if row.kind is RowKind.SLOW and self._kind.nature is not EventCategory.PLANNED:
-            return self._leave_unmeasured(cell, _ONLY_PLANNED)
+            return self._leave_unmeasured(cell, _ONLY_PLANNED_NOTE)
 
         cell, failed = _add_figures(cell, judge)
         failed_containers = containers.list_failed(measured.pods, self._event)
@@ -114,48 +114,71 @@ class _EventJudge:
         is_hit = any(row.name in part.hit for part in judge.parts)
         # A row that only connects or checks health cannot show that it needs another Service. If it
         # saw no failure, report it as not measured rather than as passed.
-        is_blind = row.is_shallow and self._is_dependency
-        services = {other.row.service for other in self.rows if other.row.kind is not RowKind.PODS}
-        if is_blind and not (failed or impacts) and (is_hit or len(services) > 1):
+        cannot_show_dependency = row.is_shallow and self._is_dependency
+        if (
+            cannot_show_dependency
+            and not (failed or impacts)
+            and (is_hit or self._has_several_services())
+        ):
             return self._leave_unmeasured(_add_warnings(cell, failed_containers), SHALLOW)
 
-        cell_limits = limits.list_wanted(self._limits, row, self._kind)
-        claims = list(judge.claim(cell_limits))
+        cell_limits = limits.list_effective_limits(self._limits, row, self._kind)
+        claims = list(judge.check_limits(cell_limits))
         kills_containers = self._kind.nature in (EventCategory.DRILL, EventCategory.OUTAGE)
         # A PODS row is a workload without a Service. It is judged by how its containers end.
         if row.kind is RowKind.PODS and not kills_containers:
             cell_limits[CONTAINERS] = 0
-            claims += self._claim_containers(measured, failed_containers)
+            claims += self._check_containers(measured, failed_containers)
         if not (is_hit or failed or failed_containers):
             # Keep the claims that are not met: the row may have been harmed while unobserved.
             open_claims = [claim for claim in claims if not claim.requirement.ok]
             return _decide_state(replace(cell, state="not hit"), open_claims)
         # Without any request, the cell must not pass. Make it undecided.
         if not (cell.requests or claims or row.kind is RowKind.PODS):
-            claims.append(self._claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
+            claims.append(self._build_claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
 
-        # The `dependency` event needs no limit: a few failed requests are normal in it.
-        is_judged = limits.judges_failures(cell_limits) or self._is_dependency
-        state: CellState = "no limit" if failed and not is_judged else "ok"
-        cell = replace(
-            cell, limits=cell_limits, allowed=cell_sentences.describe_limits(cell_limits)
+        cell = self._apply_limits(
+            cell, cell_limits, claims, has_failures=bool(failed), has_impacts=bool(impacts)
         )
-        if impacts:
-            state = "suffers"
-        cell = _decide_state(replace(cell, state=state), claims).cell
         cell = self._add_causes(cell, measured, failed, impacts)
         cell = _add_notes(cell, judge, impacts, failed_containers)
         return JudgedCell(
-            _add_warnings(cell, failed_containers), claims, is_tested=is_hit and not is_blind
+            _add_warnings(cell, failed_containers),
+            claims,
+            is_tested=is_hit and not cannot_show_dependency,
         )
+
+    def _apply_limits(
+        self,
+        cell: Cell,
+        cell_limits: dict[str, float],
+        claims: Sequence[Claim],
+        *,
+        has_failures: bool,
+        has_impacts: bool,
+    ) -> Cell:
+        """Return the cell with its limits, and with the state that its claims give."""
+        # The `dependency` event needs no limit: a few failed requests are normal in it.
+        is_judged = limits.judges_failures(cell_limits) or self._is_dependency
+        state: CellState = "no limit" if has_failures and not is_judged else "ok"
+        cell = replace(
+            cell, limits=cell_limits, allowed=cell_sentences.describe_limits(cell_limits)
+        )
+        if has_impacts:
+            state = "suffers"
+        return _decide_state(replace(cell, state=state), claims).cell
+
+    def _has_several_services(self) -> bool:
+        rows = [judge.row for judge in self.rows]
+        return len({row.service for row in rows if row.kind is not RowKind.PODS}) > 1
 
     def _leave_unmeasured(self, cell: Cell, why: str) -> JudgedCell:
         """Return a cell as not measured, or as undecided if the user has set a limit for it."""
         is_wanted = limits.list_given(self._limits, cell.service, self._kind.name)
-        claims = [self._claim_measured(cell.service)] if is_wanted else []
+        claims = [self._claim_not_measured(cell.service)] if is_wanted else []
         return _decide_state(replace(cell, state="not measured", notes=(why, *cell.notes)), claims)
 
-    def _claim_containers(
+    def _check_containers(
         self, measured: MeasuredRow, failed_containers: Sequence[containers.FailedContainer]
     ) -> Iterator[Claim]:
         """Yield the claims that no container is killed or crashes.
@@ -185,14 +208,16 @@ class _EventJudge:
                 doubt = Doubt.STOPPING
             problem = failures.describe({failure: count}) if count else ""
             demand = f"no container is {failure}" if failure == failures.KILLED else "none crashes"
-            claim = self._claim(CONTAINERS, name, demand, problem, doubt)
+            claim = self._build_claim(CONTAINERS, name, demand, problem, doubt)
             yield _accept_as_known(claim, has_failed=count > 0) if is_known else claim
 
-    def _claim_measured(self, name: str) -> Claim:
+    def _claim_not_measured(self, name: str) -> Claim:
         """Return an undecided claim, for a row that has a limit but was not measured."""
-        return self._claim(CHECK, name, "it is measured", "no", Doubt.NOT_MEASURED)
+        return self._build_claim(CHECK, name, "it is measured", "no", Doubt.NOT_MEASURED)
 
-    def _claim(self, kind: str, row: str, wanted: str, problem: str, doubt: Doubt | None) -> Claim:
+    def _build_claim(
+        self, kind: str, row: str, wanted: str, problem: str, doubt: Doubt | None
+    ) -> Claim:
         """Return a claim that is met if there is neither a problem nor a doubt.
 
         Args:
@@ -234,8 +259,8 @@ class _EventJudge:
         # A limit that belongs to no row has the row name ''.
         present = {"", *(judge.row.name for judge in self.rows)}
         for name in dict.fromkeys(limit.row for limit in self._limits.given):
-            if name not in present and limits.list_users(self._limits, name, self._kind):
-                claim = self._claim_measured(name)
+            if name not in present and limits.list_user_limits(self._limits, name, self._kind):
+                claim = self._claim_not_measured(name)
                 cell = Cell(name, self._kind.name, "ok", notes=(claim.requirement.excuse,))
                 yield _decide_state(cell, [claim])
 
@@ -252,7 +277,9 @@ class _EventJudge:
             if event.setback is EventFailure.STILL_FAILING:
                 harms = tuple(f"{row}: requests fail" for row in event.failing_rows)
             cell = Cell(COMPLETES, self._kind.name, "ok", problem=str(event.setback), harms=harms)
-            yield self._judge_check(cell, event.problem, explanations, self._doubt_event_failure())
+            yield self._judge_check(
+                cell, event.problem, explanations, self._find_doubt_about_timeout()
+            )
         if event.verify_problem is not None:
             cell = Cell(VERIFY, self._kind.name, "ok", problem=event.verify_failure)
             is_release = self._kind.disruption is Disruption.RELEASE
@@ -263,7 +290,7 @@ class _EventJudge:
     def _judge_check(
         self, cell: Cell, problem: str, explanations: Sequence[str], doubt: Doubt | None
     ) -> JudgedCell:
-        claim = self._claim(CHECK, cell.service, "it passes", problem, doubt)
+        claim = self._build_claim(CHECK, cell.service, "it passes", problem, doubt)
         baseline = limits.find_baseline(self._limits, cell.service, self._kind)
         if limits.excuses_check(baseline, cell):
             claim = _accept_as_known(claim, has_failed=bool(problem))
@@ -272,10 +299,12 @@ class _EventJudge:
             notes = tuple(filter(None, [problem, claim.requirement.excuse, *explanations]))
         return _decide_state(replace(cell, kind=CHECK, notes=notes, causes=notes), [claim])
 
-    def _list_failed(self, judge: RowJudge, last: float = float("inf")) -> list[Sample]:
-        """Return a row's failed requests in the `last` seconds of the event; by default, all."""
+    def _list_failed(self, judge: RowJudge, last_seconds: float = float("inf")) -> list[Sample]:
+        """Return a row's failed requests in the `last_seconds` of the event; by default, all."""
         start, end = self._event.window
-        return outages.select_failed(judge.measured.sent_in((max(start, end - last), end)))
+        return outages.select_failed(
+            judge.measured.list_requests_in((max(start, end - last_seconds), end))
+        )
 
     def _describe_last_failures(self) -> Iterator[str]:
         for judge in self.rows:
@@ -283,7 +312,7 @@ class _EventJudge:
             if counts and judge.row.name in self._event.failing_rows:
                 yield f"{judge.row.name} in the last {_LAST_SECONDS} s: {failures.describe(counts)}"
 
-    def _doubt_event_failure(self) -> Doubt | None:
+    def _find_doubt_about_timeout(self) -> Doubt | None:
         """Return why the application may not be to blame if the time of an event ran out."""
         setback = self._event.setback
         start, end = self._event.window
@@ -318,9 +347,9 @@ def _add_figures(cell: Cell, judge: RowJudge) -> tuple[Cell, list[Sample]]:
     measured = judge.measured
     is_slow = judge.row.kind is RowKind.SLOW
     windows = [span.window for span in judge.list_windows(FAILURES)]
-    requests = measured.sent_in(*windows)
+    requests = measured.list_requests_in(*windows)
     # The first series uses new connections; any further one uses keep-alive connections.
-    kept_requests = replace(measured, series=measured.series[1:]).sent_in(*windows)
+    kept_requests = replace(measured, series=measured.series[1:]).list_requests_in(*windows)
     latencies = outages.list_latencies(requests)
     failed = outages.select_failed(requests)
     longest_outage = outages.measure_longest(() if is_slow else judge.list_outages())

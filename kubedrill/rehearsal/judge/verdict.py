@@ -25,19 +25,25 @@ from kubedrill.judge.words.cell_sentences import CONTROLLER, SHALLOW
 from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
 from kubedrill.rehearsal.judge import containers, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
-from kubedrill.results.run import Cause, Cell, Requirement, Run, Sample
+from kubedrill.results.run import Cause, Cell, CellState, Requirement, Run, Sample
 
 WORST_FIRST = ("failed", "inconclusive", "passed")
+_CONTROLLER_STATES_WORST_FIRST: tuple[CellState, ...] = (
+    "failed",
+    "undecided",
+    "known",
+    "not measured",
+)
 # The rows that send real requests. A route does not count: its path may be just a health check.
 _REAL_REQUEST_KINDS = (RowKind.REQUEST, RowKind.SLOW, RowKind.CLIENT)
 # Only requests that take longer than this many seconds can overload the host. Quicker ones mostly
 # wait for each other, and use little CPU.
-_SLOW_LATENCY = 0.05
+_SLOW_LATENCY_SECONDS = 0.05
 # The report gets a note if the probes sent less than this share of the requests asked for.
 _MIN_REQUEST_SHARE = 0.8
 # The seconds before the first event in which the host's idle load is measured.
 _REST_SECONDS = 3
-_OVERLOAD = "the probes' requests are slow even at rest, and may overload this host"
+_OVERLOAD_NOTE = "the probes' requests are slow even at rest, and may overload this host"
 
 
 def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence) -> Run:
@@ -48,20 +54,22 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     """
     rows = list(measure_rows(run, samples, evidence))
     judged_cells = list(table.judge_table(rows, evidence))
-    drill_requirements = [item for item in run.requirements if not table.is_of_a_cell(item)]
+    drill_requirements = [item for item in run.requirements if not table.belongs_to_cell(item)]
     cell_requirements = [claim.requirement for cell in judged_cells for claim in cell.claims]
     requirements = (*drill_requirements, *cell_requirements)
-    this_run = _judge_run(judged_cells, drill_requirements, evidence)
+    this_run = _combine_verdicts(judged_cells, drill_requirements, evidence)
     if evidence.limits.real_requests and this_run.verdict == "passed":
-        this_run = _demand_real_requests(this_run, drill_requirements, evidence)
-    cells = tuple(_show_controller(cell, drill_requirements, evidence) for cell in this_run.cells)
+        this_run = _require_real_requests(this_run, drill_requirements, evidence)
+    cells = tuple(
+        _apply_controller_findings(cell, drill_requirements, evidence) for cell in this_run.cells
+    )
     left_out = dict(evidence.played.left_out)
     later_controllers: dict[str, tuple[Requirement, ...]] = {}
     for outcome in evidence.later_runs:
         cells += outcome.cells
         later_controllers.update(outcome.controllers)
         left_out.update(outcome.left_out)
-    worst = min([this_run, *evidence.later_runs], key=_rank)
+    worst = min([this_run, *evidence.later_runs], key=_rank_worst_first)
     # `by_cells` says that the cells decided the verdict, so the reason is a count of their states.
     reason = _count_states(cells) if worst.by_cells else worst.reason
     run = replace(
@@ -83,18 +91,18 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
 
 
-def outcome_of(run: Run) -> RunOutcome:
+def summarize_run(run: Run) -> RunOutcome:
     """Return what a judged run adds to the first run of its rehearsal."""
     outcome = RunOutcome(run.verdict, run.cause, notes.bare(run), run.cells, run.by_cells)
     return replace(outcome, left_out=run.left_out, controllers=controllers.group_by_drill(run))
 
 
-def _rank(outcome: RunOutcome) -> int:
+def _rank_worst_first(outcome: RunOutcome) -> int:
     """Return a sort key that is lowest for the worst verdict."""
     return WORST_FIRST.index(outcome.verdict)
 
 
-def _demand_real_requests(
+def _require_real_requests(
     passed: RunOutcome, drill_requirements: Sequence[Requirement], evidence: Evidence
 ) -> RunOutcome:
     """Apply `--real-requests`: a pass is inconclusive if a row got no real request.
@@ -114,7 +122,7 @@ def _demand_real_requests(
     return RunOutcome("inconclusive", "other", reason, passed.cells) if shallow_rows else passed
 
 
-def _show_controller(
+def _apply_controller_findings(
     cell: Cell, drill_requirements: Sequence[Requirement], evidence: Evidence
 ) -> Cell:
     """Lower a passing cell's state if a drill found that its workload fails as a controller.
@@ -127,7 +135,7 @@ def _show_controller(
     names = [row.service for row in evidence.rows if row.name == cell.service]
     requirements = [item for item in drill_requirements if item.rule.get("name") in names]
     verdicts = controllers.list_verdicts(requirements)
-    for state in ("failed", "undecided", "known", "not measured"):  # the worst comes first
+    for state in _CONTROLLER_STATES_WORST_FIRST:
         for finding, finding_state in verdicts:
             if finding_state != state:
                 continue
@@ -138,7 +146,7 @@ def _show_controller(
     return cell
 
 
-def _judge_run(
+def _combine_verdicts(
     judged: Sequence[table.JudgedCell],
     drill_requirements: Sequence[Requirement],
     evidence: Evidence,
@@ -158,7 +166,7 @@ def _judge_run(
     is_table_invalid = (
         ending.untrustworthy or ending.error or evidence.doubts or host_was_suspended or not judged
     )
-    if is_table_invalid or _rank(drill_outcome) < _rank(table_outcome):
+    if is_table_invalid or _rank_worst_first(drill_outcome) < _rank_worst_first(table_outcome):
         return replace(drill_outcome, by_requirements=drill_verdict.by_requirements)
     return table_outcome
 
@@ -205,12 +213,12 @@ def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[
             pace = f"{rate:.1f} new requests a second instead of {1 / conditions.interval:.3g}"
             yield f"to spare the host, each row got {pace}, so a short outage may have gone unseen"
     latencies = [measured.usual_latency for measured in probed]
-    slow_seconds = sum(latency for latency in latencies if latency > _SLOW_LATENCY)
+    slow_seconds = sum(latency for latency in latencies if latency > _SLOW_LATENCY_SECONDS)
     first_event_start, _ = windows[0]
     rest_window = (first_event_start - _REST_SECONDS, first_event_start)
     # Require a busy host, too. A slow handler may just be waiting, without using any CPU.
     if slow_seconds > series.probe.interval and conditions.load.explains(rest_window):
-        yield f"{_OVERLOAD}; to send fewer: --interval"
+        yield f"{_OVERLOAD_NOTE}; to send fewer: --interval"
 
 
 def _describe_other_containers(evidence: Evidence) -> Iterator[str]:

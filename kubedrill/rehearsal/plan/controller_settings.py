@@ -17,9 +17,9 @@ from kubedrill.scenario.controllers.demands import WITHIN
 from kubedrill.scenario.measure import duration
 
 MAX_REACTIONS = 10
-# The range of `within`, in seconds.
-_MIN_WITHIN = 5
-_MAX_WITHIN = 3600
+_MIN_WITHIN_SECONDS = 5
+_MAX_WITHIN_SECONDS = 3600
+_MAX_RESTARTS_DIGITS = 4
 _REACTION_KEYS = ("name", "change", "effect")
 
 
@@ -52,13 +52,15 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
     example = "write: controllers: {within: 2m, restarts: 0}"
     texts = _read_texts(entry, ("within", "restarts"), f"{where}: controllers", example)
     restarts = texts.get("restarts")
-    if restarts is not None and not (restarts.isdecimal() and len(restarts) < 5):
+    if restarts is not None and not (
+        restarts.isdecimal() and len(restarts) <= _MAX_RESTARTS_DIGITS
+    ):
         raise InvalidSpec(f"{where}: restarts takes 0 or more, not '{restarts}'", todo=[example])
     try:
         within = duration(texts["within"]) if "within" in texts else WITHIN
     except InvalidSpec as error:
         raise InvalidSpec(f"{where}: controllers: within: {error.what}", todo=[example]) from error
-    if not _MIN_WITHIN <= within <= _MAX_WITHIN:
+    if not _MIN_WITHIN_SECONDS <= within <= _MAX_WITHIN_SECONDS:
         problem = f"{where}: within must be from 5s to 1h, not '{texts['within']}'"
         raise InvalidSpec(problem, todo=[example])
     max_restarts = None if restarts is None else int(restarts)

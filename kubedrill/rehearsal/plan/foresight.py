@@ -11,6 +11,7 @@ is the kind, namespace and name of an object that a pod needs. This module does 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from kubedrill.application import pods, references
 from kubedrill.application.api_server import schemas
@@ -29,23 +30,38 @@ _ROOT_CA_CONFIG_MAP = "kube-root-ca.crt"
 _FATAL_RULES = ("early-hook", "deleted-by-helm")
 
 
-def list_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str]:
+class _MissingObject(NamedTuple):
+    """An object that a pod or a client needs, and that the user's files lack.
+
+    Args:
+        needed_by: who needs it, in words, such as 'the Deployment shop/web'.
+        may_appear: whether a Job or an operator may create it later.
+    """
+
+    kind: str
+    name: str
+    needed_by: str
+    may_appear: bool
+
+
+def list_obstacles(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str]:
     """Yield a line for each thing that cannot work in a rehearsal's cluster.
 
     Args:
         left_out: the custom resources that will be skipped because their CRD is missing.
     """
     # The Ingress and HTTPRoute rules that cannot work in any cluster.
-    yield from plan.doors.broken
+    yield from plan.routes.broken
     inventory = plan.manifests.inventory
     for item in inventory.everything:
         if isinstance(item, Located):
             for _, why in item.refusals:
                 yield f"the API would refuse the {item['kind']} {item.name}: {why}"
     yield from (advice.text for advice in plan.advice if advice.rule in _FATAL_RULES)
-    for (kind, _, name), owner, may_appear in _list_missing(plan):
+    for kind, name, needed_by, may_appear in _list_missing(plan):
         if not may_appear:
-            yield f"your files have no {kind} {name}, which {owner} needs; add it with --needs PATH"
+            problem = f"your files have no {kind} {name}, which {needed_by} needs"
+            yield f"{problem}; add it with --needs PATH"
     for workload in inventory.workloads:
         if workload.replicas and workload.kind != "DaemonSet":
             yield from _list_unmet_needs(workload, plan)
@@ -57,20 +73,21 @@ def list_stops(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str
 
 def list_expected(plan: RehearsalPlan) -> Iterator[str]:
     """Yield a line for each object that the files lack, but that one of their pods may create."""
-    for (kind, _, name), owner, may_appear in _list_missing(plan):
+    for kind, name, needed_by, may_appear in _list_missing(plan):
         if may_appear:
-            yield f"the {kind} {name}, which {owner} needs; else add it with --needs PATH"
+            yield f"the {kind} {name}, which {needed_by} needs; else add it with --needs PATH"
 
 
-def _list_missing(plan: RehearsalPlan) -> Iterator[tuple[Reference, str, bool]]:
+def _list_missing(plan: RehearsalPlan) -> Iterator[_MissingObject]:
     """Yield each object that the files lack, who needs it, and whether it may appear."""
     everything = [*plan.needs.placed, *plan.manifests.placed]
     known_keys = set(map(key_of, everything))
-    for reference, owner in _list_needed(plan):
-        _, _, name = reference
+    for reference, needed_by in _list_needed(plan):
+        kind, _, name = reference
         if reference not in known_keys and name != _ROOT_CA_CONFIG_MAP:
             known_keys.add(reference)
-            yield reference, owner, any(_may_create(item, reference) for item in everything)
+            may_appear = any(_may_create(item, reference) for item in everything)
+            yield _MissingObject(kind, name, needed_by, may_appear)
 
 
 def _list_needed(plan: RehearsalPlan) -> Iterator[tuple[Reference, str]]:
@@ -86,7 +103,7 @@ def _list_needed(plan: RehearsalPlan) -> Iterator[tuple[Reference, str]]:
 
 
 def _may_create(item: Located, reference: Reference) -> bool:
-    """Return whether an object of the files suggests that the missing one is created later.
+    """Return whether an object of the files suggests that `reference` is created later.
 
     A role may allow its creation, or a Job or a custom object may name it.
     """

@@ -33,7 +33,7 @@ from kubedrill.scenario.safeguards.stop_when import Limit
 
 # The name in `--within` that stands for every row with ordinary requests.
 ALL = "all"
-_ACCEPTABLE = (failures.KILLED, failures.CRASHED)
+_ACCEPTABLE_FAILURES = (failures.KILLED, failures.CRASHED)
 
 
 def parse_within(
@@ -41,7 +41,7 @@ def parse_within(
     rows_by_name: Mapping[str, Sequence[str]],
     events: Sequence[str],
     *,
-    more_rows: bool = False,
+    allow_unknown: bool = False,
 ) -> tuple[GivenLimit, ...]:
     """Return the limits in texts such as 'shop/cart 5s', 'drain shop/cart 1%' or 'all p99 200ms'.
 
@@ -51,7 +51,8 @@ def parse_within(
     Args:
         rows_by_name: for each name that the user may write, the rows that it stands for.
         events: the valid event names.
-        more_rows: whether an operator may still create Services, so that unknown ones are allowed.
+        allow_unknown: whether an operator may still create Services, so that unknown ones are
+            allowed.
     """
     limits = []
     for text in texts:
@@ -59,7 +60,7 @@ def parse_within(
         event = words.pop(0) if words and words[0] in events else ""
         name = words.pop(0) if words else ""
         rows = rows_by_name.get(name, ())
-        if name not in rows_by_name and not (more_rows and "/" in name):
+        if name not in rows_by_name and not (allow_unknown and "/" in name):
             # Suggest only names without a port and path, because a path may contain a token.
             safe_names = [row for row in rows_by_name if ":" not in row]
             guess = nearest(name, [*safe_names, *events])
@@ -77,25 +78,26 @@ def parse_within(
 
 
 def parse_accept(
-    texts: Sequence[str], workers: Mapping[str, str], *, more_rows: bool = False
+    texts: Sequence[str], rows_by_workload: Mapping[str, str], *, allow_unknown: bool = False
 ) -> tuple[tuple[str, str], ...]:
     """Return the kinds of failure and the rows in texts such as 'killed:shop/mailer'.
 
     Args:
-        workers: by NAMESPACE/NAME of each workload, the name of its row; '' if the workload is
-            judged by the requests to its Service, and so has no row of its own.
-        more_rows: whether an operator may still create workloads, so that unknown ones are allowed.
+        rows_by_workload: by NAMESPACE/NAME of each workload, the name of its row; '' if the
+            workload is judged by the requests to its Service, and so has no row of its own.
+        allow_unknown: whether an operator may still create workloads, so that unknown ones are
+            allowed.
     """
     todo = ["write killed:NAMESPACE/NAME or crashed:NAMESPACE/NAME"]
     accepted = []
     for text in texts:
         failure, _, name = text.partition(":")
-        if failure not in _ACCEPTABLE:
+        if failure not in _ACCEPTABLE_FAILURES:
             raise InvalidSpec(f"--accept takes killed or crashed, not '{failure}'", todo=todo)
-        if name not in workers and not more_rows:
-            guess = nearest(name, list(workers)) if workers else ""
+        if name not in rows_by_workload and not allow_unknown:
+            guess = nearest(name, list(rows_by_workload)) if rows_by_workload else ""
             raise InvalidSpec(f"--accept: there is no workload '{name}'{guess}", todo=todo)
-        accepted.append((failure, workers.get(name, "")))
+        accepted.append((failure, rows_by_workload.get(name, "")))
     return tuple(accepted)
 
 
@@ -120,6 +122,7 @@ def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
             # Skip undecided results: a time measured on an overloaded host must not become a limit.
             decided = [requirement for requirement in requirements if not requirement.undecided]
             for item in controllers.read(decided):
+                # `after` is the seconds after which it had recovered.
                 if isinstance(item, ControllerRow | ReactionTime) and item.after:
                     times.setdefault(drill, {})[item.name] = item.after
     return times

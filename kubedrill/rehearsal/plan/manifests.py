@@ -91,10 +91,17 @@ class Manifests:
         advice = []
         for finding in self.findings:
             explains = tuple(filter(finding.explains, Disruption))
-            advice.append(Advice(finding.rule, _cite(finding), self._services(finding), explains))
+            advice.append(
+                Advice(
+                    finding.rule,
+                    _describe_finding(finding),
+                    self._list_affected_names(finding),
+                    explains,
+                )
+            )
         return (*advice, *worker_advice.list_advice(self.inventory))
 
-    def _services(self, finding: Finding) -> tuple[str, ...]:
+    def _list_affected_names(self, finding: Finding) -> tuple[str, ...]:
         """Return the workload of a finding, and the Services that send requests to it."""
         for workload in self.inventory.workloads:
             if workload.item is finding.subject:
@@ -169,7 +176,7 @@ def copy_objects(objects: Sequence[Located]) -> list[Located]:
     return [item.like(copy.deepcopy(dict(item))) for item in objects]
 
 
-def _cite(finding: Finding) -> str:
+def _describe_finding(finding: Finding) -> str:
     """Return a finding as one sentence: the problem, its place in the files, and the fix."""
     problem = f"{finding.workload}: {finding.what} ({finding.rule}, {finding.place})"
     if finding.explains(Disruption.RELEASE):

@@ -2,8 +2,7 @@
 
 With `--from`, the `rehearse` command installs the old version, upgrades it, and measures the
 downtime. A row is one line of the result table: a Service, route or workload that is measured. A
-"door" is a rule of an Ingress or HTTPRoute. A probe is the request that is sent for a row again and
-again.
+probe is the request that is sent for a row again and again.
 
 The rows are planned for the old version. This module compares the manifests of both versions, and
 drops ("narrows" away) whatever exists in only one of them. This module does no I/O.
@@ -48,22 +47,22 @@ class Upgrade:
 
     Args:
         rows: the rows that the new version would have by itself.
-        doors: the doors of the new version.
+        routes: the routes of the new version.
     """
 
     manifests: Manifests
     rows: Rows
-    doors: PlannedRoutes
+    routes: PlannedRoutes
 
-    def narrow_doors(self, doors: PlannedRoutes) -> PlannedRoutes:
-        """Return those doors of the old version that the new version has, too."""
-        names = [door.name for door in self.doors.all]
-        notes = [f"in the old version, {text}" for text in doors.broken]
-        for door in doors.all:
-            if door.name not in names:
-                notes.append(f"the route {door.name} is not measured: the new version lacks it")
-        staying = tuple(door for door in doors.all if door.name in names)
-        return PlannedRoutes(staying, (*doors.notes, *notes), self.doors.broken)
+    def narrow_routes(self, routes: PlannedRoutes) -> PlannedRoutes:
+        """Return those routes of the old version that the new version has, too."""
+        names = [route.name for route in self.routes.all]
+        notes = [f"in the old version, {text}" for text in routes.broken]
+        for route in routes.all:
+            if route.name not in names:
+                notes.append(f"the route {route.name} is not measured: the new version lacks it")
+        staying = tuple(route for route in routes.all if route.name in names)
+        return PlannedRoutes(staying, (*routes.notes, *notes), self.routes.broken)
 
     def narrow_rows(self, rows: Rows, old: Inventory) -> Rows:
         """Return the old version's rows, without those whose workloads the new version removes."""
@@ -81,7 +80,7 @@ class Upgrade:
             if is_derived and new_probe and new_probe.text != rows.probes[row.name].text:
                 # The versions have different readiness paths. A request through the Service may
                 # reach a pod of either version, so fall back to a plain TCP connection.
-                narrowed = narrowed.only_connecting(row.name)
+                narrowed = narrowed.with_tcp_connection_only(row.name)
         return narrowed
 
     def _is_removed(self, row: TableRow, old: Inventory) -> bool:
@@ -122,7 +121,7 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
     """Return the settings without requests to Services and ports that only the new version has."""
     added = _list_ports(new) - _list_ports(old)
 
-    def drop_added(texts: Sequence[str]) -> tuple[str, ...]:
+    def without_added_ports(texts: Sequence[str]) -> tuple[str, ...]:
         """Return the requests, such as 'shop/web:80/', except those to a port in `added`."""
         staying = []
         for text in texts:
@@ -140,15 +139,15 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
         service_key = ("Service", *client.service.split("/"))
         has_service = service_key in old.by_key or service_key in new.by_key
         if has_service and not client.is_for_workload:
-            is_in_old_version = bool(drop_added([client.service]))
+            is_in_old_version = bool(without_added_ports([client.service]))
         else:
             is_in_old_version = client.service not in new_workloads
         if is_in_old_version:
             clients.append(client)
     return replace(
         settings,
-        service=drop_added(settings.service),
-        slow=drop_added(settings.slow),
+        service=without_added_ports(settings.service),
+        slow=without_added_ports(settings.slow),
         clients=tuple(clients),
     )
 

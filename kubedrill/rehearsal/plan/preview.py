@@ -5,8 +5,8 @@ with events such as a rollout, a drain or a node failure, and measures the downt
 prints the plan: the images, the installation, how the manifests would be adapted to the test
 cluster, what would be measured, and what would go wrong.
 
-A row is one line of the result table: a Service, route or workload that is measured. A "door" is a
-rule of an Ingress or HTTPRoute. `plan.needs` are the prerequisites of `--needs`. A drill is a
+A row is one line of the result table: a Service, route or workload that is measured. `plan.needs`
+are the prerequisites of `--needs`. A drill is a
 standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
 """
 
@@ -31,51 +31,65 @@ from kubedrill.rehearsal.plan import foresight, routing
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 
+_BYTES_PER_MIB = 2.0**20
+
 
 def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     """Return the lines to print, by heading. The description assumes a newly created cluster."""
-    needs = plan.needs.placed
-    everything = [*needs, *plan.manifests.placed]
+    everything = [*plan.needs.placed, *plan.manifests.placed]
     # A new cluster serves only the built-in API groups.
     built_in = {api_group(item) for item in everything if schemas.is_built_in(item)}
-    left_out = guards.lacking_crds(everything, built_in)
+    left_out = guards.list_objects_without_crd(everything, built_in)
     objects = [item for item in plan.manifests.placed if item not in left_out]
-    fitted = fitting.fit(objects, plan.manifests.inventory, _predict_offer(plan))
-    omissions = [*plan.omissions, *plan.doors.notes, *plan.rows.notes]
+    fitted = fitting.fit(objects, plan.manifests.inventory, _predict_cluster_resources(plan))
+    omissions = [*plan.omissions, *plan.routes.notes, *plan.rows.notes]
     if left_out:
         omissions.append(guards.describe_left_out(left_out))
-    rows = routing.rows_of(plan.doors.all, plan.settings).followed_by(plan.rows)
+    sections = {
+        "images": plan.images(),
+        "installation": _describe_installation_steps(plan, objects),
+        "adaptations": fitted.lines,
+        "what is tested": _describe_rows(plan),
+        "release": list(_describe_release(plan.release)),
+        "events": _list_event_names(plan),
+        "left out": [line.removeprefix("left out, ") for line in omissions],
+        "expected from a Job or an operator": list(foresight.list_expected(plan)),
+        "would stop it": list(dict.fromkeys(foresight.list_obstacles(plan, left_out))),
+    }
+    return {heading: lines for heading, lines in sections.items() if lines}
+
+
+def _describe_rows(plan: RehearsalPlan) -> list[str]:
+    """Return a line for each thing that would be measured."""
+    rows = routing.build_rows(plan.routes.all, plan.settings).followed_by(plan.rows)
     row_lines = [f"{row.name}: {_describe_request(row)}" for row in rows.all]
-    if plan.may_get_services:
+    if plan.operator_may_add_services:
         row_lines.append("and one for each Service that an operator creates")
     if plan.tests_controllers:
         row_lines.append("and for each workload: it watches or lists again, as before the fault")
         row_lines += [f"the reaction: {reaction.name}" for reaction in plan.settings.reactions]
-    place = (
-        "on workers in drills of controllers" if plan.tests_controllers else "on the control plane"
-    )
-    installation = [f"--needs, {place}: {_count(needs)}"] if needs else []
+    return row_lines
+
+
+def _describe_installation_steps(plan: RehearsalPlan, objects: Sequence[Located]) -> list[str]:
+    """Return the lines on installing the prerequisites, and then the application's `objects`."""
+    needs = plan.needs.placed
+    place = "on the control plane"
+    if plan.tests_controllers:
+        place = "on workers in drills of controllers"
+    installation = [f"--needs, {place}: {_count_kinds(needs)}"] if needs else []
     installation += _describe_installation(plan.manifests, objects)
+    return installation
+
+
+def _list_event_names(plan: RehearsalPlan) -> list[str]:
+    """Return the names of the events and drills, in the order in which they would run."""
     has_webhooks = bool(plan.manifests.inventory.webhooks)
     # The only optional event is the failure of admission webhooks.
     events = [event for event in plan.events if has_webhooks or not plan.is_optional(event)]
     release_events = plan.release.events if plan.release else ()
-    sections = {
-        "images": plan.images(),
-        "installation": installation,
-        "adaptations": fitted.lines,
-        "what is tested": row_lines,
-        "release": list(_describe_release(plan.release)),
-        "events": [
-            *(event.kind.name for event in release_events),
-            *(event.kind.name for event in events),
-            *(drill.name for drill in plan.drills),
-        ],
-        "left out": [line.removeprefix("left out, ") for line in omissions],
-        "expected from a Job or an operator": list(foresight.list_expected(plan)),
-        "would stop it": list(dict.fromkeys(foresight.list_stops(plan, left_out))),
-    }
-    return {heading: lines for heading, lines in sections.items() if lines}
+    event_names = [event.kind.name for event in (*release_events, *events)]
+    return event_names + [drill.name for drill in plan.drills]
 
 
 def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
@@ -83,7 +97,7 @@ def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
     if plan and plan.upgrade:
         uses_helm = plan.manifests.uses_helm or plan.upgrade.manifests.uses_helm
         tool = "helm upgrade" if uses_helm else "kubectl apply --prune"
-        yield f"from {_count(plan.manifests.placed)}, by {tool}"
+        yield f"from {_count_kinds(plan.manifests.placed)}, by {tool}"
         yield from (item.text for item in causes.select_advice(plan.advice, Disruption.RELEASE))
         yield from plan.omissions
 
@@ -97,18 +111,18 @@ def _describe_request(row: TableRow) -> str:
 def _describe_installation(manifests: Manifests, objects: Sequence[Located]) -> Iterator[str]:
     hooks = [item for item in objects if list_hooks(item)]
     tool = "helm install" if manifests.uses_helm else "kubectl apply"
-    yield f"{_count([item for item in objects if not list_hooks(item)])}, by {tool}"
+    yield f"{_count_kinds([item for item in objects if not list_hooks(item)])}, by {tool}"
     if hooks:
-        yield f"hooks: {_count(hooks)}"
+        yield f"hooks: {_count_kinds(hooks)}"
 
 
-def _count(objects: Sequence[Located]) -> str:
+def _count_kinds(objects: Sequence[Located]) -> str:
     """Return the number of objects of each kind, as in '2 Deployment, 1 Service'."""
     kinds = Counter(item["kind"] for item in objects)
     return ", ".join(f"{number} {kind}" for kind, number in kinds.items())
 
 
-def _predict_offer(plan: RehearsalPlan) -> fitting.Offer:
+def _predict_cluster_resources(plan: RehearsalPlan) -> fitting.ClusterResources:
     """Return the node labels and capacity that a new cluster would have.
 
     Each node is a container, and reports the CPU and memory of the whole host.
@@ -121,13 +135,13 @@ def _predict_offer(plan: RehearsalPlan) -> fitting.Offer:
         workers.append(
             {**common_labels, ZONE: zone, "kubernetes.io/hostname": f"worker-{number + 1}"}
         )
-    room = {"cpu": float(facts.cores()), "memory": _find_memory()}
-    return fitting.Offer(workers, [{fitting.CONTROL_PLANE: ""}], room)
+    capacity = {"cpu": float(facts.cores()), "memory": _read_memory_bytes()}
+    return fitting.ClusterResources(workers, [{fitting.CONTROL_PLANE: ""}], capacity)
 
 
-def _find_memory() -> float:
+def _read_memory_bytes() -> float:
     """Return the host's memory in bytes, or infinity if the host does not run Linux.
 
     There the nodes run in Docker's VM, whose size only Docker knows.
     """
-    return facts.memory().total * 2.0**20 if facts.is_linux() else math.inf
+    return facts.memory().total * _BYTES_PER_MIB if facts.is_linux() else math.inf

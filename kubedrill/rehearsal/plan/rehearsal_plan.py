@@ -7,7 +7,7 @@ its `RehearsalPlan`. The terms are:
 - Row: one line of the result table: a Service, route or workload that is measured.
 - Probe: the request that is sent for a row again and again.
 - Client: a program of the user's that measures a row instead of a probe.
-- Door: a rule of an Ingress or HTTPRoute. Each door that works becomes a row.
+- Route: a rule of an Ingress or HTTPRoute. Each route that works becomes a row.
 - Drill: a standalone failure scenario with its own checks, which `--event` can add.
 - Run: one installation and measurement. The upgrade from an old version (the release), the other
   events, and each drill have a run of their own.
@@ -29,7 +29,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.judge.limits import FAILURES, LATENCY
 from kubedrill.kube import namespaces
 from kubedrill.probes import own_service
-from kubedrill.rehearsal.evidence import Advice, RowKind, UserLimits
+from kubedrill.rehearsal.evidence import Advice, GivenLimit, RowKind, UserLimits
 from kubedrill.rehearsal.plan import given_limits, new_version, routing, rows
 from kubedrill.rehearsal.plan.controller_settings import ControllerLimits
 from kubedrill.rehearsal.plan.manifests import Manifests
@@ -58,8 +58,8 @@ class RehearsalPlan:
         needs: the prerequisites of `--needs`. They are installed first, and are not judged.
         omissions: notes for the user on input that is skipped.
         drills: the drills that `--event` names.
-        rows: the rows of the table. `with_routes` adds the rows of the doors later.
-        doors: the rules of Ingresses and HTTPRoutes that are measured.
+        rows: the rows of the table. `with_routes` adds the rows of the routes later.
+        routes: the rules of Ingresses and HTTPRoutes that are measured.
         release: a nested plan for the events that need `--from`. It runs first.
         upgrade: the new version. Only the nested plan has it; that plan's `manifests` are the old
             version.
@@ -76,7 +76,7 @@ class RehearsalPlan:
     drills: Sequence[Scenario]
     limits: UserLimits
     rows: Rows = Rows()  # noqa: RUF009
-    doors: PlannedRoutes = PlannedRoutes()  # noqa: RUF009
+    routes: PlannedRoutes = PlannedRoutes()  # noqa: RUF009
     release: RehearsalPlan | None = None
     upgrade: Upgrade | None = None
     old_services: Sequence[str] = ()
@@ -85,7 +85,9 @@ class RehearsalPlan:
     @property
     def advice(self) -> tuple[Advice, ...]:
         """The `checkup` findings that the report may cite; in a release, the new version's."""
-        return (self.upgrade or self).manifests.advice
+        if self.upgrade:
+            return self.upgrade.manifests.advice
+        return self.manifests.advice
 
     @property
     def tests_controllers(self) -> bool:
@@ -93,7 +95,7 @@ class RehearsalPlan:
         return any(drill.controllers for drill in self.drills)
 
     @property
-    def may_get_services(self) -> bool:
+    def operator_may_add_services(self) -> bool:
         """Whether an operator may create Services that the files lack."""
         has_operator = bool(self.needs.objects) or self.manifests.defines_kinds
         return has_operator and self.manifests.has_custom_kinds
@@ -131,14 +133,14 @@ class RehearsalPlan:
     def called_ports(self) -> set[tuple[str, int | None]]:
         """Return the Services and ports that the measurements call. None stands for any port."""
         called: set[tuple[str, int | None]] = set()
-        for probe in self.rows.in_probe_pod.values():
+        for probe in self.rows.probe_pod_requests.values():
             # `probe.text` is NAMESPACE/NAME[:PORT][/PATH].
             after_namespace = probe.text.partition("/")[2]
             name_and_port = after_namespace.partition("/")[0]
             port = own_service.port(probe, None) if ":" in name_and_port else None
             called.add((service_of(probe), port))
-        for door in self.doors.all:
-            called |= {(door.backend, door.backend_port), (door.controller, door.port)}
+        for route in self.routes.all:
+            called |= {(route.backend, route.backend_port), (route.controller, route.port)}
         services = [client.service for client in self.settings.clients]
         # A client may also call a prerequisite, such as a message broker.
         if services:
@@ -151,8 +153,10 @@ class RehearsalPlan:
     @property
     def runs(self) -> list[tuple[RehearsalPlan, Scenario | None]]:
         """The plan and the drill of each run. A run without a drill plays its plan's events."""
-        with_events = [plan for plan in (self.release, self) if plan and plan.events]
-        return [(plan, None) for plan in with_events] + [(self, drill) for drill in self.drills]
+        plans_with_events = [plan for plan in (self.release, self) if plan and plan.events]
+        event_runs = [(plan, None) for plan in plans_with_events]
+        drill_runs = [(self, drill) for drill in self.drills]
+        return [*event_runs, *drill_runs]
 
     def with_fixes(self) -> RehearsalPlan:
         """Return the same plan for the patched manifests."""
@@ -162,48 +166,56 @@ class RehearsalPlan:
         release = self.release.with_fixes() if self.release else None
         return replace(self, manifests=self.manifests.fixed(), release=release)
 
-    def aimed_at(self, inventory: Inventory, *, more_rows: bool) -> RehearsalPlan:
-        """Return the plan with the rows, doors and limits for the objects in `inventory`.
+    def with_rows_for(self, inventory: Inventory, *, allow_unknown: bool) -> RehearsalPlan:
+        """Return the plan with the rows, routes and limits for the objects in `inventory`.
 
         Args:
-            more_rows: whether an operator may still create Services, so that unknown names in the
-                settings are allowed.
+            allow_unknown: whether an operator may still create Services, so that unknown names in
+                the settings are allowed.
         """
         needed_services = list(map(named, self.needs.inventory.services))
-        own_rows = rows.of_application(
-            inventory, self.settings, operators=more_rows, needed=needed_services
+        own_rows = rows.plan_rows(
+            inventory, self.settings, allow_unknown=allow_unknown, needed=needed_services
         )
-        if not self.events and {drill.controllers for drill in self.drills} == {True}:
-            own_rows = rows.as_controllers(own_rows)
+        all_drills_test_controllers = {drill.controllers for drill in self.drills} == {True}
+        if not self.events and all_drills_test_controllers:
+            own_rows = rows.reword_for_controller_drill(own_rows)
         with_ingress_controllers = [self.manifests.inventory, self.needs.inventory]
-        doors = routing.find_doors(
+        routes = routing.plan_routes(
             self.manifests.inventory, inventory.services, with_ingress_controllers
         )
         if self.upgrade:
             own_rows = self.upgrade.narrow_rows(own_rows, self.manifests.inventory)
-            doors = self.upgrade.narrow_doors(doors)
-            more_rows = True  # a limit may be for a row that only the new version has
-        rows_by_name = routing.rows_of(doors.all, self.settings).followed_by(own_rows).by_name()
-        # Resolve the names in `--within` to rows, and reject limits that do not suit their row.
+            routes = self.upgrade.narrow_routes(routes)
+            allow_unknown = True  # a limit may be for a row that only the new version has
+        rows_by_name = routing.build_rows(routes.all, self.settings).followed_by(own_rows).by_name()
+        limits = self._resolve_limits(
+            inventory, own_rows, rows_by_name, allow_unknown=allow_unknown
+        )
+        return replace(self, rows=own_rows, routes=routes, limits=limits)
+
+    def _resolve_limits(
+        self,
+        inventory: Inventory,
+        own_rows: Rows,
+        rows_by_name: dict[str, list[str]],
+        *,
+        allow_unknown: bool,
+    ) -> UserLimits:
+        """Return the limits, with the names in `--within` and `--accept` resolved to rows."""
         rows_by_name = {name: [] for name in self.old_services} | rows_by_name
         event_names = [*EVENTS, *(drill.name for drill in self.drills)]
         given_row_limits = given_limits.parse_within(
-            self.settings.within, rows_by_name, event_names, more_rows=more_rows
+            self.settings.within, rows_by_name, event_names, allow_unknown=allow_unknown
         )
-        slow_rows = [row.name for row in own_rows.of_kind(RowKind.SLOW)]
-        pod_rows = [row.name for row in own_rows.of_kind(RowKind.PODS)]
-        for limit in given_row_limits:
-            if limit.row in pod_rows and limit.kind == LATENCY:
-                raise InvalidSpec(f"--within: {limit.row} gets no requests, so it has no latency")
-            if limit.row in slow_rows and limit.kind != FAILURES:
-                example = f'write a percentage: --within "{limit.row} 5%"'
-                raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
-        # Resolve `--accept`. Only a workload without a Service has a row of its own.
-        workers = dict.fromkeys(map(str, inventory.workloads), "")
-        workers |= {row.service: row.name for row in own_rows.of_kind(RowKind.PODS)}
-        accepted = given_limits.parse_accept(self.settings.accept, workers, more_rows=more_rows)
-        limits = replace(self.limits, given=given_row_limits, accepted=accepted)
-        return replace(self, rows=own_rows, doors=doors, limits=limits)
+        _require_suitable_limits(given_row_limits, own_rows)
+        # Only a workload without a Service has a row of its own.
+        rows_by_workload = dict.fromkeys(map(str, inventory.workloads), "")
+        rows_by_workload |= {row.service: row.name for row in own_rows.of_kind(RowKind.PODS)}
+        accepted = given_limits.parse_accept(
+            self.settings.accept, rows_by_workload, allow_unknown=allow_unknown
+        )
+        return replace(self.limits, given=given_row_limits, accepted=accepted)
 
     def require_rows_for_limits(self) -> None:
         """Raise InvalidSpec if no run has a row for a limit, so that nothing would check it."""
@@ -214,7 +226,7 @@ class RehearsalPlan:
         measured = {limit.name for plan in plans for limit in plan.limits.given if limit.row}
         for limit in self.limits.given:
             if limit.event in played and limit.name not in measured:
-                notes = [note for plan in plans for note in (*plan.rows.notes, *plan.doors.notes)]
+                notes = [note for plan in plans for note in (*plan.rows.notes, *plan.routes.notes)]
                 raise InvalidSpec(
                     f"--within: no row measures {limit.name}, so its limit cannot be checked",
                     evidence=[note for note in dict.fromkeys(notes) if limit.name in note],
@@ -223,33 +235,43 @@ class RehearsalPlan:
 
     def as_installed(self, inventory: Inventory) -> RehearsalPlan:
         """Return the plan with the Services that operators have created in the cluster."""
-        if not self.may_get_services:
+        if not self.operator_may_add_services:
             return self
-        plan = self.aimed_at(inventory, more_rows=False)
+        plan = self.with_rows_for(inventory, allow_unknown=False)
         if not self.upgrade:
             plan.require_rows_for_limits()
         return plan
 
-    def with_routes(self, routes: Rows) -> RehearsalPlan:
-        """Return the plan with the rows of the doors that work, above all others."""
-        return replace(self, rows=routes.followed_by(self.rows))
+    def with_routes(self, route_rows: Rows) -> RehearsalPlan:
+        """Return the plan with the rows of the routes that work, above all others."""
+        return replace(self, rows=route_rows.followed_by(self.rows))
+
+
+def _require_suitable_limits(given_row_limits: Sequence[GivenLimit], own_rows: Rows) -> None:
+    """Raise InvalidSpec if a limit of `--within` is of a kind that its row cannot show."""
+    slow_rows = [row.name for row in own_rows.of_kind(RowKind.SLOW)]
+    pod_rows = [row.name for row in own_rows.of_kind(RowKind.PODS)]
+    for limit in given_row_limits:
+        if limit.row in pod_rows and limit.kind == LATENCY:
+            raise InvalidSpec(f"--within: {limit.row} gets no requests, so it has no latency")
+        if limit.row in slow_rows and limit.kind != FAILURES:
+            example = f'write a percentage: --within "{limit.row} 5%"'
+            raise InvalidSpec("--within: a slow request has no limit in time", todo=[example])
 
 
 def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     """Return the plan of a rehearsal."""
-    plan = _read(settings, drills)
+    plan = _build_plan(settings, drills)
     # If operators may create Services, `as_installed` makes this check after the installation.
-    if not plan.may_get_services:
+    if not plan.operator_may_add_services:
         plan.require_rows_for_limits()
     return plan
 
 
-def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
+def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     """Read the manifests, choose the events, and plan the rows and the release."""
     needed = _read_needs(settings)
-    manifest_sources = (settings.filename, settings.chart, settings.values, settings.namespace)
-    sources = versions.Sources(*manifest_sources, settings.from_, needed.objects, settings.set)
-    app_versions = versions.read(replace(sources, release=settings.release_name))
+    app_versions = _read_versions(settings, needed)
     settings = replace(settings, namespace=app_versions.namespace)
     installation = app_versions.new
     manifests = Manifests(
@@ -260,15 +282,13 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
         chart=app_versions.chart,
     )
     needs = Manifests(needed.objects, settings.namespace)
-    _require_own_namespaces(manifests)
-    _require_own_namespaces(needs)
+    _require_no_reserved_namespace(manifests)
+    _require_no_reserved_namespace(needs)
     _require_no_overlap(manifests, needs)
-    baseline: tuple[Cell, ...] = ()
-    if settings.baseline:
-        baseline = given_limits.read_baseline(Path(settings.baseline).expanduser())
-    chosen_events = [
-        EVENTS[name] for name in dict.fromkeys(settings.event or EVENTS) if name in EVENTS
-    ]
+    baseline = _read_baseline_cells(settings)
+    # Without `--event`, all events are chosen. The names in it that are no events are drills.
+    chosen_names = dict.fromkeys(settings.event or EVENTS)
+    chosen_events = [EVENTS[name] for name in chosen_names if name in EVENTS]
     events = [event for event in chosen_events if not event.needs_old_version]
     left_out = omissions.describe([*needed.omissions, *installation.omissions])
     is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
@@ -283,7 +303,22 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
         services = [item for item in app_versions.old.objects if item["kind"] == "Service"]
         placed = Manifests(services, settings.namespace).placed
         plan = replace(plan, old_services=list(map(named, placed)))
-    plan = plan.aimed_at(manifests.inventory, more_rows=plan.may_get_services)
+    plan = plan.with_rows_for(manifests.inventory, allow_unknown=plan.operator_may_add_services)
+    return _plan_release_events(plan, chosen_events, app_versions)
+
+
+def _read_versions(settings: Settings, needed: Installation) -> versions.Versions:
+    """Read the application's manifests or chart, and the old version that `--from` names."""
+    manifest_sources = (settings.filename, settings.chart, settings.values, settings.namespace)
+    sources = versions.Sources(*manifest_sources, settings.from_, needed.objects, settings.set)
+    return versions.read(replace(sources, release=settings.release_name))
+
+
+def _plan_release_events(
+    plan: RehearsalPlan, chosen_events: Sequence[Event], app_versions: versions.Versions
+) -> RehearsalPlan:
+    """Add the release to a plan, if there is an old version and an event that needs it."""
+    settings = plan.settings
     release_events = [event.kind.name for event in chosen_events if event.needs_old_version]
     if release_events and app_versions.old:
         return _with_release(plan, app_versions, rolls_back="rollback" in release_events)
@@ -296,10 +331,17 @@ def _read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     return plan
 
 
+def _read_baseline_cells(settings: Settings) -> tuple[Cell, ...]:
+    """Return the results of the earlier rehearsal that `--baseline` names."""
+    if not settings.baseline:
+        return ()
+    return given_limits.read_baseline(Path(settings.baseline).expanduser())
+
+
 def _with_release(
     plan: RehearsalPlan, app_versions: versions.Versions, *, rolls_back: bool
 ) -> RehearsalPlan:
-    """Return a plan with that of its release, or with a line on why there is none."""
+    """Return the plan with a nested plan for the release, or with a note on why it has none."""
     assert app_versions.old, "--from names the old version"
     assert app_versions.upgraded, "each old version has its upgrade"
     settings = plan.settings
@@ -310,39 +352,51 @@ def _with_release(
         later_hooks=hooks,
         chart=app_versions.old_chart,
     )
-    _require_own_namespaces(old)
+    _require_no_reserved_namespace(old)
     new = replace(
         plan.manifests,
         objects=app_versions.upgraded.objects,
         later_hooks=app_versions.upgraded.later_hooks,
         previous=old.inventory,
     )
+    release_notes = _list_release_notes(app_versions, old, new)
+    events = [EVENTS["release"]]
+    if rolls_back:
+        events.append(EVENTS["rollback"])
+    release = replace(
+        plan,
+        settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
+        manifests=old,
+        omissions=release_notes,
+        events=events,
+        drills=(),
+        upgrade=Upgrade(new, plan.rows, plan.routes),
+    )
+    # The release cannot be measured if the versions are identical, or if the old one is invalid.
+    if new_version.are_alike(old, new):
+        return _without_release(plan, new_version.UNCHANGED)
+    try:
+        release = release.with_rows_for(
+            old.inventory, allow_unknown=release.operator_may_add_services
+        )
+        other_omissions = [line for line in plan.omissions if objects.NEVER_INSTALLED not in line]
+        return replace(plan, release=release, omissions=other_omissions)
+    except InvalidSpec as error:
+        problem = f"the release was not measured: in the old version, {error.what}"
+    return _without_release(plan, problem)
+
+
+def _list_release_notes(
+    app_versions: versions.Versions, old: Manifests, new: Manifests
+) -> list[str]:
+    """Return the notes for the user on what the release leaves unmeasured."""
+    assert app_versions.old, "--from names the old version"
     # Hooks that `helm install` skips are no omission here: they run in the upgrade, or never.
     omitted = [*app_versions.new.omissions, *app_versions.old.omissions]
     lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
     if set(old.images()) == set(new.images()):
         lines.append(new_version.SAME_IMAGES)
-    release = replace(
-        plan,
-        settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
-        manifests=old,
-        omissions=[*app_versions.notes, *lines],
-        events=[EVENTS["release"], *([EVENTS["rollback"]] if rolls_back else [])],
-        drills=(),
-        upgrade=Upgrade(new, plan.rows, plan.doors),
-    )
-    # The release cannot be measured if the versions are identical, or if the old one is invalid.
-    problem = new_version.UNCHANGED
-    if not new_version.are_alike(old, new):
-        try:
-            release = release.aimed_at(old.inventory, more_rows=release.may_get_services)
-            other_omissions = [
-                line for line in plan.omissions if objects.NEVER_INSTALLED not in line
-            ]
-            return replace(plan, release=release, omissions=other_omissions)
-        except InvalidSpec as error:
-            problem = f"the release was not measured: in the old version, {error.what}"
-    return _without_release(plan, problem)
+    return [*app_versions.notes, *lines]
 
 
 def _without_release(plan: RehearsalPlan, problem: str) -> RehearsalPlan:
@@ -364,7 +418,7 @@ def _read_needs(settings: Settings) -> Installation:
     return objects.read(paths, settings.namespace, needed_charts)
 
 
-def _require_own_namespaces(manifests: Manifests) -> None:
+def _require_no_reserved_namespace(manifests: Manifests) -> None:
     """Raise InvalidSpec if an object uses a namespace that is reserved for kubedrill."""
     for item in manifests.placed:
         key = "name" if item["kind"] == "Namespace" else "namespace"

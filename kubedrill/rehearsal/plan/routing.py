@@ -1,12 +1,12 @@
 """Plan how a rehearsal measures the application's Ingresses and HTTPRoutes.
 
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A "door"
+with events such as a rollout, a drain or a node failure, and measures the downtime. A route
 (`PlannedRoute`) is one rule of an Ingress or HTTPRoute, with the ingress controller that serves it.
 That is the application's own controller if the manifests have one, or else a Traefik that kubedrill
 starts.
 
-Each door becomes a row of the result table. Its probe (an `OwnService`) describes the request that
+Each route becomes a row of the result table. Its probe (an `OwnService`) describes the request that
 is sent again and again. An inventory is the application's Kubernetes objects, with each workload
 linked to its pods, Services and PodDisruptionBudgets. This module does no I/O.
 """
@@ -16,7 +16,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.application import ports, routes, settings, shapes
+from kubedrill.application import ports, routes, shapes
+from kubedrill.application import settings as pod_settings
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import Located
 from kubedrill.application.requests import GOOD
@@ -35,13 +36,13 @@ MAX_ROUTES = 20
 # The name of kubedrill's own Traefik pod, of its Service and of its ingress class.
 TRAEFIK = "front-door"
 _TRAEFIK_SERVICE = f"{namespaces.PROBES}/{TRAEFIK}"
-_HTTP = 80
-_HTTPS = 443
+_HTTP_PORT = 80
+_HTTPS_PORT = 443
 
 
 @dataclass(frozen=True)
 class PlannedRoute:
-    """A rule of a route, with the Service of the controller that users call.
+    """A rule of an Ingress or HTTPRoute, with the Service of the controller that users call.
 
     Args:
         backend_port: the port of the rule's Service.
@@ -53,12 +54,12 @@ class PlannedRoute:
     rule: RouteRule
     backend_port: int
     controller: str = _TRAEFIK_SERVICE
-    port: int = _HTTP
+    port: int = _HTTP_PORT
     has_tls_port: bool = False
 
     def over_tls(self) -> PlannedRoute:
-        """Return the same door at port 443, if its controller has one."""
-        return replace(self, port=_HTTPS) if self.has_tls_port else self
+        """Return the same route at port 443, if its controller has one."""
+        return replace(self, port=_HTTPS_PORT) if self.has_tls_port else self
 
     @property
     def name(self) -> str:
@@ -72,13 +73,13 @@ class PlannedRoute:
 
     @property
     def needs_traefik(self) -> bool:
-        """Whether kubedrill's Traefik serves the door, for lack of another controller."""
+        """Whether kubedrill's Traefik serves the route, for lack of another controller."""
         return self.controller == _TRAEFIK_SERVICE
 
 
 @dataclass(frozen=True)
 class PlannedRoutes:
-    """The doors of an application, and the rules that cannot be measured.
+    """The routes of an application, and the rules that cannot be measured.
 
     Args:
         notes: a message for each rule that is skipped.
@@ -90,10 +91,10 @@ class PlannedRoutes:
     broken: tuple[str, ...] = ()
 
 
-def find_doors(
+def plan_routes(
     files: Inventory, services: Sequence[Object], installed: Sequence[Inventory]
 ) -> PlannedRoutes:
-    """Return a door for each rule of the routes in an application's files.
+    """Return a route for each rule of the Ingresses and HTTPRoutes in an application's files.
 
     Args:
         files: the application's manifests.
@@ -101,48 +102,52 @@ def find_doors(
         installed: the sets of manifests in which to look for an ingress controller.
     """
     services_by_name = {named(service): service for service in services}
-    doors: dict[str, PlannedRoute] = {}
+    planned_routes: dict[str, PlannedRoute] = {}
     notes = []
     broken = []
     # The custom resources include the ReferenceGrants of the Gateway API.
     custom_objects = [item for inventory in (files, *installed) for item in inventory.unexamined]
-    for route in files.routes:
-        controller = next(_find_controllers(route["kind"], installed), None)
-        other_rules = routes.count_other_rules(route)
+    for route_object in files.routes:
+        controller = next(_find_controllers(route_object["kind"], installed), None)
+        object_title = f"{route_object['kind']} {named(route_object)}"
+        other_rules = routes.count_other_rules(route_object)
         if other_rules:
-            subject = f"{count(other_rules, 'rule')} of the {route['kind']} {named(route)}"
+            subject = f"{count(other_rules, 'rule')} of the {object_title}"
             notes.append(f"not measured, since no Service responds there: {subject}")
-        for rule in _read_rules(route):
-            # This preliminary door only supplies the names. The port is resolved below.
-            door = PlannedRoute(rule, backend_port=0)
-            title = f"the route {door.name} of the {route['kind']} {named(route)}"
-            service = services_by_name.get(door.backend)
+        for rule in _read_rules(route_object):
+            # This preliminary route only supplies the names. The port is resolved below.
+            route = PlannedRoute(rule, backend_port=0)
+            title = f"the route {route.name} of the {object_title}"
+            service = services_by_name.get(route.backend)
             port = _resolve_port(rule, service) if service else None
             if rule.condition:
                 notes.append(f"{title} is not measured: it is only for {rule.condition}")
             elif service is None or service["spec"].get("type") == "ExternalName":
-                notes.append(f"{title} is not measured: {door.backend} is not in your files")
-            elif not routes.is_granted(route, rule.backend, custom_objects):
+                notes.append(f"{title} is not measured: {route.backend} is not in your files")
+            elif not routes.is_granted(route_object, rule.backend, custom_objects):
                 broken.append(
-                    f"{title} has no ReferenceGrant for {door.backend} in your files or --needs"
+                    f"{title} has no ReferenceGrant for {route.backend} in your files or --needs"
                 )
             elif port is None:
                 broken.append(
-                    f"{title} leads to port {rule.backend.port}, which {door.backend} lacks"
+                    f"{title} leads to port {rule.backend.port}, which {route.backend} lacks"
                 )
-            elif len(doors) == MAX_ROUTES and door.name not in doors:
+            elif len(planned_routes) == MAX_ROUTES and route.name not in planned_routes:
                 notes.append(f"{title} is not measured: a rehearsal takes {MAX_ROUTES} routes")
             else:
-                doors.setdefault(door.name, _with_controller(PlannedRoute(rule, port), controller))
-    return PlannedRoutes(tuple(doors.values()), tuple(dict.fromkeys(notes)), tuple(broken))
+                route = _with_controller(PlannedRoute(rule, port), controller)
+                planned_routes.setdefault(route.name, route)
+    return PlannedRoutes(tuple(planned_routes.values()), tuple(dict.fromkeys(notes)), tuple(broken))
 
 
-def _read_rules(route: Object) -> list[RouteRule]:
+def _read_rules(route_object: Object) -> list[RouteRule]:
     try:
-        return list(routes.find_rules(route))
+        return list(routes.find_rules(route_object))
     except shapes.Misshapen as error:
-        assert isinstance(route, Located), "routes come from files"
-        raise route.invalid(f"the {route['kind']} {route.name}: {error}") from None
+        assert isinstance(route_object, Located), "routes come from files"
+        raise route_object.invalid(
+            f"the {route_object['kind']} {route_object.name}: {error}"
+        ) from None
 
 
 def _resolve_port(rule: RouteRule, service: Object) -> int | None:
@@ -153,15 +158,15 @@ def _resolve_port(rule: RouteRule, service: Object) -> int | None:
     return None
 
 
-def _with_controller(door: PlannedRoute, controller: Object | None) -> PlannedRoute:
-    """Return the door with the Service of the application's own controller, if there is one."""
+def _with_controller(route: PlannedRoute, controller: Object | None) -> PlannedRoute:
+    """Return the route with the Service of the application's own controller, if there is one."""
     if controller is None:
-        return door
-    numbers = [port["port"] for port in ports.tcp(controller["spec"])]
+        return route
+    port_numbers = [port["port"] for port in ports.tcp(controller["spec"])]
     # On port 80, a host with a certificate would only show its redirect.
-    uses_tls = _HTTPS in numbers and (door.rule.tls or _HTTP not in numbers)
-    door = replace(door, controller=named(controller), has_tls_port=_HTTPS in numbers)
-    return door.over_tls() if uses_tls else door
+    uses_tls = _HTTPS_PORT in port_numbers and (route.rule.tls or _HTTP_PORT not in port_numbers)
+    route = replace(route, controller=named(controller), has_tls_port=_HTTPS_PORT in port_numbers)
+    return route.over_tls() if uses_tls else route
 
 
 def _find_controllers(kind: str, installed: Sequence[Inventory]) -> Iterator[Object]:
@@ -169,58 +174,62 @@ def _find_controllers(kind: str, installed: Sequence[Inventory]) -> Iterator[Obj
     resource = "ingresses" if kind == "Ingress" else f"{kind.lower()}s"
     for inventory in installed:
         for workload in inventory.serving:
-            if not _may_watch(workload, inventory, resource):
+            if not _has_controller_permissions(workload, inventory, resource):
                 continue
             for service in workload.services:
-                numbers = {port["port"] for port in ports.tcp(service["spec"])}
+                port_numbers = {port["port"] for port in ports.tcp(service["spec"])}
                 is_public = service["spec"].get("type") in ("LoadBalancer", "NodePort")
                 has_class = any(item["kind"] == "IngressClass" for item in inventory.others)
-                if (_HTTP in numbers and has_class) or (is_public and numbers & {_HTTP, _HTTPS}):
+                has_web_port = bool(port_numbers & {_HTTP_PORT, _HTTPS_PORT})
+                if (_HTTP_PORT in port_numbers and has_class) or (is_public and has_web_port):
                     yield service
 
 
-def _may_watch(workload: Workload, inventory: Inventory, resource: str) -> bool:
+def _has_controller_permissions(workload: Workload, inventory: Inventory, resource: str) -> bool:
     """Return whether a workload has the permissions of a controller for a kind of route.
 
     A dashboard may watch routes, too. Only a controller also writes their status.
     """
     permitted: set[str] = set()
-    for permission in settings.list_permissions(workload, inventory):
+    for permission in pod_settings.list_permissions(workload, inventory):
         permitted.update(permission.get("resources") or ())
     return f"{resource}/status" in permitted
 
 
-def probe_of(door: PlannedRoute, wanted: Settings, expected: int = 0) -> OwnService:
-    """Return the probe of a door.
+def build_probe(route: PlannedRoute, settings: Settings, expected: int = 0) -> OwnService:
+    """Return the probe of a route.
 
     Args:
-        wanted: the rehearsal's settings, with the headers to send and the statuses to accept.
+        settings: the rehearsal's settings, with the headers to send and the statuses to accept.
         expected: one more HTTP status that counts as a success; 0 for none.
     """
-    good = wanted.good or GOOD
+    good = settings.good or GOOD
     if expected:
         good += f",{expected}"
-    address = f"{door.controller}:{door.port}{door.rule.path}"
-    probe = own_service.of_service(address, good, wanted.header, door.rule.host)
-    return replace(probe, secure=door.port == _HTTPS, label=door.name)
+    address = f"{route.controller}:{route.port}{route.rule.path}"
+    probe = own_service.of_service(address, good, settings.header, route.rule.host)
+    return replace(probe, secure=route.port == _HTTPS_PORT, label=route.name)
 
 
-def rows_of(doors: Sequence[PlannedRoute], wanted: Settings, expected: Sequence[int] = ()) -> Rows:
-    """Return a row for each door. `expected` has each door's extra status for `probe_of`."""
+def build_rows(
+    planned_routes: Sequence[PlannedRoute], settings: Settings, expected: Sequence[int] = ()
+) -> Rows:
+    """Return a row for each route. `expected` has each route's extra status for `build_probe`."""
+    extra_statuses = expected or [0] * len(planned_routes)
     rows = []
     probes: dict[str, OwnService] = {}
-    for door, status in zip(doors, expected or [0] * len(doors), strict=True):
+    for route, status in zip(planned_routes, extra_statuses, strict=True):
         # `beside` numbers the probe if another one has the same name.
-        probe = own_service.beside(probe_of(door, wanted, status), probes.values())
-        controller = "kubedrill's Traefik" if door.needs_traefik else door.controller
+        probe = own_service.beside(build_probe(route, settings, status), probes.values())
+        controller = "kubedrill's Traefik" if route.needs_traefik else route.controller
         request = f"GET through {controller}"
         if status:
             request += f", which gives {status}"
-        probes[door.name] = probe
-        own_controller = "" if door.needs_traefik else door.controller
+        probes[route.name] = probe
+        own_controller = "" if route.needs_traefik else route.controller
         rows.append(
             TableRow(
-                door.name, door.backend, probe.probe_name, request, RowKind.ROUTE, own_controller
+                route.name, route.backend, probe.probe_name, request, RowKind.ROUTE, own_controller
             )
         )
     return Rows(tuple(rows), probes)

@@ -35,26 +35,28 @@ MAX_PROBES = 40
 MAX_SLOW = 5
 # The most characters in a request body. It is passed on the probe's command line.
 MAX_BODY = 10_000
+# "[METHOD ]ADDRESS[ BODY]". Each part may be empty, so any text matches.
 _REQUEST = re.compile(r"(?:(?P<method>[A-Za-z]+) +)?(?P<address>\S*)(?: +(?P<body>.*))?", re.DOTALL)
 _METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
 
 
-def of(
+def choose_probes(
     inventory: Inventory,
     settings: Settings,
     *,
-    operators: bool,
+    allow_unknown: bool,
 ) -> tuple[dict[str, OwnService], list[str]]:
     """Return the probes by the names of their rows, and a note for each Service that is left out.
 
     Args:
         inventory: the application's objects.
-        operators: whether an operator may still create Services, so that unknown ones are allowed.
+        allow_unknown: whether an operator may still create Services, so that unknown ones are
+            allowed.
     """
     services = {named(service): service for service in inventory.services}
-    given_probes = read_given(settings)
+    given_probes = parse_service_flags(settings)
     for probe in given_probes:
-        _require_service(probe, services, operators=operators)
+        _require_service(probe, services, allow_unknown=allow_unknown)
     probes = []
     notes = []
     for name, service in services.items():
@@ -67,7 +69,7 @@ def of(
             probes += [_mark_health_check(probe, service, inventory) for probe in own_probes]
         elif any(workload.canary for workload in inventory.behind(service)):
             notes.append(f"{name} is not probed: only Flagger would create its pods")
-        elif _is_for_peers(service, inventory):
+        elif _is_only_for_peer_discovery(service, inventory):
             notes.append(f"{name} is not probed: it is headless, and its pods have another Service")
         elif port is None:
             notes.append(f"{name} is not probed: it has no TCP port of these pods")
@@ -81,6 +83,11 @@ def of(
             probes.append(probe)
     # Add the user's requests to Services that an operator has yet to create.
     probes += [probe for probe in given_probes if service_of(probe) not in services]
+    _require_few_enough(probes, notes)
+    return _key_by_row_name(probes), notes
+
+
+def _require_few_enough(probes: Sequence[OwnService], notes: Sequence[str]) -> None:
     if len(probes) > MAX_PROBES:
         limit = f"a rehearsal probes up to {MAX_PROBES} Services"
         raise InvalidSpec(
@@ -88,10 +95,9 @@ def of(
             evidence=notes,
             todo=["name the files of one application, with its Services"],
         )
-    return _name_rows(probes), notes
 
 
-def _is_for_peers(service: Object, inventory: Inventory) -> bool:
+def _is_only_for_peer_discovery(service: Object, inventory: Inventory) -> bool:
     """Return whether a Service is headless, and its pods have an ordinary one for clients."""
     if not ports.is_headless(service):
         return False
@@ -113,7 +119,7 @@ def service_of(probe: OwnService) -> str:
     return "/".join(own_service.place(probe))
 
 
-def read_given(settings: Settings) -> Sequence[OwnService]:
+def parse_service_flags(settings: Settings) -> Sequence[OwnService]:
     """Return the probes of `--service`."""
     return [parse_request(text, settings) for text in dict.fromkeys(settings.service)]
 
@@ -140,11 +146,11 @@ def parse_request(text: str, settings: Settings) -> OwnService:
         raise InvalidSpec(f"the body for {probe.name} has over {MAX_BODY:,} characters")
     headers = probe.headers
     if body and not any(name.lower() == "content-type" for name, _ in headers):
-        headers += (("Content-Type", _guess_type(body)),)
+        headers += (("Content-Type", _guess_content_type(body)),)
     return replace(probe, method="" if method == "GET" else method, body=body, headers=headers)
 
 
-def _guess_type(body: str) -> str:
+def _guess_content_type(body: str) -> str:
     try:
         json.loads(body)
     except (ValueError, RecursionError):
@@ -171,7 +177,9 @@ def list_secrets(settings: Settings) -> set[str]:
     return {word for probe in probes for word in probe.secrets}
 
 
-def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> list[OwnService]:
+def parse_slow_flags(
+    inventory: Inventory, settings: Settings, *, allow_unknown: bool
+) -> list[OwnService]:
     """Return the probes of `--slow`."""
     if len(settings.slow) > MAX_SLOW:
         todo = [f"keep the {MAX_SLOW} slowest of --slow, and rehearse the others afterwards"]
@@ -180,7 +188,7 @@ def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> l
     probes: list[OwnService] = []
     for text in dict.fromkeys(settings.slow):
         probe = parse_request(text, settings)
-        _require_service(probe, services, operators=operators)
+        _require_service(probe, services, allow_unknown=allow_unknown)
         if not own_service.located(probe, None).url.startswith("http"):
             example = "write NAMESPACE/NAME:PORT/PATH, such as --slow shop/web:80/export"
             raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
@@ -193,18 +201,20 @@ def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> l
     return probes
 
 
-def _require_service(probe: OwnService, services: Mapping[str, Object], *, operators: bool) -> None:
+def _require_service(
+    probe: OwnService, services: Mapping[str, Object], *, allow_unknown: bool
+) -> None:
     """Raise if a probe names a Service or a port that the application will not have."""
     name = service_of(probe)
     if name in services:
         own_service.located(probe, services[name])  # raises if the Service has no such port
-    elif not operators:
+    elif not allow_unknown:
         guess = nearest(name, list(services)) if services else ""
         todo = ["name one of their Services as NAMESPACE/NAME, or add the missing one"]
         raise InvalidSpec(f"the manifests have no Service {name}{guess}", todo=todo)
 
 
-def _name_rows(probes: Sequence[OwnService]) -> dict[str, OwnService]:
+def _key_by_row_name(probes: Sequence[OwnService]) -> dict[str, OwnService]:
     """Name each row after its Service; after its probe if the Service has several."""
     counts = Counter(service_of(probe) for probe in probes)
     rows: dict[str, OwnService] = {}

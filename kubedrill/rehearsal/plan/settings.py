@@ -103,6 +103,7 @@ class Settings:
             raise InvalidSpec(f"the interval must be from 100ms to 1s, not '{self.interval}'")
 
 
+# The default of each field that the file can set.
 _DEFAULTS = {
     field.name: field.default for field in fields(Settings) if not field.name.endswith("directory")
 }
@@ -122,7 +123,7 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
     If the user names neither a file nor manifests, read the default file if it exists.
     """
     config = find_file(config, flags)
-    values = _read(Path(config).expanduser()) if config else {}
+    values = _read_file(Path(config).expanduser()) if config else {}
     for key, value in flags.items():
         if value:
             values[key] = tuple(value) if isinstance(value, list) else value
@@ -139,7 +140,7 @@ def find_file(config: str, flags: Mapping[str, Any]) -> str:
     return SETTINGS if Path(SETTINGS).is_file() else ""
 
 
-def _read(path: Path) -> dict[str, Any]:
+def _read_file(path: Path) -> dict[str, Any]:
     """Return the values of a settings file, by the field names of `Settings`."""
     file = config_file.read(path)
     values: dict[str, Any] = {}
@@ -158,7 +159,7 @@ def _read(path: Path) -> dict[str, Any]:
         elif key == "controllers":
             values[key] = controller_settings.read_limits(value or {}, location)
         elif value is not None:
-            values[key] = _convert(value, _DEFAULTS[key], f"{location}: {written_key}")
+            values[key] = _convert_value(value, _DEFAULTS[key], f"{location}: {written_key}")
     return values | _resolve_paths(values, path.parent)
 
 
@@ -186,19 +187,28 @@ def _read_client(entry: object, where: str) -> UserClient:
             raise InvalidSpec(f"{where}: a client needs the key {key}", todo=[example])
     texts = {}
     for key in (target, "image", "secret"):
-        texts[key] = str(_convert(entry.get(key) or "", default="", name=f"{where}: {key}"))
+        texts[key] = str(_convert_value(entry.get(key) or "", default="", name=f"{where}: {key}"))
     if not re.fullmatch(r"[a-z0-9-]+/[a-z0-9.-]+", texts[target]):
         raise InvalidSpec(f"{where}: a client's {target} is NAMESPACE/NAME", todo=[example])
-    command = entry["command"]
-    words = ["sh", "-c", command] if isinstance(command, str) else command
-    if not isinstance(words, list) or not all(isinstance(word, str) for word in words):
-        raise InvalidSpec(f"{where}: a client's command is text, or a list of words")
+    command = _read_command(entry["command"], where)
     return UserClient(
-        texts[target], texts["image"], tuple(words), texts["secret"], target == "workload"
+        texts[target],
+        texts["image"],
+        command,
+        texts["secret"],
+        is_for_workload=target == "workload",
     )
 
 
-def _convert(value: object, default: object, name: str) -> object:
+def _read_command(command: object, where: str) -> tuple[str, ...]:
+    """Return a client's command as words. A single string is run by the shell."""
+    words = ["sh", "-c", command] if isinstance(command, str) else command
+    if not isinstance(words, list) or not all(isinstance(word, str) for word in words):
+        raise InvalidSpec(f"{where}: a client's command is text, or a list of words")
+    return tuple(words)
+
+
+def _convert_value(value: object, default: object, name: str) -> object:
     """Convert a value from the file, where all scalars are strings, to the type of `default`."""
     if isinstance(default, bool):
         if not isinstance(value, str) or value.lower() not in ("true", "false"):

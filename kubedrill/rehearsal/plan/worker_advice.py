@@ -9,12 +9,21 @@ finds an outage, its report cites this advice as the cause. This module does no 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from kubedrill.application.objects import Located
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import rules, teams
 from kubedrill.checkup.fixes import hazards
 from kubedrill.rehearsal.evidence import Advice
+
+
+class _Weakness(NamedTuple):
+    """A possible cause of downtime. `rule` names the `checkup` rule that describes it."""
+
+    rule: str
+    problem: str
+    fix: str
 
 
 def list_advice(inventory: Inventory) -> Iterator[Advice]:
@@ -30,17 +39,20 @@ def list_advice(inventory: Inventory) -> Iterator[Advice]:
             yield Advice(rule, text, (str(workload),), explains, is_for_outages=True)
 
 
-def _list_weaknesses(workload: Workload) -> Iterator[tuple[str, str, str]]:
-    """Yield the rule, the problem and the fix of each weakness."""
+def _list_weaknesses(workload: Workload) -> Iterator[_Weakness]:
     condition = "but only if two pods may work at the same time"
     if workload.kind == "Deployment" and hazards.all_at_once(workload):
         strategy = workload.item["spec"].get("strategy", {}).get("type", "RollingUpdate")
         problem = f"its strategy {strategy} ends all pods before new ones work"
-        yield "all-at-once", problem, f"a rolling update with maxUnavailable: 0, {condition}"
+        yield _Weakness(
+            "all-at-once", problem, f"a rolling update with maxUnavailable: 0, {condition}"
+        )
     # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
     elif workload.fewest == 1:
-        yield "one-replica", "it has only one pod", f"a second pod, {condition}"
+        yield _Weakness("one-replica", "it has only one pod", f"a second pod, {condition}")
     containers = workload.template["containers"]
     if all({"readinessProbe", "startupProbe"}.isdisjoint(container) for container in containers):
         problem = "it has no readiness probe, so old pods leave before new ones work"
-        yield "no-readiness", problem, "a readiness probe that fails until the program takes work"
+        yield _Weakness(
+            "no-readiness", problem, "a readiness probe that fails until the program takes work"
+        )

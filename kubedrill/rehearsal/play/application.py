@@ -3,7 +3,7 @@
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
 with events such as a rollout, a drain or a node failure, and measures the downtime. The events use
 `Application` to choose their targets, and to wait until all is healthy again. If that takes too
-long, the `await_` methods raise `Unsettled`.
+long, the `await_` methods raise `NotRecovered`.
 
 A row is one line of the result table: a Service, route or workload that is measured. Most rows are
 measured by a probe, a request that kubedrill's probe pod repeats; each result is a sample. An
@@ -37,12 +37,12 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import service_of
 from kubedrill.rehearsal.play import probe_log, readiness
 from kubedrill.rehearsal.play.pod_history import PodHistory
-from kubedrill.rehearsal.play.setbacks import Unsettled
+from kubedrill.rehearsal.play.setbacks import NotRecovered
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
-_PATHS = {
+_WORKLOAD_PATHS = {
     "Deployment": "/apis/apps/v1/deployments",
     "StatefulSet": "/apis/apps/v1/statefulsets",
     "DaemonSet": "/apis/apps/v1/daemonsets",
@@ -55,7 +55,7 @@ _SERVICE_PATHS = {"Service": "/api/v1/services"}
 # Requests in a row that each probe must have passed before the next event begins.
 _GOOD_IN_A_ROW = 5
 # Seconds between polls of a recovering application. Short, since a rehearsal has some 20 waits.
-POLL = 0.25
+POLL_SECONDS = 0.25
 # Seconds for which old pods are awaited: a little over the default grace period.
 _OLD_PODS_SECONDS = 35
 
@@ -63,11 +63,11 @@ _OLD_PODS_SECONDS = 35
 class VersionSwitch(Protocol):
     """Changes an application's version. Each method yields the event's record, and then acts."""
 
-    def forward(self) -> Iterator[EventPart]:
+    def upgrade(self) -> Iterator[EventPart]:
         """Release the new version."""
         ...
 
-    def back(self) -> Iterator[EventPart]:
+    def roll_back(self) -> Iterator[EventPart]:
         """Go back to the old version."""
         ...
 
@@ -93,13 +93,15 @@ class Application:
         self.release: VersionSwitch | None = None
         self.sources: Mapping[str, SampleSource] = {}
         # By row, the Services or the workload whose pods it measures.
-        self._selecting: dict[str, list[Object]] = {}
+        self._pod_selectors_by_row: dict[str, list[Object]] = {}
         # How many pods operators ran directly, without a workload, while all was healthy.
         self._operator_pod_count = 0
-        everything = {**_PATHS, **_JOB_PATHS, **_SERVICE_PATHS, **webhooks.PATHS}
-        self._preexisting_uids = {_uid(item) for item in lab.read(lambda: self._list(everything))}
+        everything = {**_WORKLOAD_PATHS, **_JOB_PATHS, **_SERVICE_PATHS, **webhooks.PATHS}
+        self._preexisting_uids = {
+            _uid(item) for item in lab.read(lambda: self._list_objects(everything))
+        }
 
-    def in_run(self, lab: Lab) -> Application:
+    def reuse_in_run(self, lab: Lab) -> Application:
         """Return an Application for the same installed objects, for use in another run."""
         application = Application(lab, self.timeout, self.secrets)
         application._preexisting_uids = self._preexisting_uids
@@ -112,7 +114,7 @@ class Application:
         skipped = (*system, self._lab.namespace, manifest.NAMESPACE)
         return ",".join(f"metadata.namespace!={name}" for name in skipped)
 
-    def _list(self, paths: Mapping[str, str]) -> list[Object]:
+    def _list_objects(self, paths: Mapping[str, str]) -> list[Object]:
         listed: list[Object] = []
         for kind, path in paths.items():
             for item in self._lab.api.items(path, patience=3, fieldSelector=self.selector):
@@ -120,20 +122,22 @@ class Application:
         return listed
 
     def _list_own(self, paths: Mapping[str, str]) -> list[Object]:
-        return [item for item in self._list(paths) if _uid(item) not in self._preexisting_uids]
+        return [
+            item for item in self._list_objects(paths) if _uid(item) not in self._preexisting_uids
+        ]
 
     def list_own(self) -> list[Object]:
         """Return the workloads, Jobs and pods, also finished ones."""
-        return self._list_own({**_PATHS, **_JOB_PATHS})
+        return self._list_own({**_WORKLOAD_PATHS, **_JOB_PATHS})
 
     def inventory(self) -> Inventory:
         """Return the workloads with their pods. Raise ApiUnavailable if the API is down."""
-        return workloads.inventory(self._list_own(_PATHS))
+        return workloads.inventory(self._list_own(_WORKLOAD_PATHS))
 
-    def with_services(self) -> Inventory:
+    def inventory_with_services(self) -> Inventory:
         """Return the `inventory` with the Services."""
         return workloads.inventory(
-            self._lab.read(lambda: self._list_own({**_PATHS, **_SERVICE_PATHS}))
+            self._lab.read(lambda: self._list_own({**_WORKLOAD_PATHS, **_SERVICE_PATHS}))
         )
 
     def watch(self, rows: Rows, sources: Mapping[str, SampleSource]) -> None:
@@ -143,21 +147,25 @@ class Application:
         """
         self.rows = rows
         self.sources = sources
-        inventory = self.with_services()
+        inventory = self.inventory_with_services()
         self._operator_pod_count = len(readiness.list_operated_pods(inventory))
         services = {named(service): service for service in inventory.services}
         workloads_by_name = {str(workload): workload.item for workload in inventory.workloads}
         for row in rows.all:
             if row.kind is RowKind.PODS:
-                self._selecting[row.name] = [workloads_by_name[row.service]]
+                self._pod_selectors_by_row[row.name] = [workloads_by_name[row.service]]
             elif row.name in rows.clients:
                 workloads = [name for name in rows.clients[row.name] if name in workloads_by_name]
-                self._selecting[row.name] = [workloads_by_name[name] for name in workloads]
+                self._pod_selectors_by_row[row.name] = [
+                    workloads_by_name[name] for name in workloads
+                ]
             # For a route, the probe calls the ingress controller's Service, so include both
             # Services.
             else:
                 names = dict.fromkeys([row.service, service_of(rows.probes[row.name])])
-                self._selecting[row.name] = [services[name] for name in names if name in services]
+                self._pod_selectors_by_row[row.name] = [
+                    services[name] for name in names if name in services
+                ]
 
     def workloads(self) -> Sequence[Workload]:
         """Return the Deployments, StatefulSets and DaemonSets."""
@@ -166,7 +174,7 @@ class Application:
     def find_webhooks(self) -> tuple[list[Webhook], list[Object]]:
         """Return the webhooks that the application serves, and their ready pods."""
         items = self._lab.read(
-            lambda: self._list_own({**_PATHS, **_SERVICE_PATHS, **webhooks.PATHS})
+            lambda: self._list_own({**_WORKLOAD_PATHS, **_SERVICE_PATHS, **webhooks.PATHS})
         )
         namespace_items = self._lab.read(lambda: self._lab.api.items("/api/v1/namespaces"))
         items += [{**namespace, "kind": "Namespace"} for namespace in namespace_items]
@@ -177,9 +185,11 @@ class Application:
             pod for pod in inventory.pods if objects.is_ready(pod) and not is_deleting(pod)
         ]
         called_services = [services[hook.service] for hook in served]
-        return served, [
-            pod for pod in ready_pods if any(sends_to(service, pod) for service in called_services)
-        ]
+        serving_pods = []
+        for pod in ready_pods:
+            if any(sends_to(service, pod) for service in called_services):
+                serving_pods.append(pod)
+        return served, serving_pods
 
     def pods_on(self, nodes: Sequence[str]) -> list[Object]:
         """Return the application's pods on some nodes."""
@@ -195,17 +205,17 @@ class Application:
         """Return the pods behind each row, except those that are ending."""
         by_row: dict[str, list[Object]] = {row.name: [] for row in self.rows.all}
         for pod in self._lab.read(self.inventory).pods:
-            for row in self.rows_with([pod]):
+            for row in self.rows_measuring([pod]):
                 by_row[row].append(pod)
         return by_row
 
-    def rows_with(self, pods: Sequence[Object]) -> tuple[str, ...]:
+    def rows_measuring(self, pods: Sequence[Object]) -> tuple[str, ...]:
         """Return the rows that measure one of these pods."""
         living = [pod for pod in pods if not is_deleting(pod)]
         return tuple(row.name for row in self.rows.all if self._measures(row, living))
 
     def _measures(self, row: TableRow, pods: Sequence[Object]) -> bool:
-        for item in self._selecting[row.name]:
+        for item in self._pod_selectors_by_row[row.name]:
             selector = selector_of(item)
             namespace = item["metadata"]["namespace"]
             if selector and any(selects_pod(namespace, selector, pod) for pod in pods):
@@ -215,15 +225,19 @@ class Application:
     def await_history(self) -> None:
         """Wait until the pod watch has caught up, and has recorded the end of each deleted pod."""
 
-        def list_unknown_ends() -> set[str]:
+        def list_unrecorded_deletions() -> set[str]:
             stopping = self.history.list_stopping() - self._preexisting_uids
-            return stopping and stopping - set(map(_uid, self.inventory().pods))
+            if not stopping:
+                return stopping
+            return stopping - set(map(_uid, self.inventory().pods))
 
         # A timeout is no error: the verdict allows for a pod whose end was not seen.
         with contextlib.suppress(TimedOut):
-            self._lab.expect_quietly(list_unknown_ends, lambda ends: (not ends, ""), within=5)
+            self._lab.expect_quietly(
+                list_unrecorded_deletions, lambda ends: (not ends, ""), within=5
+            )
 
-    def list_lives(self) -> list[PodLife]:
+    def list_pod_histories(self) -> list[PodLife]:
         """Return what has happened to the application's pods."""
 
         def list_rows(pod: Object) -> list[str]:
@@ -232,17 +246,17 @@ class Application:
         def is_own(pod: Object) -> bool:
             return _uid(pod) not in self._preexisting_uids
 
-        return self.history.list_lives(is_own, list_rows, self._lab.now())
+        return self.history.list_pod_histories(is_own, list_rows, self._lab.now())
 
-    def rows_of(self, workload: Workload) -> tuple[str, ...]:
+    def rows_of_workload(self, workload: Workload) -> tuple[str, ...]:
         """Return the rows that measure a workload."""
-        return self.rows_with([workload.new_pod])
+        return self.rows_measuring([workload.new_pod])
 
     def failing_rows(self) -> list[str]:
         """Return the rows whose newest requests have not all succeeded."""
         failing = [row for row, source in self.sources.items() if source.is_failing()]
         quick_rows = [row for row in self.rows.all if row.kind is not RowKind.SLOW]
-        probed = [row for row in quick_rows if row.name in self.rows.in_probe_pod]
+        probed = [row for row in quick_rows if row.name in self.rows.probe_pod_requests]
         newest = probe_log.read_newest(self._lab) if probed else {}
         for row in probed:
             # `row.lane` is the name of the row's probe.
@@ -253,7 +267,7 @@ class Application:
 
     def count_newest_failures(self) -> dict[str, int]:
         """Count the newest failed requests of the probe pod, by kind of failure."""
-        is_sampled = self.rows.in_probe_pod and self._lab.monitor.names()
+        is_sampled = self.rows.probe_pod_requests and self._lab.monitor.names()
         if not is_sampled:
             return Counter()
         kinds = []
@@ -280,7 +294,7 @@ class Application:
         self._lab.expect(what, self.inventory, self._check_all_ready, within=self.timeout, every=1)
 
     def await_turn(self, may_go_on: Callable[[Sequence[Workload]], bool]) -> None:
-        """Wait until `may_go_on` is true for the list of unready workloads, or raise Unsettled."""
+        """Wait until `may_go_on` accepts the list of unready workloads, or raise NotRecovered."""
 
         def check(inventory: Inventory) -> CheckResult:
             _, why = readiness.all_ready(inventory)
@@ -288,10 +302,10 @@ class Application:
 
         can_go_on, _ = check(self._lab.read(self.inventory))
         if not can_go_on:
-            self._await("enough of the new pods are ready", check)
+            self._await_check("enough of the new pods are ready", check)
 
     def await_replacements(self, old_pods: Sequence[Object]) -> None:
-        """Wait until some pods are gone, and all workloads are ready, or raise Unsettled."""
+        """Wait until some pods are gone, and all workloads are ready, or raise NotRecovered."""
 
         def check(inventory: Inventory) -> CheckResult:
             is_ready, why = self._check_all_ready(inventory)
@@ -299,11 +313,13 @@ class Application:
                 return False, "the old pods are still there"
             return is_ready, why
 
-        self._await("new pods replace the old ones", check)
+        self._await_check("new pods replace the old ones", check)
 
-    def await_normal(self, what: str) -> None:
-        """Wait until all workloads are ready and each probe succeeds, or raise Unsettled."""
+    def await_healthy(self, what: str) -> None:
+        """Wait until all workloads are ready and each probe succeeds, or raise NotRecovered."""
 
+        # `check` updates this list in place, so that `_await_check` can name the rows after a
+        # timeout.
         failing: list[str] = []
 
         def check(inventory: Inventory) -> CheckResult:
@@ -313,12 +329,12 @@ class Application:
                 return False, f"requests fail: {', '.join(failing)}"
             return ready, why
 
-        self._await(what, check, failing)
+        self._await_check(what, check, failing)
 
-    def _await(
+    def _await_check(
         self, what: str, check: Callable[[Inventory], CheckResult], failing: Sequence[str] = ()
     ) -> None:
-        """Wait until a check holds, or raise Unsettled.
+        """Wait until a check holds, or raise NotRecovered.
 
         Args:
             failing: the check fills this with the rows that fail while all pods are ready.
@@ -331,7 +347,9 @@ class Application:
             return holds, last_state
 
         try:
-            self._lab.expect(what, self.inventory, check_and_note, within=self.timeout, every=POLL)
+            self._lab.expect(
+                what, self.inventory, check_and_note, within=self.timeout, every=POLL_SECONDS
+            )
         except BrokenSource:
             raise
         except (Inconclusive, Unmet) as error:
@@ -342,7 +360,7 @@ class Application:
                 setback = EventFailure.NO_ROOM
             text = f"after {self.timeout:g} s, {last_state}" if last_state else str(error)
             harms = [f"{workload}: not ready" for workload in readiness.list_unready(inventory)]
-            raise Unsettled(text, setback, failing or self.failing_rows(), harms) from error
+            raise NotRecovered(text, setback, failing or self.failing_rows(), harms) from error
 
     def _check_all_ready(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))

@@ -19,7 +19,7 @@ import re
 import threading
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge import failures
@@ -27,7 +27,7 @@ from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod, manifest
-from kubedrill.rehearsal.evidence import CLIENT_PATIENCE, TableRow
+from kubedrill.rehearsal.evidence import CLIENT_TIMEOUT_SECONDS, TableRow
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import UserClient
@@ -38,39 +38,54 @@ from kubedrill.scenario.lab import Lab
 
 # Matches a result in a CRI log: 'TIMESTAMP STREAM FLAG ok'. The rest of the line is never read,
 # because it may hold a password.
-_RESULT = r"^[^ ]+ std(out|err) [FP] (ok\b|fail)"
+_RESULT_PATTERN = r"^[^ ]+ std(out|err) [FP] (ok\b|fail)"
 # Prints the newest results, and then the node's clock. $1 is the directory of the container's log,
 # and $2 the argument of `tail -n`. The kubelet renames full log files, compresses older ones, and
 # keeps five.
-_READ = f"""cd "$1" && zcat -f $(ls -tr | grep -v tmp$) | grep -aioE '{_RESULT}' | tail -n "$2"
+_READ_RESULTS_SCRIPT = f"""\
+cd "$1" && zcat -f $(ls -tr | grep -v tmp$) | grep -aioE '{_RESULT_PATTERN}' | tail -n "$2"
 date +%s.%N"""
+# Arguments of `tail -n`.
+_NEWEST_LINES = "50"
+_ALL_LINES = "+1"
 # Seconds between two reads of all results. The kubelet rotates a log every 10 s at most.
-_SAVE_EVERY = 15
+_SAVE_INTERVAL_SECONDS = 15
 # The usual seconds between two results. A long failed operation counts once for each interval.
-_INTERVAL = 1.0
+_INTERVAL_SECONDS = 1.0
 # A failed operation counts as a timeout if it took this many seconds more than the last good one.
 _SHORTEST_TIMEOUT = 0.9
 # Seconds in which a client must have its first results, and how many in a row must be good.
 _FIRST_RESULT_SECONDS = 45
 _GOOD_IN_A_ROW = 3
-_CONTRACT = "it must print a line that begins with 'ok' or 'fail' for each operation, and go on"
+_OUTPUT_HINT = "it must print a line that begins with 'ok' or 'fail' for each operation, and go on"
 
 
-def parse(lines: Iterable[str], zero: float, now: float) -> list[Sample]:
+class _LogExcerpt(NamedTuple):
+    """Result lines from a client's log, with the times that `parse` needs for them."""
+
+    lines: list[str]
+    run_start: float
+    now: float
+
+
+def parse(lines: Iterable[str], run_start: float, now: float) -> list[Sample]:
     """Return the samples for a client's log lines, from the first success on.
 
     An operation is taken to start when the previous one ends.
 
     Args:
-        zero: the Unix time at which the run started, by the node's clock.
-        now: the seconds since the run started. If the last result is more than `CLIENT_PATIENCE`
-            seconds older, the open operation counts as failed.
+        run_start: the Unix time at which the run started, by the node's clock.
+        now: the seconds since the run started. If the last result is more than
+            `CLIENT_TIMEOUT_SECONDS` seconds older, the open operation counts as failed.
     """
     results = []
     for line in lines:
-        if result := re.match(_RESULT, line, re.IGNORECASE):
-            end = datetime.fromisoformat(line.partition(" ")[0]).timestamp() - zero
-            results.append((end, result[2].lower() == "ok"))
+        result = re.match(_RESULT_PATTERN, line, re.IGNORECASE)
+        if result:
+            timestamp, _, _ = line.partition(" ")
+            end = datetime.fromisoformat(timestamp).timestamp() - run_start
+            _stream, first_word = result.groups()
+            results.append((end, first_word.lower() == "ok"))
     samples: list[Sample] = []
     usual_seconds = 0.0
     for end, succeeded in sorted(results):
@@ -80,35 +95,37 @@ def parse(lines: Iterable[str], zero: float, now: float) -> list[Sample]:
             usual_seconds = end - start if succeeded else usual_seconds
         elif succeeded:
             samples.append(Sample(end, end, "ok"))
-    if samples and now - samples[-1].end > CLIENT_PATIENCE:
+    if samples and now - samples[-1].end > CLIENT_TIMEOUT_SECONDS:
         samples += _build_samples(samples[-1].end, now, usual_seconds, succeeded=False)
     return samples
 
 
-def _build_samples(start: float, end: float, usual: float, *, succeeded: bool) -> list[Sample]:
+def _build_samples(
+    start: float, end: float, usual_seconds: float, *, succeeded: bool
+) -> list[Sample]:
     """Return the samples of one operation. A long failed one is split into one per interval.
 
     A client sends nothing while it waits, so one failure stands for all that time.
 
     Args:
-        usual: the seconds that the last successful operation took.
+        usual_seconds: the seconds that the last successful operation took.
     """
     seconds = end - start
-    if succeeded and seconds <= CLIENT_PATIENCE:
+    if succeeded and seconds <= CLIENT_TIMEOUT_SECONDS:
         return [Sample(start, end, "ok")]
     detail = "the client's operation failed"
-    if seconds > CLIENT_PATIENCE:
-        detail = f"the client had no result within {CLIENT_PATIENCE:g} s"
-    has_waited = seconds > min(usual + _SHORTEST_TIMEOUT, CLIENT_PATIENCE)
+    if seconds > CLIENT_TIMEOUT_SECONDS:
+        detail = f"the client had no result within {CLIENT_TIMEOUT_SECONDS:g} s"
+    has_waited = seconds > min(usual_seconds + _SHORTEST_TIMEOUT, CLIENT_TIMEOUT_SECONDS)
     failure = failures.TIMEOUT if has_waited else failures.OPERATION
-    count = max(1, math.floor(seconds / _INTERVAL))
+    count = max(1, math.floor(seconds / _INTERVAL_SECONDS))
     moments = [start + seconds * number / count for number in range(count)]
     return [
         Sample(moment, moment + seconds / count, "failed", detail, failure) for moment in moments
     ]
 
 
-def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
+def build_pod(client: UserClient, name: str, node: str) -> dict[str, Any]:
     """Return the pod of a client. It finds Services by the short names of their namespace."""
     namespace = client.service.partition("/")[0]
     container: dict[str, Any] = {
@@ -120,7 +137,7 @@ def pod_of(client: UserClient, name: str, node: str) -> dict[str, Any]:
     }
     if client.secret:
         container["envFrom"] = [{"secretRef": {"name": name}}]
-    pod = adjustments.outside_events(name, node, container)
+    pod = adjustments.build_helper_pod(name, node, container)
     pod["spec"]["restartPolicy"] = "Never"
     pod["spec"]["dnsConfig"] = {"searches": [f"{namespace}.svc.cluster.local"]}
     return pod
@@ -132,10 +149,12 @@ class _RunningClient:
     def __init__(self, lab: Lab, row: TableRow, pod_name: str, secrets: Collection[str]) -> None:
         self._lab = lab
         self._secrets = secrets
-        self._saved: set[str] = set()
+        self._saved_lines: set[str] = set()
         self._row = row
         self._pod_name = pod_name
-        self.probe = ProbeInfo(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
+        self.probe = ProbeInfo(
+            row.lane, f"{row.name}: your client", _INTERVAL_SECONDS, "service", "kept"
+        )
 
     def is_failing(self) -> bool:
         """Return whether the newest operations have failed, or are overdue.
@@ -143,21 +162,20 @@ class _RunningClient:
         Raises:
             Inconclusive: the client has ended, so nothing measures its Service.
         """
-        lines, zero, now = self._read(lines="50")
-        newest = parse(lines, zero, now)[-_GOOD_IN_A_ROW:]
+        lines, run_start, now = self._read_log(lines=_NEWEST_LINES)
+        newest = parse(lines, run_start, now)[-_GOOD_IN_A_ROW:]
         good = [sample for sample in newest if sample.outcome == "ok"]
-        return len(good) < _GOOD_IN_A_ROW or self._lab.now() - good[-1].end > 2 * _INTERVAL
+        return len(good) < _GOOD_IN_A_ROW or self._lab.now() - good[-1].end > 2 * _INTERVAL_SECONDS
 
     def collect(self) -> Sequence[Sample]:
         # Read twice and merge: one read may miss a file that the kubelet is just rotating.
         self.save()
-        lines, zero, now = self._read(lines="+1")
-        return parse(self._saved.union(lines), zero, now)
+        lines, run_start, now = self._read_log(lines=_ALL_LINES)
+        return parse(self._saved_lines.union(lines), run_start, now)
 
     def save(self) -> None:
         """Keep all results, before the kubelet deletes the oldest part of the log."""
-        all_lines, _, _ = self._read(lines="+1")
-        self._saved.update(all_lines)
+        self._saved_lines.update(self._read_log(lines=_ALL_LINES).lines)
 
     def explain(self, problem: str) -> BrokenSource:
         """Return the error for a client that does not work, with the end of its output."""
@@ -167,7 +185,7 @@ class _RunningClient:
         why = objects.find_obstacle(pod).why
         parts = [f"the client of {self._row.service} {problem}", why]
         parts.append(f"it printed: {log}" if log else "it printed nothing")
-        return BrokenSource("; ".join(filter(None, [*parts, _CONTRACT])))
+        return BrokenSource("; ".join(filter(None, [*parts, _OUTPUT_HINT])))
 
     def _find_pod(self) -> Object:
         path = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
@@ -175,21 +193,21 @@ class _RunningClient:
         pods = self._lab.read(lambda: self._lab.api.items(path, fieldSelector=selector))
         return pods[0] if pods else {}
 
-    def _read(self, lines: str) -> tuple[list[str], float, float]:
-        """Return the client's result lines, and the `zero` and `now` that `parse` needs.
+    def _read_log(self, lines: str) -> _LogExcerpt:
+        """Read the client's result lines from its node.
 
         Args:
-            lines: as for `tail -n`: '50' for the newest 50 results, '+1' for all.
+            lines: `_NEWEST_LINES` or `_ALL_LINES`.
         """
         pod = self._find_pod()
         if not pod or pod["status"].get("phase") in ("Succeeded", "Failed"):
             raise self.explain("has ended")
         name = f"{manifest.NAMESPACE}_{self._pod_name}_{pod['metadata']['uid']}"
-        command = ["sh", "-c", _READ, "sh", f"{in_pod.LOGS}/{name}/client", lines]
-        output = adjustments.find_spared_node(self._lab).run(command, show=False).stdout
+        command = ["sh", "-c", _READ_RESULTS_SCRIPT, "sh", f"{in_pod.LOGS}/{name}/client", lines]
+        output = adjustments.find_undisturbed_node(self._lab).run(command, show=False).stdout
         now = self._lab.now()
         *log, clock = output.splitlines()
-        return log, float(clock) - now, now
+        return _LogExcerpt(log, run_start=float(clock) - now, now=now)
 
 
 @contextlib.contextmanager
@@ -206,7 +224,7 @@ def run(
         Inconclusive: the client's Secret is missing, or it fails even before any fault.
     """
     name = f"client-{number}"
-    added = [pod_of(client, name, adjustments.find_spared_node(lab).name)]
+    added = [build_pod(client, name, adjustments.find_undisturbed_node(lab).name)]
     if client.secret:
         added.insert(0, _copy_secret(lab, client, name))
     with adjustments.add_objects(lab, site.console, added):
@@ -226,7 +244,7 @@ def run(
 
 
 def _keep_saving(source: _RunningClient, stop: threading.Event) -> None:
-    while not stop.wait(_SAVE_EVERY):
+    while not stop.wait(_SAVE_INTERVAL_SECONDS):
         # Ignore errors here: the main thread meets and reports them in its next wait.
         with contextlib.suppress(KubedrillError, BrokenSource):
             source.save()

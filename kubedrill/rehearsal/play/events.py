@@ -54,7 +54,7 @@ class Event:
     """An event, and the function that plays it.
 
     Args:
-        kernel: what its faults need of the nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
+        kernel: what its faults need of the nodes' kernel: feature names from faults/needs.py.
     """
 
     kind: EventKind
@@ -98,7 +98,7 @@ def event(
     if default_limit is not None and default_limit < 0:
         raise ValueError(f"the event {name} needs a default_limit of at least 0")
     kind = EventKind(name, nature, default_limit, disruption)
-    of_kernel = needs.declared(kernel)
+    kernel_features = needs.declared(kernel)
 
     def register(play: Player) -> Player:
         if name in EVENTS:
@@ -107,7 +107,7 @@ def event(
             raise ValueError(f"the event {name} needs a docstring")
         if not inspect.isgeneratorfunction(play):
             raise ValueError(f"the event {name} needs to yield an EventPart before each fault")
-        EVENTS[name] = Event(kind, play, of_kernel)
+        EVENTS[name] = Event(kind, play, kernel_features)
         return play
 
     return register
@@ -117,22 +117,37 @@ def event(
 def release(_: Lab, app: Application) -> Iterator[EventPart]:
     """Go from the old version to the new one, as Helm or kubectl would."""
     assert app.release, "this event needs --from"
-    yield from app.release.forward()
+    yield from app.release.upgrade()
 
 
 @event("rollback", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.RELEASE)
 def rollback(_: Lab, app: Application) -> Iterator[EventPart]:
     """Go back to the old version, with the data as the new one left it."""
     assert app.release, "this event needs --from"
-    yield from app.release.back()
+    yield from app.release.roll_back()
 
 
 @event("rollout", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.ROLLOUT)
 def rollout(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Restart each workload, as a new release does."""
+    rolling = _list_restartable(lab, app)
+    for workload in rolling:
+        app.await_turn(partial(_has_room_for, workload))
+        yield EventPart(f"{workload} restarts", lab.now(), hit=app.rows_of_workload(workload))
+        target = f"{workload.kind.lower()}/{workload.name}"
+        arguments = ("rollout", "restart", f"--namespace={workload.namespace}", target)
+        lab.change(f"$ kubectl {' '.join(arguments)}")
+        lab.kubectl_retrying(*arguments)
+    app.await_healthy("the new pods serve")
+    app.await_old_pods()
+    app.await_healthy("all Services respond")
+
+
+def _list_restartable(lab: Lab, app: Application) -> list[Workload]:
+    """Return the workloads that a rollout restarts, and add a note on each of the others."""
     rolling = []
     for workload in app.workloads():
-        if readiness.rolls(workload):
+        if readiness.replaces_all_pods(workload):
             rolling.append(workload)
         else:
             why = "it has no pods, or does not update all of them by itself"
@@ -140,16 +155,7 @@ def rollout(lab: Lab, app: Application) -> Iterator[EventPart]:
     for pod in readiness.list_operated_pods(lab.read(app.inventory)):
         owner = pod["metadata"]["ownerReferences"][0]
         lab.note(f"the {owner['kind']} {owner['name']} is not restarted: only its operator can")
-    for workload in rolling:
-        app.await_turn(partial(_has_room_for, workload))
-        yield EventPart(f"{workload} restarts", lab.now(), hit=app.rows_of(workload))
-        target = f"{workload.kind.lower()}/{workload.name}"
-        arguments = ("rollout", "restart", f"--namespace={workload.namespace}", target)
-        lab.change(f"$ kubectl {' '.join(arguments)}")
-        lab.kubectl_retrying(*arguments)
-    app.await_normal("the new pods serve")
-    app.await_old_pods()
-    app.await_normal("all Services respond")
+    return rolling
 
 
 def _has_room_for(workload: Workload, unready: Sequence[Workload]) -> bool:
@@ -165,7 +171,7 @@ def _read_budgets(lab: Lab) -> Sequence[Object]:
     return lab.read(lambda: lab.api.items("/apis/policy/v1/poddisruptionbudgets"))
 
 
-def _list_blocking(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
+def _list_blocking_budgets(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
     """Return the PodDisruptionBudgets that allow the eviction of none of these pods."""
     blocking = []
     for budget in _read_budgets(lab):
@@ -178,10 +184,10 @@ def _list_blocking(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
     return tuple(blocking)
 
 
-def _record_block(lab: Lab, part: EventPart, reason: str, pods: Sequence[Object]) -> None:
+def _record_blocked_drain(lab: Lab, part: EventPart, reason: str, pods: Sequence[Object]) -> None:
     """Record in `part` why a drain was blocked, and by which PodDisruptionBudgets."""
     part.blocked = reason
-    part.budgets = _list_blocking(lab, pods)
+    part.budgets = _list_blocking_budgets(lab, pods)
     lab.say(reason)
 
 
@@ -194,14 +200,14 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
         if not evicted:
             continue
-        part = EventPart(f"{node} is drained", lab.now(), hit=app.rows_with(evicted))
+        part = EventPart(f"{node} is drained", lab.now(), hit=app.rows_measuring(evicted))
         yield part
         try:
             with lab.fault(Drain(node, app.timeout, delete_data=True), role="runs pods of yours"):
                 pass  # entering the block drains the node, and leaving it uncordons the node
         except DrainFailed as error:
             remaining = evicted if error.is_hopeless else app.pods_on([node])
-            _record_block(lab, part, error.what, remaining)
+            _record_blocked_drain(lab, part, error.what, remaining)
             # The drain was refused before it began, so no pod was evicted.
             if error.is_hopeless:
                 part.hit = ()
@@ -209,8 +215,8 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         except CommandFailed as error:
             last_line = error.output.strip().rpartition("\n")[2]
             reason = f"the drain of {node} did not end: {last_line}"
-            _record_block(lab, part, reason, app.pods_on([node]))
-        app.await_normal("all pods are ready again")
+            _record_blocked_drain(lab, part, reason, app.pods_on([node]))
+        app.await_healthy("all pods are ready again")
 
 
 @event("node-failure", nature=EventCategory.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
@@ -219,7 +225,7 @@ def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     # `pick_places` chooses among groups of nodes. Here each worker is a group of its own.
     places = {name: [name] for name in names(lab.workers())}
     for node in node_loss.pick_places(app, places):
-        yield from node_loss.lose(lab, app, f"{node} is dead", [node], [KillNode(node)])
+        yield from node_loss.lose_nodes(lab, app, f"{node} is dead", [node], [KillNode(node)])
 
 
 @event(
@@ -241,7 +247,7 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
         lost = zones[zone]
         others = tuple(name for name in names(lab.cluster.nodes) if name not in lost)
         faults = [Partition(name, others) for name in lost]
-        yield from node_loss.lose(lab, app, f"{zone} is cut off", lost, faults)
+        yield from node_loss.lose_nodes(lab, app, f"{zone} is cut off", lost, faults)
 
 
 @event(
@@ -253,7 +259,7 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
 )
 def dependency(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Make one Service after another drop its clients, then slow; others show who needs it."""
-    for service, others in _rows_of_other_pods(app).items():
+    for service, others in _find_possible_dependents(app).items():
         down = EventPart(f"{service} is down", lab.now(), others, dependency=Dependency(service, 0))
         yield down
         _hold_fault(lab, app, down, ServiceDown.of(lab.cluster, service))
@@ -263,7 +269,7 @@ def dependency(lab: Lab, app: Application) -> Iterator[EventPart]:
         _hold_fault(lab, app, slow, SlowService.of(lab.cluster, service, _DELAY_MS))
 
 
-def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
+def _find_possible_dependents(app: Application) -> dict[str, tuple[str, ...]]:
     """Return for each Service the rows that might depend on it, if there are any.
 
     Rows that measure the same pods do not count, such as the headless Service of a database. A
@@ -279,7 +285,7 @@ def _rows_of_other_pods(app: Application) -> dict[str, tuple[str, ...]]:
         if row.kind is RowKind.ROUTE or row.service in controllers or row.name in app.rows.clients:
             continue
         service = row.service
-        same_pods = app.rows_with(pods_by_row[row.name])
+        same_pods = app.rows_measuring(pods_by_row[row.name])
         others = []
         for other in calling_rows:
             if other.service != service and other.name not in same_pods:
@@ -295,7 +301,7 @@ def _hold_fault(lab: Lab, app: Application, part: EventPart, fault: Fault) -> No
         start = lab.now()
         lab.hold(_DEPENDENCY_SECONDS)
         part.held = start, lab.now()
-    app.await_normal("all Services respond")
+    app.await_healthy("all Services respond")
 
 
 @event(
@@ -306,5 +312,5 @@ def webhook_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     webhooks, pods = app.find_webhooks()
     if not pods:
         raise Unplayable("no pod of the application serves an admission webhook")
-    yield EventPart("its webhooks have no pod", lab.now(), hit=app.rows_with(pods))
-    webhook_loss.lose(lab, app, webhooks, pods)
+    yield EventPart("its webhooks have no pod", lab.now(), hit=app.rows_measuring(pods))
+    webhook_loss.remove_webhook_pods(lab, app, webhooks, pods)

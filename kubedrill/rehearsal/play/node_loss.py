@@ -1,9 +1,9 @@
 """Carry out the node and zone failures of a rehearsal.
 
-The `rehearse` command measures the downtime of the user's application while it loses nodes. `lose`
-kills or partitions the nodes, waits until they are NotReady, evicts their pods, waits for
-replacements, and restores the nodes. It evicts the pods itself, because Kubernetes would wait for
-minutes, and it records how much time that has saved.
+The `rehearse` command measures the downtime of the user's application while it loses nodes.
+`lose_nodes` kills or partitions the nodes, waits until they are NotReady, evicts their pods, waits
+for replacements, and restores the nodes. It evicts the pods itself, because Kubernetes would wait
+for minutes, and it records how much time that has saved.
 
 A row is one line of the result table: a Service, route or workload that is measured. A "place" is a
 node or a zone. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
@@ -29,7 +29,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, EventPart, Eviction
 from kubedrill.rehearsal.install import kube_proxy
 from kubedrill.rehearsal.install.guards import ObjectKey
-from kubedrill.rehearsal.play.application import POLL, Application
+from kubedrill.rehearsal.play.application import POLL_SECONDS, Application
 from kubedrill.report.formatting import count
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
@@ -37,9 +37,9 @@ from kubedrill.scenario.safeguards import bystanders
 from kubedrill.system.wait import CheckResult
 
 # Seconds between NotReady, the eviction and the node's return, to measure each phase separately.
-_PAUSE = 2
+_PAUSE_SECONDS = 2
 # Seconds to wait for new pods if a workload cannot recover without the lost nodes.
-_WAIT_FOR_STUCK = 12
+_STUCK_WAIT_SECONDS = 12
 
 
 def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -53,20 +53,7 @@ def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterat
     """
     covered: set[str] = set()
     while True:
-        pods_by_group = app.pods_by_row()
-        for workload in app.workloads():
-            living = [pod for pod in workload.pods if not is_deleting(pod)]
-            pods_by_group[f"{workload.kind} {workload}"] = living
-        # For each place, the rows and workloads not yet covered for which it is the worst.
-        worst_for: dict[str, list[str]] = {place: [] for place in places}
-        for name in pods_by_group.keys() - covered:
-            counts = {
-                place: len(_select_on_nodes(pods_by_group[name], nodes))
-                for place, nodes in places.items()
-            }
-            for place, pod_count in counts.items():
-                if pod_count and pod_count == max(counts.values()):
-                    worst_for[place].append(name)
+        worst_for = _find_worst_places(app, places, covered)
         candidates = [place for place in places if worst_for[place]]
         if not candidates:
             return
@@ -76,6 +63,29 @@ def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterat
         next_place = max(with_volumes or candidates, key=lambda place: len(worst_for[place]))
         covered.update(worst_for[next_place])
         yield next_place
+
+
+def _find_worst_places(
+    app: Application, places: Mapping[str, Sequence[str]], covered: set[str]
+) -> dict[str, list[str]]:
+    """Return for each place the rows and workloads that have most of their pods there.
+
+    Those in `covered` have already lost their worst place, and are skipped.
+    """
+    pods_by_group = app.pods_by_row()
+    for workload in app.workloads():
+        living = [pod for pod in workload.pods if not is_deleting(pod)]
+        pods_by_group[f"{workload.kind} {workload}"] = living
+    worst_for: dict[str, list[str]] = {place: [] for place in places}
+    for name in pods_by_group.keys() - covered:
+        counts = {
+            place: len(_select_on_nodes(pods_by_group[name], nodes))
+            for place, nodes in places.items()
+        }
+        for place, pod_count in counts.items():
+            if pod_count and pod_count == max(counts.values()):
+                worst_for[place].append(name)
+    return worst_for
 
 
 def _find_affected_rows(
@@ -88,7 +98,7 @@ def _find_affected_rows(
     return hit, wiped
 
 
-def lose(
+def lose_nodes(
     lab: Lab, app: Application, situation: str, lost: Sequence[str], faults: Sequence[Fault]
 ) -> Iterator[EventPart]:
     """Inject faults that make nodes NotReady, and undo them once the application has settled.
@@ -110,17 +120,14 @@ def lose(
         condition = f"{', '.join(lost)} {verb} NotReady"
         lab.expect(condition, lab.api.nodes, partial(_are_not_ready, lost), within=2 * grace + 20)
         not_ready_at = lab.now()
-        lab.hold(_PAUSE)
+        lab.hold(_PAUSE_SECONDS)
         tolerations = _evict(lab, app.pods_on(lost))
         evicted_at = lab.now()
         _await_replacement(lab, app, lost)
-        # Keep measuring past the deadline for the recovery. Only later requests can show that the
-        # application has met it.
-        remaining = not_ready_at + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE) - lab.now()
-        lab.hold(max(0, remaining) / lab.cluster.slow)
+        _hold_past_deadline(lab, not_ready_at)
         stuck_rows: list[str] = []
         for workload in _list_stuck(lab.read(app.inventory), lost):
-            stuck_rows += app.rows_of(workload)
+            stuck_rows += app.rows_of_workload(workload)
         # By row, how much later Kubernetes would have evicted its pods with its default settings.
         delays = {}
         for row in pods_by_row:
@@ -128,18 +135,29 @@ def lose(
             if toleration == math.inf:
                 stuck_rows.append(row)
             else:
-                delays[row] = NODE_GRACE - grace + toleration - _PAUSE
+                delays[row] = NODE_GRACE - grace + toleration - _PAUSE_SECONDS
         part.eviction = Eviction(evicted_at, lab.now(), delays, tuple(stuck_rows), not_ready_at)
+    _await_return(lab, app, lost, faults)
+
+
+def _hold_past_deadline(lab: Lab, not_ready_at: float) -> None:
+    """Keep measuring past the recovery deadline. Only later requests can show that it was met."""
+    remaining = not_ready_at + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE_SECONDS) - lab.now()
+    lab.hold(max(0, remaining) / lab.cluster.slow)
+
+
+def _await_return(lab: Lab, app: Application, lost: Sequence[str], faults: Sequence[Fault]) -> None:
+    """Wait until the restored nodes take pods again, and the application is healthy."""
     was_cut_off = any(isinstance(fault, Partition) for fault in faults)
     if was_cut_off:
         kube_proxy.reconnect(lab, lost)
     lab.expect("the nodes take pods again", lab.api.nodes, _are_schedulable, within=120)
     if was_cut_off:
-        lab.hold(_time_to_probe(app.pods_on(lost)))
-    app.await_normal("all pods are ready again")
+        lab.hold(_seconds_until_probed(app.pods_on(lost)))
+    app.await_healthy("all pods are ready again")
 
 
-def _time_to_probe(pods: Sequence[Object]) -> float:
+def _seconds_until_probed(pods: Sequence[Object]) -> float:
     """Return the seconds until a restarted kubelet has probed the readiness of its pods.
 
     Before that, it may report a pod as ready that is not.
@@ -149,8 +167,11 @@ def _time_to_probe(pods: Sequence[Object]) -> float:
         if is_deleting(pod):
             continue
         for container in pod["spec"]["containers"]:
-            if probe := container.get("readinessProbe"):
-                needed = probe.get("periodSeconds", 10) + probe.get("timeoutSeconds", 1) + _PAUSE
+            probe = container.get("readinessProbe")
+            if probe:
+                needed = (
+                    probe.get("periodSeconds", 10) + probe.get("timeoutSeconds", 1) + _PAUSE_SECONDS
+                )
                 seconds = max(seconds, needed)
     return seconds
 
@@ -202,20 +223,22 @@ def _await_replacement(lab: Lab, app: Application, lost: Sequence[str]) -> None:
             settled = _count_ready_elsewhere(workload, lost) + _count_unschedulable(workload)
             if workload.kind == "Deployment" and settled < workload.replicas:
                 waiting.append(str(workload))
-        waited_enough = lab.now() - since > lab.cluster.limit(_WAIT_FOR_STUCK)
-        in_vain = waited_enough and bool(_list_stuck(inventory, lost))
-        return in_vain or not waiting, ", ".join(waiting)
+        waited_enough = lab.now() - since > lab.cluster.limit(_STUCK_WAIT_SECONDS)
+        is_hopeless = waited_enough and bool(_list_stuck(inventory, lost))
+        return is_hopeless or not waiting, ", ".join(waiting)
 
     def all_respond(failing: Sequence[str]) -> CheckResult:
         return not failing, f"requests fail: {', '.join(failing)}"
 
     try:
-        patience = app.timeout / 2
-        inventory = lab.expect_quietly(app.inventory, is_replaced, within=patience, every=POLL)
+        timeout = app.timeout / 2
+        inventory = lab.expect_quietly(
+            app.inventory, is_replaced, within=timeout, every=POLL_SECONDS
+        )
         if _list_stuck(inventory, lost):
-            lab.hold(_PAUSE)
+            lab.hold(_PAUSE_SECONDS)
         else:  # without a readiness probe, a pod is ready before it serves
-            lab.expect_quietly(app.failing_rows, all_respond, within=20, every=POLL)
+            lab.expect_quietly(app.failing_rows, all_respond, within=20, every=POLL_SECONDS)
     except TimedOut as error:
         evidence = "; ".join(error.evidence)
         lab.say(f"the application does not recover without the lost nodes: {evidence}")

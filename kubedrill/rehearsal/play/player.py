@@ -12,8 +12,8 @@ as the drain of one node.
 
 `lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
 `lab.hold` sleeps while sampling goes on, and `lab.cluster.slow` is the factor by which slow nodes
-stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without blaming the
-application.
+stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without
+assigning_blame the application.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ from kubedrill.probes.read import ApiRead
 from kubedrill.providers.base import names
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import (
-    CLIENT_PATIENCE,
-    SLOW_PATIENCE,
+    CLIENT_TIMEOUT_SECONDS,
+    SLOW_TIMEOUT_SECONDS,
     Conditions,
     EventFailure,
     EventPart,
@@ -52,7 +52,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import pod_history, probe_log
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.events import Event
-from kubedrill.rehearsal.play.setbacks import Unplayable, Unsettled
+from kubedrill.rehearsal.play.setbacks import NotRecovered, Unplayable
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
 from kubedrill.results.probe_names import NAMES
@@ -71,10 +71,10 @@ _BASELINE_SECONDS = 2
 # breaks the requests that are already in flight.
 _LEAD_SECONDS = 1
 # Seconds after which a request of the probe pod has failed.
-_REQUEST_TIMEOUT = 1
+_REQUEST_TIMEOUT_SECONDS = 1
 # Seconds between probes of the API server. No event tests it, and each probe costs a TLS handshake.
-_API_INTERVAL = 1.0
-_OLD_PROBE = "the nodes of this cluster come from an older release of kubedrill"
+_API_INTERVAL_SECONDS = 1.0
+_OLD_PROBE_REASON = "the nodes of this cluster come from an older release of kubedrill"
 # The samples that do not come from the probe pod: of the user's own clients, and of ready pods.
 MoreSamples = Mapping[ProbeInfo, Sequence[Sample]]
 
@@ -101,14 +101,14 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         finally:
             # Stop sampling now, so that the removal of the application does not count as an outage.
             lab.monitor.stop()
-        if drill is None and application.rows.in_probe_pod:
+        if drill is None and application.rows.probe_pod_requests:
             # Let the requests in flight end: the probe pod logs a request only then.
-            lab.hold(_REQUEST_TIMEOUT)
+            lab.hold(_REQUEST_TIMEOUT_SECONDS)
         # End the sampling phase of the run, and collect its samples.
         lab.verify()
-        pods = tuple(application.list_lives())
+        pods = tuple(application.list_pod_histories())
         unwatched = tuple(application.history.list_unwatched(lab.now()))
-    for probe in application.rows.in_probe_pod.values():
+    for probe in application.rows.probe_pod_requests.values():
         lab.figures(probe.probe_name)  # raises if the probe has no samples
     # The result table shows which Services no fault has affected, so the run needs no such notes.
     lab.services.has_table = True
@@ -170,27 +170,27 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
     """Start sampling, and check that the application responds before any fault."""
     application = installed.application
     # The probe pod ends at once if it has nothing to send.
-    probe_node = lab.control_planes()[0].name if application.rows.in_probe_pod else None
+    probe_node = lab.control_planes()[0].name if application.rows.probe_pod_requests else None
     interval = duration(installed.plan.settings.interval)
     # Give the probe pod CPU and the Services' IPs, so that it sends on time.
-    adjustments.comfort_probes(lab, _list_lasting_services(installed))
-    with installed.start.responding():
+    adjustments.tune_probe_pod(lab, _list_lasting_services(installed))
+    with installed.start.explaining_failed_requests():
         lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
         _require_methods(lab, application)
-        application.await_normal("all Services respond")
+        application.await_healthy("all Services respond")
     problems = application.await_slow_requests()
-    if problems and probe_log.read_version(lab) < probe_log.WITH_MODES:
-        raise Inconclusive(f"--slow needs a new cluster: {_OLD_PROBE}")
+    if problems and probe_log.read_version(lab) < probe_log.FIRST_VERSION_WITH_MODES:
+        raise Inconclusive(f"--slow needs a new cluster: {_OLD_PROBE_REASON}")
     if problems:
-        allowed = f"a slow request may take {SLOW_PATIENCE:g} s"
+        allowed = f"a slow request may take {SLOW_TIMEOUT_SECONDS:g} s"
         raise Inconclusive(f"before any fault, {'; '.join(problems)} ({allowed})")
 
 
 def _require_methods(lab: Lab, application: Application) -> None:
     """Raise if a request has a method or a body, but the cluster's probe is too old for that."""
     has_methods = any(probe.method or probe.body for probe in application.rows.probes.values())
-    if has_methods and probe_log.read_version(lab) < probe_log.WITH_METHODS:
-        raise BrokenSource(f"a method or a body needs a new cluster: {_OLD_PROBE}")
+    if has_methods and probe_log.read_version(lab) < probe_log.FIRST_VERSION_WITH_METHODS:
+        raise BrokenSource(f"a method or a body needs a new cluster: {_OLD_PROBE_REASON}")
 
 
 def _list_lasting_services(installed: Installed) -> list[Object]:
@@ -198,7 +198,7 @@ def _list_lasting_services(installed: Installed) -> list[Object]:
 
     A Service that a release removes comes back with another address.
     """
-    services = installed.application.with_services().services
+    services = installed.application.inventory_with_services().services
     upgrade = installed.plan.upgrade
     if upgrade is None:
         return list(services)
@@ -216,7 +216,7 @@ def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dic
     # The time since which no event has run. The end of the baseline counts as calm.
     calm_since = lab.now() - _LEAD_SECONDS * lab.cluster.slow
     for number, event in enumerate(events, 1):
-        if plan.is_optional(event) and not _may_lose_webhooks(lab, installed, event):
+        if plan.is_optional(event) and not _should_play_webhook_failure(lab, installed, event):
             continue
         is_planned = event.kind.nature is EventCategory.PLANNED
         if is_planned and played and played[-1].kind.nature is not EventCategory.PLANNED:
@@ -246,17 +246,17 @@ def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dic
     return played, left_out
 
 
-def _may_lose_webhooks(lab: Lab, installed: Installed, event: Event) -> bool:
+def _should_play_webhook_failure(lab: Lab, installed: Installed, event: Event) -> bool:
     """Return whether to play the failure of webhooks, although the user has not asked for it.
 
     This cannot be decided from the manifests, because a webhook may be registered at run time.
     """
     _, webhook_pods = installed.application.find_webhooks()
     has_webhooks = bool(webhook_pods)
-    if has_webhooks and installed.is_on_named_cluster:
+    if has_webhooks and installed.is_on_existing_cluster:
         name = event.kind.name
         lab.note(f"{name} is left out: it may block your other pods; to play it: --event {name}")
-    return has_webhooks and not installed.is_on_named_cluster
+    return has_webhooks and not installed.is_on_existing_cluster
 
 
 def _play_parts(
@@ -276,7 +276,7 @@ def _play_parts(
             else:
                 # Check only at the first fault: an event without faults needs no kernel feature.
                 _require_kernel(lab, event)
-                _lead_in(lab, part, calm_since)
+                _add_lead_time(lab, part, calm_since)
             parts.append(part)
     except Unsupported as error:
         # The event may be skipped only if this was its first fault, and the kernel certainly lacks
@@ -286,14 +286,19 @@ def _play_parts(
     except Unmet as error:
         failure = error
     is_planned = event.kind.nature is EventCategory.PLANNED
-    if parts and is_planned and application.rows.of_kind(RowKind.CLIENT):
-        # Wait for the user's client to time out, in case the last pod has dropped its work.
-        lab.hold(CLIENT_PATIENCE)
-    if application.history.list_stopping():
-        application.await_history()
+    _await_late_effects(lab, application, may_drop_work=bool(parts) and is_planned)
     if parts:
         parts[-1].end = lab.now()
     return _summarize_event(event, parts, failure)
+
+
+def _await_late_effects(lab: Lab, application: Application, *, may_drop_work: bool) -> None:
+    """Wait for what shows only after an event: a client's timeout, and the end of deleted pods."""
+    if may_drop_work and application.rows.of_kind(RowKind.CLIENT):
+        # Wait for the user's client to time out, in case the last pod has dropped its work.
+        lab.hold(CLIENT_TIMEOUT_SECONDS)
+    if application.history.list_stopping():
+        application.await_history()
 
 
 def _summarize_event(
@@ -301,7 +306,7 @@ def _summarize_event(
 ) -> tuple[PlayedEvent, bool]:
     """Return the record of an event, and whether another one can follow."""
     played = PlayedEvent(event.kind, tuple(parts))
-    if isinstance(failure, Unsettled):
+    if isinstance(failure, NotRecovered):
         played = replace(
             played, setback=failure.setback, failing_rows=failure.rows, harms=failure.harms
         )
@@ -331,7 +336,7 @@ def _add_verify_result(played: PlayedEvent, problem: CheckProblem | None) -> Pla
     return replace(played, verify_problem=problem.text, verify_failure=problem.kind)
 
 
-def _lead_in(lab: Lab, part: EventPart, calm_since: float) -> None:
+def _add_lead_time(lab: Lab, part: EventPart, calm_since: float) -> None:
     """Move the start of an event to a moment before its first fault, waiting if necessary.
 
     The start is never before `calm_since`, the end of the previous event.
@@ -346,14 +351,23 @@ def _play_drill(
     lab: Lab, application: Application, drill: Scenario, settings: Settings
 ) -> PlayedEvent:
     """Run a drill while the application is measured, and record it as an event with one part."""
-    kind = EventKind.of_drill(drill.name)
+    kind = EventKind.for_drill(drill.name)
     _verify_before(lab, settings, kind, is_first=True)
     start = lab.now()
     lab.services.is_rehearsal = True
     drill.body(lab)
-    probes = {probe.probe_name for probe in application.rows.in_probe_pod.values()}
+    probes = {probe.probe_name for probe in application.rows.probe_pod_requests.values()}
     if probes and probes.isdisjoint(lab.monitor.samples()):
         raise Inconclusive(f"{drill.name} has no probe pod, or does not call lab.verify()")
+    part = _record_drill(lab, application, drill, probes, start)
+    application.await_ready()
+    return _add_verify_result(PlayedEvent(kind, (part,)), _verify_after(lab, settings, kind))
+
+
+def _record_drill(
+    lab: Lab, application: Application, drill: Scenario, probes: set[str], start: float
+) -> EventPart:
+    """Return the record of a drill that has just ended: its time span, rows and lost nodes."""
     rows = application.rows.all
     hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.lane)}
     # A drill of controllers disrupts the control plane, and so affects every row.
@@ -365,12 +379,13 @@ def _play_drill(
         sampled = lab.monitor.samples()[any_probe]
         part.start = sampled[0].start if sampled else start
         part.end = lab.figures(any_probe).until or part.end
-    part.lost_nodes = tuple(name for name in names(lab.cluster.nodes) if _is_target(lab, name))
-    application.await_ready()
-    return _add_verify_result(PlayedEvent(kind, (part,)), _verify_after(lab, settings, kind))
+    part.lost_nodes = tuple(
+        name for name in names(lab.cluster.nodes) if _was_fault_target(lab, name)
+    )
+    return part
 
 
-def _is_target(lab: Lab, node: str) -> bool:
+def _was_fault_target(lab: Lab, node: str) -> bool:
     """Return whether one of the run's faults was aimed at a node."""
     return any(node in span.target.replace(",", " ").split() for span in lab.spans)
 
@@ -407,9 +422,9 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
             down_times[row.service] += causes.list_times_without_pod(row.lane, history)
     can_keep_connections = True
     if any(row.kept_lane for row in rows):
-        can_keep_connections = probe_log.read_version(lab) >= probe_log.WITH_MODES
+        can_keep_connections = probe_log.read_version(lab) >= probe_log.FIRST_VERSION_WITH_MODES
     if not can_keep_connections:
-        lab.note(f"kept connections are not measured: {_OLD_PROBE}")
+        lab.note(f"kept connections are not measured: {_OLD_PROBE_REASON}")
     return Conditions(
         slowdown=lab.cluster.slow,
         cpu=lab.monitor.cores.notes(),
@@ -426,21 +441,22 @@ def as_drill(body: Callable[[Lab], None], drill: Scenario | None) -> Scenario:
     return replace(drill, body=body)
 
 
-def runner_parts(drill: Scenario | None, *, cluster_goes: bool) -> runner.Parts:
+def runner_parts(drill: Scenario | None, *, deletes_cluster: bool) -> runner.Parts:
     """Return the classes with which the runner builds a run: its Lab, monitor and clean-up.
 
     Args:
-        cluster_goes: whether the cluster is deleted after this run, so that no clean-up is needed.
+        deletes_cluster: whether the cluster is deleted after this run, so that no clean-up is
+            needed.
     """
     monitor = _ServiceMonitor if drill is None else Monitor
-    return runner.Parts(Lab, monitor, NoCleanUp if cluster_goes else Caretaker)
+    return runner.Parts(Lab, monitor, NoCleanUp if deletes_cluster else Caretaker)
 
 
 class _ServiceMonitor(Monitor):
     """Samples the user's Services and reads of the API. Other probes would only take CPU."""
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
-        interval = max(self._interval, _API_INTERVAL)
+        interval = max(self._interval, _API_INTERVAL_SECONDS)
         probe = ProbeInfo("api-read", NAMES["api-read"], interval, "read", "new")
         return [ApiRead(probe, api_access.endpoint())]
 

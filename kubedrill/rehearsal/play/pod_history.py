@@ -34,16 +34,16 @@ _LOST_REASONS = ("ContainerStatusUnknown", "Unknown")
 class PodHistory(PodWatch):
     """The watch of the application's pods."""
 
-    def list_lives(
+    def list_pod_histories(
         self,
         is_own: Callable[[Object], bool],
-        rows_of: Callable[[Object], Sequence[str]],
+        list_rows: Callable[[Object], Sequence[str]],
         now: float,
     ) -> list[PodLife]:
         """Return the history of each pod for which `is_own` is true.
 
         Args:
-            rows_of: returns the rows of the result table that measure a pod.
+            list_rows: returns the rows of the result table that measure a pod.
             now: the seconds since the start of the run. Open time spans end there.
         """
         own_pods = [record for record in self.list_seen() if is_own(record.pod)]
@@ -53,19 +53,19 @@ class PodHistory(PodWatch):
             life = PodLife(
                 name=named(record.pod),
                 node=spec.get("nodeName", ""),
-                rows=tuple(rows_of(record.pod)),
+                rows=tuple(list_rows(record.pod)),
                 ready=record.list_ready_times(now),
                 stopping=record.find_stopping_time(now),
                 is_gone=record.deleted is None or record.gone < math.inf,
-                sleeps={item["name"]: _read_sleep(item) for item in spec["containers"]},
+                sleeps={item["name"]: _read_pre_stop_seconds(item) for item in spec["containers"]},
                 grace=grace_period(spec),
-                ends=tuple(filter(None, map(_read_end, list(record.ends.values())))),
+                ends=tuple(filter(None, map(_read_failure, list(record.ends.values())))),
             )
             lives.append(life)
         return lives
 
 
-def _read_end(end: Termination) -> ContainerEnd | None:
+def _read_failure(end: Termination) -> ContainerEnd | None:
     """Return how a container failed; None if its end is no failure."""
     time = end.time
     container = end.container
@@ -81,7 +81,7 @@ def _read_end(end: Termination) -> ContainerEnd | None:
     return None
 
 
-def _read_sleep(container: Object) -> float:
+def _read_pre_stop_seconds(container: Object) -> float:
     """Return the seconds that a container's preStop hook sleeps; 0 if none are known."""
     hook = (container.get("lifecycle") or {}).get("preStop") or {}
     command = " ".join(hook.get("exec", {}).get("command", ()))

@@ -14,7 +14,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from kubedrill.errors import TimedOut
 from kubedrill.probes import in_pod, manifest
-from kubedrill.rehearsal.evidence import SLOW_PATIENCE
+from kubedrill.rehearsal.evidence import SLOW_TIMEOUT_SECONDS
 from kubedrill.results.run import Sample
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD
@@ -23,16 +23,18 @@ from kubedrill.system.wait import CheckResult
 # Lines for each probe that are read from the end of the log.
 _LINES_PER_PROBE = 40
 # The first version of the probe program that supports keep-alive connections and slow requests.
-WITH_MODES = 1
+FIRST_VERSION_WITH_MODES = 1
 # The first version that can send other HTTP methods than GET, and bodies.
-WITH_METHODS = 2
+FIRST_VERSION_WITH_METHODS = 2
 
 
 def _read_log_tail(lab: Lab) -> str:
     """Return the last lines of the probe pod's newest log file."""
     logs = f"{in_pod.LOGS}/{manifest.NAMESPACE}_{POD}[_-]*/probe/*.log"
     # `monitor.own` has the probes of the user's Services.
-    tail = f"tail -n {_LINES_PER_PROBE * len(lab.monitor.own)} $(ls -t {logs} | head -n 1)"
+    line_count = _LINES_PER_PROBE * len(lab.monitor.own)
+    newest_log = f"$(ls -t {logs} | head -n 1)"
+    tail = f"tail -n {line_count} {newest_log}"
     node = lab.monitor.pod_node or lab.control_planes()[0].name
     return lab.node(node).run(["sh", "-c", tail], show=False).stdout
 
@@ -70,5 +72,5 @@ def await_next(lab: Lab, probes: Collection[str]) -> dict[str, Sample]:
 
     # Allow for two timeouts: a request that hangs must end before the next one is sent.
     with contextlib.suppress(TimedOut):
-        lab.expect_quietly(lambda: read_newest(lab), all_ended, within=2 * SLOW_PATIENCE)
+        lab.expect_quietly(lambda: read_newest(lab), all_ended, within=2 * SLOW_TIMEOUT_SECONDS)
     return ended

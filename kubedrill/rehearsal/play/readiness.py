@@ -16,7 +16,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.system.wait import CheckResult
 
 
-def rolls(workload: Workload) -> bool:
+def replaces_all_pods(workload: Workload) -> bool:
     """Return whether a new pod template replaces all pods of a workload."""
     spec = workload.item["spec"]
     strategy = spec.get("updateStrategy", {})
@@ -46,12 +46,12 @@ def list_operated_pods(inventory: Inventory) -> list[Object]:
     operated = []
     for pod in inventory.strays:
         owners = pod["metadata"].get("ownerReferences") or ()
-        is_of_operator = any(
+        has_custom_owner = any(
             not schemas.is_built_in({"apiVersion": "v1", **owner}) for owner in owners
         )
         # Skip pods that run to completion, such as a backup. They never become ready.
         serves = pod["spec"].get("restartPolicy") not in ("Never", "OnFailure")
-        if is_of_operator and serves and not is_deleting(pod):
+        if has_custom_owner and serves and not is_deleting(pod):
             operated.append(pod)
     return operated
 
@@ -61,15 +61,15 @@ def _is_ready(workload: Workload) -> bool:
     status = workload.item.get("status", {})
     if status.get("observedGeneration", 0) < workload.item["metadata"].get("generation", 0):
         return False
-    wanted = _wanted_pods(workload)
+    wanted = _count_wanted_pods(workload)
     updated = "updatedNumberScheduled" if workload.kind == "DaemonSet" else "updatedReplicas"
-    if rolls(workload) and status.get(updated, 0) < wanted:
+    if replaces_all_pods(workload) and status.get(updated, 0) < wanted:
         return False
     living = [pod for pod in workload.pods if not is_deleting(pod)]
     return len(workload.ready()) == len(living) == wanted
 
 
-def _wanted_pods(workload: Workload) -> int:
+def _count_wanted_pods(workload: Workload) -> int:
     """Return how many pods a workload should have.
 
     An autoscaler raises the number to its minimum (`fewest`), unless the workload is scaled to
@@ -86,9 +86,9 @@ def _describe_waiting(workload: Workload) -> str:
             reasons.append(condition.get("message"))
     living = [pod for pod in workload.pods if not is_deleting(pod)]
     reasons += [objects.find_obstacle(pod).why for pod in living]
-    text = f"{workload}: {len(workload.ready())} of {_wanted_pods(workload)} pods ready"
+    text = f"{workload}: {len(workload.ready())} of {_count_wanted_pods(workload)} pods ready"
     # Enough pods are ready, so they must be old ones, and a rollout is under way.
-    if len(workload.ready()) >= _wanted_pods(workload):
+    if len(workload.ready()) >= _count_wanted_pods(workload):
         unready = [pod["metadata"]["name"] for pod in living if not objects.is_ready(pod)]
         text = f"{workload}: its pods are being replaced"
         if unready:

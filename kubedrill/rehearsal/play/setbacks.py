@@ -1,13 +1,7 @@
 """The errors that end an event of a rehearsal early.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
-line of the result table: a Service, route or workload that is measured.
-
-`Unsettled` means that the application did not recover from an event. Its `setback` is the kind of
-failure, and its `harms` name the affected objects, as in 'Secret a/b: key changed'. Its base class
-`Unmet` is the error for any expectation that is not met. `Unplayable` means that the event cannot
-run in this cluster; if it `may_be_left_out`, the rehearsal can still pass.
+The `rehearse` command disrupts the user's application with events such as a rollout, a drain or a
+node failure, and measures the downtime.
 """
 
 from __future__ import annotations
@@ -18,12 +12,15 @@ from kubedrill.judge.verdict import Unmet
 from kubedrill.rehearsal.evidence import EventFailure
 
 
-class Unsettled(Unmet):
-    """The application did not get back to normal. The judge decides who is to blame.
+class NotRecovered(Unmet):
+    """The application did not recover from an event. The verdict decides later who is to blame.
+
+    The base class `Unmet` is the error for any expectation that is not met.
 
     Args:
-        rows: those whose requests went on failing.
-        harms: as in `PlayedEvent`.
+        setback: the kind of failure.
+        rows: the measured Services and routes whose requests went on failing.
+        harms: each affected object with what happened to it, as in 'Secret a/b: key changed'.
     """
 
     def __init__(
@@ -36,10 +33,11 @@ class Unsettled(Unmet):
 
 
 class Unplayable(Exception):
-    """The cluster is not fit for an event. None of its faults is in place.
+    """The event cannot run in this cluster. None of its faults is in place.
 
     Args:
-        may_be_left_out: False if one of its faults has been played, or if the reason may pass.
+        may_be_left_out: whether the rehearsal can still pass without the event. False if one of
+            its faults was already injected, or if the obstacle may be temporary.
     """
 
     def __init__(self, reason: str, *, may_be_left_out: bool = True) -> None:

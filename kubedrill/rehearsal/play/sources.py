@@ -26,8 +26,8 @@ from kubedrill.rehearsal.evidence import TableRow
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.lab import Lab
 
-# Seconds between two looks at a workload. A kubelet checks readiness once a second at most.
-_INTERVAL = 0.5
+# Seconds between two checks of a workload. A kubelet checks readiness once a second at most.
+_INTERVAL_SECONDS = 0.5
 
 
 class BrokenSource(Inconclusive):
@@ -48,7 +48,7 @@ class SampleSource(Protocol):
         ...
 
 
-class _HasReadyPod(Probe):
+class _ReadyPodProbe(Probe):
     """Reads from the API whether a workload has a ready pod."""
 
     def __init__(self, probe: ProbeInfo, api: Kube, workload: Workload) -> None:
@@ -67,7 +67,7 @@ class _HasReadyPod(Probe):
         return "failed", "no pod is ready"
 
 
-class _ReadyPods:
+class _ReadyPodSource:
     """The SampleSource of a workload without a Service."""
 
     def __init__(self, sampler: Sampler) -> None:
@@ -91,7 +91,7 @@ class _ReadyPods:
 def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
     """Poll whether a workload has a ready pod, in the background during a `with` block."""
     # On slow nodes, `slow` and `limit` stretch the interval and the timeout.
-    interval = _INTERVAL * lab.cluster.slow
+    interval = _INTERVAL_SECONDS * lab.cluster.slow
     description = ProbeInfo(
         row.lane,  # the name under which the row's samples are stored
         f"{row.name}: a pod is ready",
@@ -99,10 +99,10 @@ def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[Sa
         "service",
         "new",
     )
-    probe = _HasReadyPod(description, lab.api, workload)
+    probe = _ReadyPodProbe(description, lab.api, workload)
     sampler = Sampler(probe, RunPace(lab.now), timeout=lab.cluster.limit(2))
     sampler.start()
     try:
-        yield _ReadyPods(sampler)
+        yield _ReadyPodSource(sampler)
     finally:
         sampler.stop()

@@ -61,7 +61,7 @@ def verify(lab: Lab, settings: Settings, event: str, when: str) -> CheckProblem:
     """
     variables = {"KUBEDRILL_EVENT": event, "KUBEDRILL_WHEN": when}
     timeout = duration(settings.timeout)
-    problem = _run(lab, settings, settings.verify, variables, settings.directory, timeout)
+    problem = _run_script(lab, settings, settings.verify, variables, settings.directory, timeout)
     text = f"--verify {problem.text}" if problem.text else ""
     lab.say(f"{when} {event}, {text or '--verify passes'}")
     return CheckProblem(text, problem.kind)
@@ -77,10 +77,11 @@ def list_reactions(lab: Lab, settings: Settings) -> list[Reaction]:
     def run(command: str, word: str) -> str:
         variables = {"KUBEDRILL_WORD": word}
         timeout = lab.cluster.limit(_REACTION_SECONDS)
-        return _run(lab, settings, command, variables, settings.file_directory, timeout).text
+        return _run_script(lab, settings, command, variables, settings.file_directory, timeout).text
 
     def change(reaction: UserReaction, word: str) -> None:
-        if problem := run(reaction.change, word):
+        problem = run(reaction.change, word)
+        if problem:
             raise KubedrillError(f"it {problem}")
 
     def check(reaction: UserReaction, word: str) -> CheckResult:
@@ -93,7 +94,7 @@ def list_reactions(lab: Lab, settings: Settings) -> list[Reaction]:
     ]
 
 
-def _run(
+def _run_script(
     lab: Lab,
     settings: Settings,
     script: str,
@@ -108,18 +109,8 @@ def _run(
     with cache.workplace(paths.cache()) as workplace:
         kubeconfig = workplace / "kubeconfig"
         kubeconfig.write_text(lab.cluster.admin_conf())
-        environment = {"KUBECONFIG": str(kubeconfig), "KUBEDRILL_NAME": lab.cluster.spec.name}
-        # Ignore the user's kuberc file, which could give kubectl a --server or a --namespace.
-        environment["KUBERC"] = "off"
-        environment |= variables
-        if not shutil.which("kubectl"):
-            own_kubectl = str(Path(kubectl.program()).parent)
-            environment["PATH"] = os.pathsep.join([os.environ.get("PATH", ""), own_kubectl])
-        command = ["env"]
-        for name in os.environ:
-            if name.startswith(_OVERRIDING_PREFIXES):
-                command += ["-u", name]
-        command += ["sh", "-c", script]
+        environment = _build_environment(lab, kubeconfig, variables)
+        command = _build_command(script)
         try:
             result = shell.run(
                 command,
@@ -139,3 +130,25 @@ def _run(
     if last_lines:
         problem += f": {one_line(last_lines, list_secrets(settings))}"
     return CheckProblem(problem, f"status {result.status}")
+
+
+def _build_environment(lab: Lab, kubeconfig: Path, variables: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that point a script to the cluster, and to a kubectl if it lacks one."""
+    environment = {"KUBECONFIG": str(kubeconfig), "KUBEDRILL_NAME": lab.cluster.spec.name}
+    # Ignore the user's kuberc file, which could give kubectl a --server or a --namespace.
+    environment["KUBERC"] = "off"
+    environment |= variables
+    if not shutil.which("kubectl"):
+        own_kubectl = str(Path(kubectl.program()).parent)
+        environment["PATH"] = os.pathsep.join([os.environ.get("PATH", ""), own_kubectl])
+    return environment
+
+
+def _build_command(script: str) -> list[str]:
+    """Return the command that runs a script without the variables that override a kubeconfig."""
+    command = ["env"]
+    for name in os.environ:
+        if name.startswith(_OVERRIDING_PREFIXES):
+            command += ["-u", name]
+    command += ["sh", "-c", script]
+    return command

@@ -6,7 +6,7 @@ forever: a deadlock. In that case the webhook configurations are deleted, to lea
 usable.
 
 `lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
-`Unsettled` reports that the application did not recover.
+`NotRecovered` reports that the application did not recover.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import EventFailure
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.rehearsal.play.setbacks import Unsettled
+from kubedrill.rehearsal.play.setbacks import NotRecovered
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
@@ -34,19 +34,17 @@ from kubedrill.system.wait import CheckResult
 # event is undone, the undo deletes the webhook configurations.
 _DOWN_MARKER = "/var/lib/kubedrill-webhooks-down"
 # The API's words for a webhook that does not respond, and for one that refuses a request.
-_UNREACHABLE = "failed calling webhook"
-_DENIED = "denied the request"
-_NEW_POD = "after-the-webhooks"
+_UNREACHABLE_MESSAGE = "failed calling webhook"
+_DENIED_MESSAGE = "denied the request"
+_NEW_POD_NAME = "after-the-webhooks"
 
 
-def lose(lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence[Object]) -> None:
-    """Remove the webhooks' pods, and wait until the application is healthy, or raise Unsettled."""
+def remove_webhook_pods(
+    lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence[Object]
+) -> None:
+    """Remove the webhooks' pods, and wait for the application to recover, or raise NotRecovered."""
     node = lab.control_planes()[0]
-    # This undo always works: the API server never calls a webhook about webhook configurations.
-    configurations = [webhook.configuration for webhook in webhooks]
-    names = {f"{item['kind']}/{item['metadata']['name']}" for item in configurations}
-    delete = shlex.join(["kubectl", "delete", "--ignore-not-found", "--", *sorted(names)])
-    undo = f"if [ -e {_DOWN_MARKER} ]; then {delete}; rm {_DOWN_MARKER}; fi"
+    undo = _build_undo_script(webhooks)
     # Freeze the pods before deleting them. A pod that is shutting down gracefully would still admit
     # its own replacement.
     freezes = [FreezePod(pod["spec"]["nodeName"], *_namespace_and_name(pod)) for pod in pods]
@@ -56,12 +54,21 @@ def lose(lab: Lab, app: Application, webhooks: Sequence[Webhook], pods: Sequence
             with lab.fault(*freezes, role="serves a webhook"):
                 _delete_pods(lab, pods)
                 app.await_replacements(pods)
-            _start_a_pod(lab, app)
-        except Unsettled as error:
+            _start_test_pod(lab, app)
+        except NotRecovered as error:
             lab.note("the application's webhooks are deleted, so that they block nothing more")
             raise _blame_webhooks(error, webhooks) from None
         node.run(["rm", _DOWN_MARKER])
-    app.await_normal("all Services respond")
+    app.await_healthy("all Services respond")
+
+
+def _build_undo_script(webhooks: Sequence[Webhook]) -> str:
+    """Return a script that deletes the webhook configurations if `_DOWN_MARKER` still exists."""
+    # This undo always works: the API server never calls a webhook about webhook configurations.
+    configurations = [webhook.configuration for webhook in webhooks]
+    names = {f"{item['kind']}/{item['metadata']['name']}" for item in configurations}
+    delete = shlex.join(["kubectl", "delete", "--ignore-not-found", "--", *sorted(names)])
+    return f"if [ -e {_DOWN_MARKER} ]; then {delete}; rm {_DOWN_MARKER}; fi"
 
 
 def _namespace_and_name(pod: Object) -> tuple[str, str]:
@@ -74,13 +81,13 @@ def _delete_pods(lab: Lab, pods: Sequence[Object]) -> None:
         try:
             lab.kubectl("delete", "pod", *flags, "--", name)
         except CommandFailed as error:
-            if _UNREACHABLE not in error.output:
+            if _UNREACHABLE_MESSAGE not in error.output:
                 raise
-            text = f"the dead pod {namespace}/{name} cannot be deleted: {_UNREACHABLE}"
-            raise Unsettled(text, EventFailure.NOT_READY) from error
+            text = f"the dead pod {namespace}/{name} cannot be deleted: {_UNREACHABLE_MESSAGE}"
+            raise NotRecovered(text, EventFailure.NOT_READY) from error
 
 
-def _blame_webhooks(error: Unsettled, webhooks: Sequence[Webhook]) -> Unsettled:
+def _blame_webhooks(error: NotRecovered, webhooks: Sequence[Webhook]) -> NotRecovered:
     """Return the error with any deadlocks in the webhook configurations added as its cause.
 
     A proven deadlock becomes DEADLOCK, which fails the run even if the host was overloaded.
@@ -95,17 +102,17 @@ def _blame_webhooks(error: Unsettled, webhooks: Sequence[Webhook]) -> Unsettled:
     # The API's message proves a deadlock, but only a Deployment reports that message. For other
     # kinds, rely on a configuration that certainly intercepts the webhook's own pods.
     is_proven = any(
-        _UNREACHABLE in str(error) or (deadlock.is_of_own_pods and not deadlock.unknown)
+        _UNREACHABLE_MESSAGE in str(error) or (deadlock.is_of_own_pods and not deadlock.unknown)
         for deadlock in deadlocks
     )
     setback = EventFailure.DEADLOCK if is_proven else error.setback
-    return Unsettled("; ".join([str(error), *causes]), setback, (), error.harms)
+    return NotRecovered("; ".join([str(error), *causes]), setback, (), error.harms)
 
 
-def _start_a_pod(lab: Lab, app: Application) -> None:
+def _start_test_pod(lab: Lab, app: Application) -> None:
     """Start a pod outside the application, which the webhooks may have to admit."""
     # The pod runs the sample application `hello`. The scheduler picks its node.
-    pod = adjustments.outside_events(_NEW_POD, "", {"name": "hello", "image": HELLO})
+    pod = adjustments.build_helper_pod(_NEW_POD_NAME, "", {"name": "hello", "image": HELLO})
     create = partial(lab.kubectl, "create", "--filename=-", stdin=adjustments.as_yaml([pod]))
     obstacle = objects.Obstacle()
 
@@ -113,19 +120,19 @@ def _start_a_pod(lab: Lab, app: Application) -> None:
         """Return whether the pod is ready, or create it if it is missing. A denial passes, too."""
         nonlocal obstacle
         path = f"/api/v1/namespaces/{namespaces.PROBES}/pods"
-        for new_pod in lab.api.items(path, fieldSelector=f"metadata.name={_NEW_POD}"):
+        for new_pod in lab.api.items(path, fieldSelector=f"metadata.name={_NEW_POD_NAME}"):
             obstacle = objects.find_obstacle(new_pod)
             return objects.is_ready(new_pod), obstacle.why or "it is starting"
         refusal = create(check=False).stderr.strip()
-        if _DENIED in refusal:
+        if _DENIED_MESSAGE in refusal:
             lab.note("no new pod was started: a webhook responds again, and denies kubedrill's")
-        return _DENIED in refusal, refusal or "it is created"
+        return _DENIED_MESSAGE in refusal, refusal or "it is created"
 
     try:
         lab.expect("a new pod starts", read_state, lambda state: state, within=app.timeout)
     except (Inconclusive, Unmet) as error:
         setback = EventFailure.NO_ROOM if obstacle.lacks else EventFailure.NOT_READY
-        raise Unsettled(str(error), setback) from error
+        raise NotRecovered(str(error), setback) from error
     finally:
         flags = (f"--namespace={namespaces.PROBES}", "--wait=false")
-        lab.kubectl("delete", "pod", _NEW_POD, *flags, check=False)
+        lab.kubectl("delete", "pod", _NEW_POD_NAME, *flags, check=False)

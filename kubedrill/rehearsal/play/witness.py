@@ -25,7 +25,7 @@ _MAX_LOG_READS = 3
 _MAX_PODS = 3
 
 
-class Witness:
+class LogErrorCollector:
     """Copies errors from the logs of failing rows into `EventPart.evidence`.
 
     That must happen during the release: afterwards, the old pods are gone with their logs.
@@ -40,7 +40,7 @@ class Witness:
         self._new_jobs: dict[str, None] = {}
         self._log_reads: Counter[str] = Counter()
 
-    def look(self, items: Sequence[Object] = ()) -> list[str]:
+    def collect_errors(self, items: Sequence[Object] = ()) -> list[str]:
         """Save an error from the logs of each failing row, and return the rows that fail now.
 
         Args:

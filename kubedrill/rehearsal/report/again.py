@@ -45,7 +45,7 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
     # Drop the requirements (checks) of the table's cells, which `verdict.judge` makes again. Keep
     # those of a failure scenario that `--event` added, and recalculate them.
     drill_requirements = tuple(
-        requirement for requirement in saved.requirements if not table.is_of_a_cell(requirement)
+        requirement for requirement in saved.requirements if not table.belongs_to_cell(requirement)
     )
     run = rejudge.recalculate(replace(saved, requirements=drill_requirements), samples, directory)
     run = verdict.judge(run, samples, evidence)

@@ -2,8 +2,8 @@
 
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
 with events such as a rollout, a drain or a node failure, and measures the downtime. It may consist
-of several runs, each with its own directory. `keep` saves one run, `join` links the later runs to
-the first, and `finish` completes the report.
+of several runs, each with its own directory. `save_run` saves one run, `link_later_runs` links the
+later runs to the first, and `finish_report` completes the report.
 
 The "fixes" are patches for the `checkup` findings, written as a kustomize component. With
 `--with-fixes`, the events are run a second time on the patched manifests. "Adaptations" are the
@@ -36,10 +36,10 @@ from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console
 
 # Subdirectories of a report: the kustomize component, and the report of the run with the fixes.
-FIXES = "fixes"
-_WITH_FIXES = "with-fixes"
+FIXES_DIRECTORY = "fixes"
+_WITH_FIXES_DIRECTORY = "with-fixes"
 # The files that are copied to `--out`. Logs and commands are not, since CI may publish the copy.
-_PUBLISHED = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.html")
+_PUBLISHED_PATTERNS = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.html")
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ class RehearsalResult:
 
 
 @contextlib.contextmanager
-def reserve(out: Path | None) -> Iterator[None]:
+def reserve_out_directory(out: Path | None) -> Iterator[None]:
     """Create and lock the directory of `--out` before the rehearsal, so that errors show early."""
     if out is None:
         yield
@@ -71,7 +71,11 @@ def reserve(out: Path | None) -> Iterator[None]:
         try:
             if out.exists() or not dry_run.is_on():
                 out.mkdir(parents=True, exist_ok=True)
-            existing = [name for name in (*_PUBLISHED, FIXES, _WITH_FIXES) if any(out.glob(name))]
+            existing = [
+                name
+                for name in (*_PUBLISHED_PATTERNS, FIXES_DIRECTORY, _WITH_FIXES_DIRECTORY)
+                if any(out.glob(name))
+            ]
         except OSError as error:
             raise KubedrillError(f"--out: {out} cannot be created: {error.strerror}") from error
         if existing:
@@ -80,7 +84,7 @@ def reserve(out: Path | None) -> Iterator[None]:
         yield
 
 
-def keep(
+def save_run(
     measured: runner.Measured, run: Run, evidence: Evidence, console: Console
 ) -> RehearsalResult:
     """Save a judged run, with the cluster's logs if it has not passed.
@@ -88,7 +92,7 @@ def keep(
     The checks of the table's cells are also printed, and appended to the run's event log.
     """
     steps = list(run.steps)
-    for requirement in filter(table.is_of_a_cell, run.requirements):
+    for requirement in filter(table.belongs_to_cell, run.requirements):
         text, kind = narrator.describe(requirement)
         steps.append(Step(run.duration, "verify", text, kind))
         console.say(narrator.labelled(requirement))
@@ -98,7 +102,7 @@ def keep(
     return RehearsalResult(run, measured.samples, evidence, measured.directory)
 
 
-def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
+def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
     """Put the pages of later runs beside that of the first run, and name them in its notes."""
     remarks = []
     for result in later:
@@ -116,7 +120,7 @@ def join(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalR
     return write(joined) if later else joined
 
 
-def finish(
+def finish_report(
     plan: RehearsalPlan, result: RehearsalResult, fixed: RehearsalResult | None, out: Path | None
 ) -> RehearsalResult:
     """Add the fixes and their table to a report, and copy it to `out`.
@@ -127,6 +131,24 @@ def finish(
     run = _fold_adaptations(result.run, result.adaptations)
     # Record the command that repeats this run.
     run = repeat_command.stamp(run, result.directory)
+    manifests = plan.manifests
+    run = _add_fix_results(run, plan, fixed)
+    if manifests.has_fixes and run.cells:
+        files = component.files(manifests.findings, manifests.inventory)
+        component.write(result.directory / FIXES_DIRECTORY, files)
+    result = write(replace(result, run=run))
+    # Update the page that lists all runs.
+    report.index(runner.runs())
+    if out is None:
+        return result
+    _publish(result.directory, out)
+    if fixed is not None:
+        _publish(fixed.directory, out / _WITH_FIXES_DIRECTORY)
+    return replace(result, directory=out, original=result.directory)
+
+
+def _add_fix_results(run: Run, plan: RehearsalPlan, fixed: RehearsalResult | None) -> Run:
+    """Write the report of the run with the fixes. Return `run` with those cells, and notes."""
     manifests = plan.manifests
     if fixed is not None:
         write(fixed)
@@ -139,18 +161,7 @@ def finish(
     if plan.settings.with_fixes:
         # Say which patches were withheld as unsafe.
         run = notes.add_notes(run, describe_held_back(manifests.findings))
-    if manifests.has_fixes and run.cells:
-        files = component.files(manifests.findings, manifests.inventory)
-        component.write(result.directory / FIXES, files)
-    result = write(replace(result, run=run))
-    # Update the page that lists all runs.
-    report.index(runner.runs())
-    if out is None:
-        return result
-    _publish(result.directory, out)
-    if fixed is not None:
-        _publish(fixed.directory, out / _WITH_FIXES)
-    return replace(result, directory=out, original=result.directory)
+    return run
 
 
 def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
@@ -179,8 +190,8 @@ def write(result: RehearsalResult) -> RehearsalResult:
 
 def _publish(source: Path, target: Path) -> None:
     target.mkdir(exist_ok=True)
-    for pattern in _PUBLISHED:
+    for pattern in _PUBLISHED_PATTERNS:
         for file in source.glob(pattern):
             shutil.copyfile(file, target / file.name)
-    if (source / FIXES).exists():
-        shutil.copytree(source / FIXES, target / FIXES, dirs_exist_ok=True)
+    if (source / FIXES_DIRECTORY).exists():
+        shutil.copytree(source / FIXES_DIRECTORY, target / FIXES_DIRECTORY, dirs_exist_ok=True)

@@ -32,8 +32,8 @@ def show(run: Run, directory: Path, console: Console, out: Path | None = None) -
         console.line()
     summary_screen.show_tables(summary, console)
     published = out or directory
-    if (published / result_files.FIXES).exists():
-        console.line(f"fixes, as a kustomize component: {published / result_files.FIXES}")
+    if (published / result_files.FIXES_DIRECTORY).exists():
+        console.line(f"fixes, as a kustomize component: {published / result_files.FIXES_DIRECTORY}")
     summary_screen.show_verdict(summary, published / "index.html", console)
 
 
