@@ -22,11 +22,12 @@ from kubedrill.kube.objects import Object
 
 def why_no_room(workload: Workload, inventory: Inventory) -> str:
     """Return why an additional pod of a workload might never start; '' if it fits."""
-    return (
-        placement.why_own_node(workload)
-        or _find_full_quota(workload, inventory)
-        or _find_full_nodes(workload, inventory)
-    )
+    reason = placement.explain_need_for_own_node(workload)
+    if not reason:
+        reason = _find_full_quota(workload, inventory)
+    if not reason:
+        reason = _find_full_nodes(workload, inventory)
+    return reason
 
 
 def _find_full_quota(workload: Workload, inventory: Inventory) -> str:
@@ -43,17 +44,18 @@ def _list_tight_quotas(inventory: Inventory) -> dict[str, list[tuple[str, str]]]
     for quota in inventory.quotas:
         _, namespace, name = key_of(quota)
         for resource in quota["spec"].get("hard", ()):
-            if _is_tight(quota, resource, inventory):
+            if _is_nearly_used_up(quota, resource, inventory):
                 tight.setdefault(namespace, []).append((name, resource))
     return tight
 
 
-def _is_tight(quota: Object, resource: str, inventory: Inventory) -> bool:
+def _is_nearly_used_up(quota: Object, resource: str, inventory: Inventory) -> bool:
     """Return whether `checkup`'s patches together could exceed a quota for a resource.
 
     They add up to two pods to each workload with a Service: a second replica, and a surge pod.
     """
-    needed = parse_quantity(quota.get("status", {}).get("used", {}).get(resource))
+    used = quota.get("status", {}).get("used", {})
+    needed = parse_quantity(used.get(resource))
     for workload in inventory.workload_index.select(quota["metadata"]["namespace"], {}):
         # Manifests have no status that counts the current usage, so add the workloads' own pods.
         if inventory.of_files:
@@ -75,19 +77,19 @@ def _demand_per_pod(workload: Workload, resource: str) -> float:
 
 def _find_full_nodes(workload: Workload, inventory: Inventory) -> str:
     """Return which resource the nodes lack for the additional pods; '' if they have room."""
-    nodes = _find_candidates(workload, inventory)
+    nodes = _list_usable_nodes(workload, inventory)
     if not nodes:
         return ""
     # A rolling update needs one surge pod. A workload with a single pod also gets a second replica.
     needed = 2 if workload.fewest == 1 else 1
     for resource, amount in _sum_resources(workload.template, "requests").items():
-        slots = sum(_count_free(node, resource, inventory) // amount for node in nodes)
+        slots = sum(_find_free_amount(node, resource, inventory) // amount for node in nodes)
         if slots < needed:
             return f"the nodes have too little {resource} left for further pods of it"
     return ""
 
 
-def _find_candidates(workload: Workload, inventory: Inventory) -> list[Object]:
+def _list_usable_nodes(workload: Workload, inventory: Inventory) -> list[Object]:
     """Return the nodes of known size on which a workload may run."""
     in_use = {pod["spec"].get("nodeName") for pod in workload.pods}
     nodes = []
@@ -98,7 +100,7 @@ def _find_candidates(workload: Workload, inventory: Inventory) -> list[Object]:
     return nodes
 
 
-def _count_free(node: Object, resource: str, inventory: Inventory) -> float:
+def _find_free_amount(node: Object, resource: str, inventory: Inventory) -> float:
     """Return how much of a resource a node has left. Only the pods in the inventory count."""
     free = parse_quantity(node["status"]["allocatable"].get(resource))
     for pod in inventory.on_node(node["metadata"]["name"]):

@@ -40,13 +40,13 @@ _KNOWN_VALUES: dict[str, dict[_Path, str]] = {
         ("lifecycleHooks",): ".preStop.sleep.seconds=5",
     },
 }
-_SPREAD = "topologySpreadConstraints"
+_SPREAD_KEY = "topologySpreadConstraints"
 _RELEASE_LABELS = ("app.kubernetes.io/instance", "release")
 # The first of the distinctive replica counts (100, 101, ...) that `_find_replica_paths` sets. No
 # chart has so many replicas by default.
 _FIRST_MARKER = 100
 # The number of guesses is limited because each one runs Helm.
-_MAX_TRIES = 30
+_MAX_GUESSES = 30
 # These rules apply once a workload has two pods. Fixing `one-replica` may trigger them.
 _RULES_FOR_TWO_PODS = ("no-budget", "one-node", "one-zone", "abrupt-end")
 
@@ -58,12 +58,12 @@ class ValueFixes:
     Args:
         settings: the arguments for `--set`.
         findings: the findings that these settings remove.
-        left: new findings that appear with a second replica, and that no value removes.
+        added_findings: new findings that appear with a second replica, and that no value removes.
     """
 
     settings: Sequence[str] = ()
     findings: Sequence[Finding] = ()
-    left: Sequence[Finding] = ()
+    added_findings: Sequence[Finding] = ()
 
     def describe(self) -> list[str]:
         """Return the lines of advice; none without a value."""
@@ -76,10 +76,12 @@ class ValueFixes:
         is_conditional = any(finding.held_back for finding in self.findings)
         condition = ", on the conditions above" if is_conditional else ""
         lines = [f"these values of the chart fix {fixed}{condition}: {flags}"]
-        new_findings = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.left)
-        return (
-            [*lines, f"they add {new_findings}; check again with them"] if new_findings else lines
+        new_findings = ", ".join(
+            f"{finding.rule} of {finding.workload}" for finding in self.added_findings
         )
+        if new_findings:
+            lines.append(f"they add {new_findings}; check again with them")
+        return lines
 
 
 def can_fix(finding: Finding) -> bool:
@@ -108,37 +110,38 @@ def find(
     leaves = dict(_list_leaves(values, ()))
     replica_paths = _find_replica_paths(leaves, render)
 
-    def list_tries(findings: Sequence[Finding]) -> list[tuple[Finding, str]]:
+    def list_guesses(findings: Sequence[Finding]) -> list[tuple[Finding, str]]:
         pairs = []
         for finding in findings:
-            pairs += [
-                (finding, candidate) for candidate in _propose(finding, leaves, replica_paths)
-            ]
+            for candidate in _propose_settings(finding, leaves, replica_paths):
+                pairs.append((finding, candidate))
         return pairs
 
     original = _index_findings(present)
     current = original
     settings: list[str] = []
-    tries = list_tries(wanted)
-    for _ in range(_MAX_TRIES):
+    guesses = list_guesses(wanted)
+    for _ in range(_MAX_GUESSES):
         # Drop the guesses for findings that are already fixed.
-        tries = [(item, candidate) for item, candidate in tries if _identify(item) in current]
-        if not tries:
+        guesses = [
+            (item, candidate) for item, candidate in guesses if _key_finding(item) in current
+        ]
+        if not guesses:
             break
-        finding, candidate = tries.pop(0)
+        finding, candidate = guesses.pop(0)
         try:
             with_candidate = _index_findings(rules.findings_of(render([*settings, candidate])))
         except InvalidSpec:  # the chart refuses the value
             continue
         new_findings = [with_candidate[key] for key in with_candidate if key not in current]
         is_harmless = all(_comes_with_second_pod(new, finding) for new in new_findings)
-        if is_harmless and _identify(finding) not in with_candidate:
+        if is_harmless and _key_finding(finding) not in with_candidate:
             settings.append(candidate)
             current = with_candidate
-            tries = list_tries(new_findings) + tries
-    fixed = [finding for finding in wanted if _identify(finding) not in current]
-    left = [current[key] for key in current if key not in original]
-    return ValueFixes(settings, fixed, left)
+            guesses = list_guesses(new_findings) + guesses
+    fixed = [finding for finding in wanted if _key_finding(finding) not in current]
+    added_findings = [current[key] for key in current if key not in original]
+    return ValueFixes(settings, fixed, added_findings)
 
 
 def _comes_with_second_pod(new: Finding, fixed: Finding) -> bool:
@@ -147,12 +150,12 @@ def _comes_with_second_pod(new: Finding, fixed: Finding) -> bool:
     return adds_pod and new.rule in _RULES_FOR_TWO_PODS and new.workload == fixed.workload
 
 
-def _identify(finding: Finding) -> tuple[str, str]:
+def _key_finding(finding: Finding) -> tuple[str, str]:
     return finding.rule, finding.workload
 
 
 def _index_findings(findings: Sequence[Finding]) -> dict[tuple[str, str], Finding]:
-    return {_identify(finding): finding for finding in findings if not finding.accepted}
+    return {_key_finding(finding): finding for finding in findings if not finding.accepted}
 
 
 def _list_leaves(value: object, path: _Path) -> Iterator[tuple[_Path, object]]:
@@ -186,7 +189,7 @@ def _find_replica_paths(
     }
 
 
-def _propose(
+def _propose_settings(
     finding: Finding, leaves: Mapping[_Path, object], replica_paths: Mapping[str, _Path]
 ) -> Iterator[str]:
     """Yield the settings that might fix a finding, the most promising first."""
@@ -202,12 +205,12 @@ def _propose(
     is_autoscaled = replica_path[-1:] == ("minReplicas",)
     section = replica_path[:-2] if is_autoscaled else replica_path[:-1]
     # Always try topologySpreadConstraints: values.yaml may mention it only in a comment.
-    candidates = {(*section, _SPREAD): None, **leaves}
+    candidates = {(*section, _SPREAD_KEY): None, **leaves}
     unset_paths = [path for path, value in candidates.items() if not value]
 
     def priority(path: _Path) -> tuple[bool, int, bool]:
         """Sort the values in values.yaml first, then deeper paths, and a spread last."""
-        return path not in leaves, -len(path), _SPREAD in path
+        return path not in leaves, -len(path), _SPREAD_KEY in path
 
     for path in sorted(unset_paths, key=priority):
         name = tuple(key for key in path if key not in section)
@@ -216,7 +219,7 @@ def _propose(
             yield f"{_join_path(path)}{suffix}"
         if suffix == "=true":  # the chart's PodDisruptionBudget may also need a limit
             yield f"{_join_path(path)}=true,{_join_path(path[:-1])}.maxUnavailable=1"
-        if finding.rule == "one-node" and name == (_SPREAD,):
+        if finding.rule == "one-node" and name == (_SPREAD_KEY,):
             yield ",".join(_flatten(_join_path(path), [_build_spread(finding)]))
 
 
@@ -227,12 +230,12 @@ def _build_spread(finding: Finding) -> dict[str, object]:
     name than the one that was rendered.
     """
     labels = finding.subject["spec"].get("selector", {}).get("matchLabels", {})
-    lasting = {key: value for key, value in labels.items() if key not in _RELEASE_LABELS}
+    stable_labels = {key: value for key, value in labels.items() if key not in _RELEASE_LABELS}
     return {
         "maxSkew": 1,
-        "topologyKey": placement.HOST,
+        "topologyKey": placement.HOST_LABEL,
         "whenUnsatisfiable": "ScheduleAnyway",
-        "labelSelector": {"matchLabels": lasting},
+        "labelSelector": {"matchLabels": stable_labels},
     }
 
 
@@ -250,4 +253,5 @@ def _flatten(name: str, value: object) -> Iterator[str]:
 
 def _join_path(path: _Path) -> str:
     """Return a path in the syntax of `--set`, with special characters in its keys escaped."""
+    # Put a backslash before each of these characters: . , = [ \ (itself).
     return ".".join(re.sub(r"[.,=\[\\]", r"\\\g<0>", key) for key in path)

@@ -28,7 +28,7 @@ from kubedrill.checkup.findings import (
     Disruption,
     Finding,
     Severity,
-    listed_rules,
+    list_annotated_rules,
 )
 from kubedrill.checkup.fixes import owners
 from kubedrill.kube.objects import Object
@@ -37,10 +37,10 @@ from kubedrill.kube.objects import Object
 # `measure` watches a rollout that the user starts.
 _PROVABLE = (Disruption.DRAIN, Disruption.ROLLOUT, None)
 # The value of `Problem.safe_if` for a change that is safe for every program.
-ANY_PROGRAM = ""
+ALWAYS_SAFE = ""
 # Advice for two objects that seem to belong together, but are in different namespaces.
-ASK_NAMESPACE = "if both are installed into one namespace, name it with --namespace"
-POD_SPEC = ("spec", "template", "spec")
+NAMESPACE_ADVICE = "if both are installed into one namespace, name it with --namespace"
+POD_SPEC_PATH = ("spec", "template", "spec")
 
 
 @dataclass(frozen=True)
@@ -49,40 +49,40 @@ class Problem:
 
     Args:
         subject: the workload or other object that has the problem.
-        what: the problem, in words.
-        hurts: its impact on clients, in words.
-        changes: the fix, as partial or new objects. It does not become a patch if there is a
-            `hazard`, or if a tool such as Helm manages the objects.
-        hazard: why the changes might do harm; or, without changes, what the user should do.
-        touches: another existing object that the changes concern.
-        note: whether this case is merely informational, whatever the rule's severity.
+        summary: the problem, in words.
+        impact: how it affects clients, in words.
+        changes: the fix, as partial or new objects. It does not become a patch if there is
+            `advice`, or if a tool such as Helm manages the objects.
+        advice: why the changes might do harm; or, without changes, what the user should do.
+        also_changes: another existing object that the changes concern.
+        is_note: whether this case is merely informational, whatever the rule's severity.
         harmless_if_patchable: disruptions in which this case does no harm, provided that it has no
-            hazard.
+            advice.
         safe_if: what must be true of the program for the changes to be safe. Unless this is
-            ANY_PROGRAM, they become a patch only if the user allows them.
+            ALWAYS_SAFE, they become a patch only if the user allows them.
         field: the path of the subject's field that is wrong or missing.
-        culprit: the object and field to edit, if that is not the subject.
-        before: the object and field in the old version, if the problem arises from an upgrade.
-        guess: a weak sign that the changes might do harm. It withholds them until the user allows
-            them.
-        unknown: a fact that the manifests do not show, as words after 'whether'. It lowers an error
-            to a warning.
+        field_to_edit: the object and field to edit, if that is not the subject.
+        old_field: the object and field in the old version, if the problem arises from an upgrade.
+        suspected_risk: a weak sign that the changes might do harm. It withholds them until the user
+            allows them.
+        unknown_whether: a fact that the manifests do not show, as words after 'whether'. It lowers
+            an error to a warning.
     """
 
     subject: Workload | Object
-    what: str
-    hurts: str
+    summary: str
+    impact: str
     changes: Sequence[Object] = ()
-    hazard: str = ""
-    touches: Object | None = None
-    note: bool = False
+    advice: str = ""
+    also_changes: Object | None = None
+    is_note: bool = False
     harmless_if_patchable: Collection[Disruption] = ()
     safe_if: str = "your program can bear it"
     field: FieldPath = ()
-    culprit: Culprit | None = None
-    before: Culprit | None = None
-    guess: str = ""
-    unknown: str = ""
+    field_to_edit: Culprit | None = None
+    old_field: Culprit | None = None
+    suspected_risk: str = ""
+    unknown_whether: str = ""
 
     @property
     def item(self) -> Object:
@@ -92,12 +92,14 @@ class Problem:
         return self.subject
 
     def why_no_patch(self) -> str:
-        """Return the hazard, and which tool would undo a patch; '' if there is neither."""
+        """Return the advice, and which tool would undo a patch; '' if there is neither."""
         may_be_changed = self.changes or isinstance(self.subject, Workload)
-        owner = owners.first_owner([self.item, self.touches]) if may_be_changed else ""
-        if self.hazard and owner and self.hazard != owner:
-            return f"{self.hazard}; also, {owner}"
-        return self.hazard or owner
+        owner = (
+            owners.describe_first_owner([self.item, self.also_changes]) if may_be_changed else ""
+        )
+        if self.advice and owner and self.advice != owner:
+            return f"{self.advice}; also, {owner}"
+        return self.advice or owner
 
 
 Check = Callable[[Inventory], Iterable[Problem]]
@@ -116,26 +118,60 @@ class CheckupRule:
     provable: Disruption | None
     check: Check
 
-    def findings(self, inventory: Inventory) -> list[Finding]:
+    def list_findings(self, inventory: Inventory) -> list[Finding]:
         """Return the rule's findings, including those that the user has accepted."""
-        return [self._finding(problem) for problem in self.check(inventory)]
+        return [self._build_finding(problem) for problem in self.check(inventory)]
 
     def is_accepted_for(self, workload: Workload) -> bool:
         """Return whether the user accepts this rule's findings for a workload."""
-        return self.name in listed_rules(workload.item, ACCEPT)
+        return self.name in list_annotated_rules(workload.item, ACCEPT)
 
     def is_allowed_for(self, item: Object) -> bool:
         """Return whether the user has confirmed that this rule's patch is safe for an object."""
-        return self.name in listed_rules(item, ALLOW)
+        return self.name in list_annotated_rules(item, ALLOW)
 
-    def _finding(self, problem: Problem) -> Finding:
+    def _build_finding(self, problem: Problem) -> Finding:
         """Return the finding for a problem, with a patch only if its changes are safe."""
+        no_patch, held_back = self._decide_on_patch(problem)
+        patches = () if no_patch else tuple(problem.changes)
+        disruptions = self.explains
+        if patches or held_back:
+            disruptions = disruptions.difference(problem.harmless_if_patchable)
+        severity = self.severity
+        hurts = problem.impact
+        if problem.unknown_whether:
+            severity = "warning"
+            hurts += f"; it is unknown whether {problem.unknown_whether}"
+        return Finding(
+            rule=self.name,
+            workload=named(problem.item),
+            what=problem.summary,
+            hurts=hurts,
+            patch=patches[0] if patches else {},
+            more=patches[1:],
+            no_patch=no_patch,
+            by_hand=tuple(problem.changes) if no_patch else (),
+            subject=problem.item,
+            severity="note" if problem.is_note else severity,
+            fix=self.fix,
+            disruptions=disruptions,
+            provable=self.provable,
+            held_back=held_back,
+            path=problem.field,
+            culprit=problem.field_to_edit,
+            before=problem.old_field,
+        )
+
+    def _decide_on_patch(self, problem: Problem) -> tuple[str, bool]:
+        """Return why a problem gets no patch ('' if it gets one), and whether it is held back."""
         allow_flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
-        # A guess counts as a hazard, unless the user has overruled it.
-        if problem.guess and not problem.hazard and not self.is_allowed_for(problem.item):
-            problem = replace(problem, hazard=f"{problem.guess}; if that is wrong: {allow_flag}")
+        # A suspected risk withholds the patch, unless the user has overruled it.
+        if problem.suspected_risk and not problem.advice and not self.is_allowed_for(problem.item):
+            problem = replace(
+                problem, advice=f"{problem.suspected_risk}; if that is wrong: {allow_flag}"
+            )
         no_patch = problem.why_no_patch()
-        needs_consent = problem.safe_if != ANY_PROGRAM and not self.is_allowed_for(problem.item)
+        needs_consent = problem.safe_if != ALWAYS_SAFE and not self.is_allowed_for(problem.item)
         # A patch is "held back" if only the user's consent is missing.
         held_back = bool(problem.changes) and needs_consent and not no_patch
         if held_back:
@@ -143,36 +179,9 @@ class CheckupRule:
                 f"{self.fix}, but only if {problem.safe_if}. "
                 f"kubedrill writes this fix for you only if you confirm that with {allow_flag}"
             )
-        elif problem.changes and needs_consent and not problem.hazard:
+        elif problem.changes and needs_consent and not problem.advice:
             no_patch += f", but only if {problem.safe_if}"
-        patches = () if no_patch else tuple(problem.changes)
-        disruptions = self.explains
-        if patches or held_back:
-            disruptions = disruptions.difference(problem.harmless_if_patchable)
-        severity = self.severity
-        hurts = problem.hurts
-        if problem.unknown:
-            severity = "warning"
-            hurts += f"; it is unknown whether {problem.unknown}"
-        return Finding(
-            rule=self.name,
-            workload=named(problem.item),
-            what=problem.what,
-            hurts=hurts,
-            patch=patches[0] if patches else {},
-            more=patches[1:],
-            no_patch=no_patch,
-            by_hand=tuple(problem.changes) if no_patch else (),
-            subject=problem.item,
-            severity="note" if problem.note else severity,
-            fix=self.fix,
-            disruptions=disruptions,
-            provable=self.provable,
-            held_back=held_back,
-            path=problem.field,
-            culprit=problem.culprit,
-            before=problem.before,
-        )
+        return no_patch, held_back
 
 
 def rule(
@@ -215,7 +224,7 @@ def rule(
     return declare
 
 
-def by_name(rules: Iterable[CheckupRule]) -> dict[str, CheckupRule]:
+def index_by_name(rules: Iterable[CheckupRule]) -> dict[str, CheckupRule]:
     """Return rules by their names, worst first."""
     named_rules: dict[str, CheckupRule] = {}
     for declared in sorted(rules, key=lambda declared: (declared.rank, declared.name)):

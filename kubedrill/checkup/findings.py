@@ -110,7 +110,7 @@ class Finding:
     @property
     def accepted(self) -> bool:
         """Whether the user has accepted the finding, by an annotation of its subject."""
-        return self.rule in listed_rules(self.subject, ACCEPT)
+        return self.rule in list_annotated_rules(self.subject, ACCEPT)
 
     @property
     def remedy(self) -> str:
@@ -143,7 +143,7 @@ class Finding:
         return to_yaml([dict(patch) for patch in self.patches])
 
 
-def listed_rules(item: Object, annotation: str) -> list[str]:
+def list_annotated_rules(item: Object, annotation: str) -> list[str]:
     """Return the names of the rules in an object's annotation ACCEPT or ALLOW."""
     return re.findall(r"[^\s,]+", annotations_of(item).get(annotation, ""))
 

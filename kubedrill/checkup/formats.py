@@ -33,6 +33,8 @@ from kubedrill.terminal.terminal_text import markdown, printable
 
 # Aligns a continuation line with the text after the severity.
 _INDENT = " " * 11
+# A line width that is large enough for YAML never to wrap.
+_NO_WRAP_WIDTH = 1 << 20
 
 
 @dataclass(frozen=True)
@@ -41,7 +43,7 @@ class Checked:
 
     Args:
         inventory: the objects that were examined.
-        everything: all findings, including the accepted ones.
+        all_findings: all findings, including the accepted ones.
         advice: lines about the patches, and what to do next.
         proofs: by NAMESPACE/NAME of a workload, commands that reproduce its findings.
         only_new: whether text and Markdown omit the known findings, and only count them.
@@ -49,7 +51,7 @@ class Checked:
     """
 
     inventory: Inventory
-    everything: Sequence[Finding]
+    all_findings: Sequence[Finding]
     advice: Sequence[str] = ()
     proofs: Mapping[str, Sequence[str]] = field(default_factory=dict)
     only_new: bool = False
@@ -58,7 +60,7 @@ class Checked:
     @property
     def findings(self) -> list[Finding]:
         """The findings that are not accepted."""
-        return [finding for finding in self.everything if not finding.accepted]
+        return [finding for finding in self.all_findings if not finding.accepted]
 
     @property
     def shown(self) -> list[Finding]:
@@ -68,14 +70,14 @@ class Checked:
     @property
     def accepted(self) -> list[Finding]:
         """The findings that the user has accepted."""
-        return [finding for finding in self.everything if finding.accepted]
+        return [finding for finding in self.all_findings if finding.accepted]
 
     @property
     def is_harmless_release(self) -> bool:
         """Whether two versions were compared, and there are only notes to show."""
         return bool(self.inventory.previous) and all(finding.note for finding in self.shown)
 
-    def grouped(self) -> dict[str, list[Finding]]:
+    def group_by_workload(self) -> dict[str, list[Finding]]:
         """Return the findings of each workload, worst first, and known ones last."""
         worst_first = sorted(
             self.shown, key=lambda finding: (finding.known, SEVERITIES.index(finding.severity))
@@ -85,7 +87,7 @@ class Checked:
             groups.setdefault(finding.workload, []).append(finding)
         return groups
 
-    def count(self) -> str:
+    def describe_counts(self) -> str:
         """Return a line that counts the findings."""
         counts = Counter(finding.severity for finding in self.shown)
         by_severity = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
@@ -109,23 +111,31 @@ class Checked:
             line += f"; {new_count} new, {known_count} known from the old version"
         return line
 
-    def scope(self) -> list[str]:
+    def describe_scope(self) -> list[str]:
         """Return lines that say what was examined, and what was not."""
-        return [scope.examined(self.inventory), *scope.left_out(self.inventory, self.accepted)]
+        return [
+            scope.describe_examined(self.inventory),
+            *scope.describe_left_out(self.inventory, self.accepted),
+        ]
 
 
 def writer(name: str) -> Callable[[Checked], str]:
     """Return the function that writes a format. Raise InvalidSpec if there is none."""
-    writers = {"text": _text, "json": _json, "sarif": _sarif, "markdown": _markdown}
+    writers = {
+        "text": _format_text,
+        "json": _format_json,
+        "sarif": _format_sarif,
+        "markdown": _format_markdown,
+    }
     if name not in writers:
         todo = [f"write one of: {', '.join(writers)}"]
         raise InvalidSpec(f"there is no format '{name}'", todo=todo)
     return writers[name]
 
 
-def _text(result: Checked) -> str:
+def _format_text(result: Checked) -> str:
     lines = _list_notes(result.shown) if result.is_harmless_release else _list_findings(result)
-    lines += [result.count(), *result.advice, *result.scope()]
+    lines += [result.describe_counts(), *result.advice, *result.describe_scope()]
     return "".join(f"{printable(line)}\n" for line in lines)
 
 
@@ -146,7 +156,7 @@ def _list_notes(notes: Sequence[Finding]) -> list[str]:
 def _list_findings(result: Checked) -> list[str]:
     legend = _Legend(result.shown)
     lines = []
-    for name, findings in result.grouped().items():
+    for name, findings in result.group_by_workload().items():
         lines.append(f"{name}  {findings[0].place}".rstrip())
         lines += _describe_findings(findings, legend)
         lines += [f"  {line}" for line in result.proofs.get(name, ())]
@@ -162,11 +172,11 @@ class _Legend:
         self._uses = Counter((finding.rule, finding.remedy) for finding in findings)
         self._texts: dict[str, list[str]] = {}
 
-    def take_impact(self, finding: Finding) -> bool:
+    def record_impact(self, finding: Finding) -> bool:
         """Store the first impact of each rule. Return whether the legend covers this finding's."""
         return finding.hurts in self._texts.setdefault(finding.rule, [finding.hurts])
 
-    def take_remedy(self, finding: Finding) -> bool:
+    def record_remedy(self, finding: Finding) -> bool:
         """Store the remedy of a patch, or one that notes share. Return whether it is stored."""
         is_shared_note = finding.note and self._uses[finding.rule, finding.remedy] > 1
         if not finding.patch and not is_shared_note:
@@ -191,9 +201,9 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
         yield f"  {finding.severity:7}  {finding.what} ({_name_rule(finding)})  {place}".rstrip()
         if finding.before:
             yield f"{_INDENT}old version: {finding.old_place}"
-        if not legend.take_impact(finding):
+        if not legend.record_impact(finding):
             yield _INDENT + finding.hurts
-        if not legend.take_remedy(finding):
+        if not legend.record_remedy(finding):
             if finding.remedy not in shown_remedies:
                 yield _INDENT + finding.remedy
             elif not finding.held_back:
@@ -202,7 +212,7 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
         if finding.held_back:
             continue
         for change in finding.by_hand:
-            fields = _in_one_line(change["spec"])
+            fields = _format_flow_yaml(change["spec"])
             place = f"this goes into the spec of the {change['kind']}"
             yield f"{_INDENT}if you decide to fix it yourself, {place}: {fields}"
 
@@ -211,27 +221,30 @@ def _name_rule(finding: Finding) -> str:
     return f"{finding.rule}, known" if finding.known else finding.rule
 
 
-def _in_one_line(fields: Object) -> str:
+def _format_flow_yaml(fields: Object) -> str:
     """Return fields as YAML in flow style, on a single line."""
     without_aliases = json.loads(json.dumps(fields))
-    return yaml.safe_dump(without_aliases, default_flow_style=True, width=1 << 20).strip()
+    return yaml.safe_dump(without_aliases, default_flow_style=True, width=_NO_WRAP_WIDTH).strip()
 
 
-def _json(result: Checked) -> str:
+def _format_json(result: Checked) -> str:
     inventory = result.inventory
     content = {
         "findings": [_as_data(finding, inventory) for finding in result.findings],
         "accepted": [_as_data(finding, inventory) for finding in result.accepted],
         "examined": [str(workload) for workload in inventory.serving],
-        "left_out": scope.left_out(inventory, result.accepted),
+        "left_out": scope.describe_left_out(inventory, result.accepted),
         "advice": list(result.advice),
-        **({"values": list(result.values)} if result.values else {}),
     }
+    if result.values:
+        content["values"] = list(result.values)
     return json.dumps(content, indent=1) + "\n"
 
 
 def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
-    patches = [component.as_written(patch, finding, inventory) for patch in finding.patches]
+    patches = [
+        component.match_written_namespace(patch, finding, inventory) for patch in finding.patches
+    ]
     data = {
         "rule": finding.rule,
         "severity": finding.severity,
@@ -245,7 +258,10 @@ def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
         "patches": patches,
         "no_patch": finding.no_patch or None,
         "held_back": finding.held_back,
-        "by_hand": [component.as_written(change, finding, inventory) for change in finding.by_hand],
+        "by_hand": [
+            component.match_written_namespace(change, finding, inventory)
+            for change in finding.by_hand
+        ],
     }
     if inventory.previous:
         data |= {"known": finding.known, "before": None}
@@ -267,23 +283,23 @@ def _place_as_data(item: Object, path: FieldPath = ()) -> dict[str, Any]:
     return {"file": file, "line": line, "template": item.template or None}
 
 
-def _sarif(result: Checked) -> str:
+def _format_sarif(result: Checked) -> str:
     return json.dumps(sarif.build_log(result.findings), indent=1) + "\n"
 
 
-def _markdown(result: Checked) -> str:
-    lines = [f"### kubedrill checkup: {result.count()}", ""]
+def _format_markdown(result: Checked) -> str:
+    lines = [f"### kubedrill checkup: {result.describe_counts()}", ""]
     if result.shown:
         lines.append("| workload | severity | rule | finding | fix | file |")
         lines.append("|---|---|---|---|---|---|")
-        for findings in result.grouped().values():
-            lines += [_markdown_row(finding) for finding in findings]
+        for findings in result.group_by_workload().values():
+            lines += [_format_markdown_row(finding) for finding in findings]
         lines.append("")
-    lines += [f"- {markdown(line)}" for line in (*result.advice, *result.scope())]
+    lines += [f"- {markdown(line)}" for line in (*result.advice, *result.describe_scope())]
     return "\n".join([*lines, ""])
 
 
-def _markdown_row(finding: Finding) -> str:
+def _format_markdown_row(finding: Finding) -> str:
     text = f"{finding.what}: {finding.hurts}"
     place = finding.place
     if finding.before:

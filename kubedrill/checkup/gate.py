@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from kubedrill.application.metadata import annotations_of, named
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup.findings import ACCEPT, ALLOW, SEVERITIES, Finding, listed_rules
+from kubedrill.checkup.findings import ACCEPT, ALLOW, SEVERITIES, Finding, list_annotated_rules
 from kubedrill.checkup.rules import RULES
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
@@ -22,8 +22,8 @@ from kubedrill.kube.objects import Object
 
 # The value of `--fail-on` with which no finding fails the command.
 NEVER = "never"
-_LONGEST_LINE = 200
-_EXAMPLE = "write RULE:NAMESPACE/NAME, such as one-replica:shop/cart"
+_MAX_MESSAGE_LENGTH = 200
+_SYNTAX_HINT = "write RULE:NAMESPACE/NAME, such as one-replica:shop/cart"
 
 
 @dataclass(frozen=True)
@@ -56,7 +56,7 @@ class CheckupGate:
             _require_rule("--allow", text)
             _, _, name = text.partition(":")
             if name in ("", "*"):
-                raise InvalidSpec(f"--allow {text} names no single workload", todo=[_EXAMPLE])
+                raise InvalidSpec(f"--allow {text} names no single workload", todo=[_SYNTAX_HINT])
 
     def annotate(self, inventory: Inventory) -> list[str]:
         """Add the annotations for `--accept` and `--allow` to the inventory's objects.
@@ -99,30 +99,30 @@ def _require_rule(flag: str, text: str) -> None:
     rule = text.partition(":")[0]
     if rule not in RULES:
         guess = nearest(rule, list(RULES))
-        raise InvalidSpec(f"{flag}: there is no rule '{rule}'{guess}", todo=[_EXAMPLE])
+        raise InvalidSpec(f"{flag}: there is no rule '{rule}'{guess}", todo=[_SYNTAX_HINT])
 
 
 def _find_workload(name: str, inventory: Inventory) -> Object:
     items = [workload.item for workload in inventory.workloads]
     matching = [item for item in items if _has_name(item, name)]
     if not matching:
-        raise InvalidSpec(_describe_unknown("--allow", name, items), todo=[_EXAMPLE])
+        raise InvalidSpec(_describe_unknown("--allow", name, items), todo=[_SYNTAX_HINT])
     if len(matching) > 1:
         raise InvalidSpec(
             f"--allow: several workloads have the name '{name}'",
             evidence=[f"{item['kind']} {named(item)}" for item in matching],
-            todo=[_EXAMPLE, f"or annotate the one that you mean: {ALLOW}=RULE"],
+            todo=[_SYNTAX_HINT, f"or annotate the one that you mean: {ALLOW}=RULE"],
         )
     return matching[0]
 
 
 def _describe_unknown(flag: str, name: str, items: Sequence[Object]) -> str:
     guess = nearest(name, sorted(set(map(named, items)))) if items else ""
-    return f"{flag}: there is no workload '{name}'{guess}"[:_LONGEST_LINE]
+    return f"{flag}: there is no workload '{name}'{guess}"[:_MAX_MESSAGE_LENGTH]
 
 
 def _add_rule(item: Object, annotation: str, rule: str) -> None:
-    listed = ",".join([*listed_rules(item, annotation), rule])
+    listed = ",".join([*list_annotated_rules(item, annotation), rule])
     item["metadata"]["annotations"] = {**annotations_of(item), annotation: listed}
 
 

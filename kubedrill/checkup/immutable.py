@@ -51,7 +51,7 @@ _IMMUTABLE_FIELDS: dict[str, dict[str, object]] = {
     "CustomResourceDefinition": {"spec.scope": None, "spec.names.kind": None},
 }
 # Immutable fields that the cluster fills in. They can be compared only if both versions set them.
-_IF_BOTH_ARE_SET = {
+_IMMUTABLE_IF_BOTH_SET = {
     "Service": ("spec.clusterIP", "spec.loadBalancerClass"),
     "PersistentVolumeClaim": ("spec.storageClassName", "spec.volumeName"),
 }
@@ -60,15 +60,15 @@ _STRATEGIES = {
     "Deployment": ("strategy", {"maxSurge", "maxUnavailable"}),
     "StatefulSet": ("updateStrategy", {"partition"}),
 }
-_COMPLETIONS = ("spec", "completions")
-_LOAD_BALANCER_CLASS = ("spec", "loadBalancerClass")
+_COMPLETIONS_PATH = ("spec", "completions")
+_LOAD_BALANCER_CLASS_PATH = ("spec", "loadBalancerClass")
 _MUTABLE_IN_PODS = frozenset(
     ("image", "activeDeadlineSeconds", "tolerations", "terminationGracePeriodSeconds")
 )
-_SIZE = ("spec", "resources", "requests", "storage")
+_CLAIM_SIZE_PATH = ("spec", "resources", "requests", "storage")
 
 
-def is_replaced(item: Object) -> bool:
+def is_recreated_by_gitops(item: Object) -> bool:
     """Return whether Argo CD or Flux is told to create an object anew if it cannot be changed."""
     annotations = annotations_of(item)
     options = annotations.get("argocd.argoproj.io/sync-options", "").replace(" ", "").split(",")
@@ -80,11 +80,15 @@ def find_refused_changes(old: Located, new: Located) -> Iterator[FieldPath]:
     """Yield the fields for which the API would refuse to change an old object into a new one."""
     for name, default in _IMMUTABLE_FIELDS.get(new["kind"], {}).items():
         path = tuple(name.split("."))
-        if (read(old, path) or default) != (read(new, path) or default):
+        if (read_field(old, path) or default) != (read_field(new, path) or default):
             yield path
-    for name in _IF_BOTH_ARE_SET.get(new["kind"], ()):
+    for name in _IMMUTABLE_IF_BOTH_SET.get(new["kind"], ()):
         path = tuple(name.split("."))
-        if read(old, path) and read(new, path) and read(old, path) != read(new, path):
+        if (
+            read_field(old, path)
+            and read_field(new, path)
+            and read_field(old, path) != read_field(new, path)
+        ):
             yield path
     yield from _find_special_cases(old, new)
 
@@ -96,50 +100,65 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
             if _read_claim_templates(old) != _read_claim_templates(new):
                 yield "spec", "volumeClaimTemplates"
         # A Job with a TTL is gone by the next release, so it is created anew.
-        case "Job" if read(old, ("spec", "ttlSecondsAfterFinished")) is None:
-            if differs(old, new, ("spec", "template")):
-                yield "spec", "template"
-            old_count = read(old, _COMPLETIONS) or 1
-            new_count = read(new, _COMPLETIONS) or 1
-            if old_count != new_count and read(new, ("spec", "completionMode")) != "Indexed":
-                yield _COMPLETIONS
+        case "Job" if read_field(old, ("spec", "ttlSecondsAfterFinished")) is None:
+            yield from _find_job_changes(old, new)
         case "Pod":
-            changes = find_differences(read(old, ("spec",)), read(new, ("spec",)))
+            changes = find_differences(read_field(old, ("spec",)), read_field(new, ("spec",)))
             changes_immutable_field = any(_MUTABLE_IN_PODS.isdisjoint(change) for change in changes)
             if changes_immutable_field and not exports.is_exported(old):
                 yield ("spec",)
         case "Service":
-            # A Service that has been given a cluster IP cannot become headless.
-            had_address = read(old, ("spec", "type")) != "ExternalName"
-            was_ordinary = had_address and not read(old, ("spec", "clusterIP"))
-            if was_ordinary and read(new, ("spec", "clusterIP")) == "None":
-                yield "spec", "clusterIP"
-            # An existing load balancer cannot be given a class.
-            types = {read(item, ("spec", "type")) for item in (old, new)}
-            if (
-                types == {"LoadBalancer"}
-                and read(new, _LOAD_BALANCER_CLASS)
-                and not read(old, _LOAD_BALANCER_CLASS)
-            ):
-                yield _LOAD_BALANCER_CLASS
+            yield from _find_service_changes(old, new)
         case "PersistentVolumeClaim":
             # A claim cannot shrink.
-            if parse_quantity(read(new, _SIZE)) < parse_quantity(read(old, _SIZE)):
-                yield _SIZE
+            if parse_quantity(read_field(new, _CLAIM_SIZE_PATH)) < parse_quantity(
+                read_field(old, _CLAIM_SIZE_PATH)
+            ):
+                yield _CLAIM_SIZE_PATH
         case "ConfigMap" | "Secret" if old.get("immutable"):
             if read_data(old) != read_data(new):
                 yield ("data",)
             elif not new.get("immutable"):
                 yield ("immutable",)
         case "CustomResourceDefinition":
-            # The version in which objects are stored cannot be removed.
-            versions = [read(entry, ("name",)) for entry in read(new, ("spec", "versions")) or ()]
-            for entry in read(old, ("spec", "versions")) or ():
-                if read(entry, ("storage",)) and read(entry, ("name",)) not in versions:
-                    yield "spec", "versions"
+            yield from _find_crd_changes(old, new)
 
 
-def find_leftover(old: Located, new: Located) -> FieldPath:
+def _find_service_changes(old: Located, new: Located) -> Iterator[FieldPath]:
+    # A Service that has been given a cluster IP cannot become headless.
+    had_address = read_field(old, ("spec", "type")) != "ExternalName"
+    was_ordinary = had_address and not read_field(old, ("spec", "clusterIP"))
+    if was_ordinary and read_field(new, ("spec", "clusterIP")) == "None":
+        yield "spec", "clusterIP"
+    # An existing load balancer cannot be given a class.
+    types = {read_field(item, ("spec", "type")) for item in (old, new)}
+    gets_class = read_field(new, _LOAD_BALANCER_CLASS_PATH) and not read_field(
+        old, _LOAD_BALANCER_CLASS_PATH
+    )
+    if types == {"LoadBalancer"} and gets_class:
+        yield _LOAD_BALANCER_CLASS_PATH
+
+
+def _find_job_changes(old: Located, new: Located) -> Iterator[FieldPath]:
+    if differs(old, new, ("spec", "template")):
+        yield "spec", "template"
+    old_count = read_field(old, _COMPLETIONS_PATH) or 1
+    new_count = read_field(new, _COMPLETIONS_PATH) or 1
+    if old_count != new_count and read_field(new, ("spec", "completionMode")) != "Indexed":
+        yield _COMPLETIONS_PATH
+
+
+def _find_crd_changes(old: Located, new: Located) -> Iterator[FieldPath]:
+    # The version in which objects are stored cannot be removed.
+    versions = [
+        read_field(entry, ("name",)) for entry in read_field(new, ("spec", "versions")) or ()
+    ]
+    for entry in read_field(old, ("spec", "versions")) or ():
+        if read_field(entry, ("storage",)) and read_field(entry, ("name",)) not in versions:
+            yield "spec", "versions"
+
+
+def find_conflicting_strategy(old: Located, new: Located) -> FieldPath:
     """Return the path of a new update strategy that leftover defaults conflict with, or ().
 
     The API adds default `rollingUpdate` settings to a rolling strategy. Server-side apply removes
@@ -148,8 +167,8 @@ def find_leftover(old: Located, new: Located) -> FieldPath:
     if new["kind"] not in _STRATEGIES:
         return ()
     key, defaults = _STRATEGIES[new["kind"]]
-    before = read(old, ("spec", key)) or {}
-    after = read(new, ("spec", key)) or {}
+    before = read_field(old, ("spec", key)) or {}
+    after = read_field(new, ("spec", key)) or {}
     # A StatefulSet with an explicit type gets no default rollingUpdate.
     if new["kind"] == "StatefulSet" and "type" in before:
         return ()
@@ -159,7 +178,7 @@ def find_leftover(old: Located, new: Located) -> FieldPath:
     return ("spec", key) if was_rolling and has_defaults and not is_rolling else ()
 
 
-def read(item: object, path: FieldPath) -> Any:
+def read_field(item: object, path: FieldPath) -> Any:
     """Return a field without its null and empty parts, as the API compares it."""
     for key in path:
         if isinstance(item, list) and isinstance(key, int):
@@ -170,13 +189,13 @@ def read(item: object, path: FieldPath) -> Any:
 
 
 def read_compared(item: Located, path: FieldPath) -> Any:
-    """Return a field as `read` does, but with volumeClaimTemplates normalized as by the API."""
+    """Return a field as `read_field` does, but with volumeClaimTemplates normalized as by the API."""
     if path != ("spec", "volumeClaimTemplates"):
-        return read(item, path)
+        return read_field(item, path)
     templates = []
-    for template in read(item, path) or ():
-        spec = {"volumeMode": "Filesystem", **(read(template, ("spec",)) or {})}
-        templates.append({"metadata": read(template, ("metadata",)), "spec": spec})
+    for template in read_field(item, path) or ():
+        spec = {"volumeMode": "Filesystem", **(read_field(template, ("spec",)) or {})}
+        templates.append({"metadata": read_field(template, ("metadata",)), "spec": spec})
     return templates
 
 
@@ -192,8 +211,8 @@ def _drop_empty(value: Any) -> Any:
 def differs(old: Located, new: Located, path: FieldPath) -> bool:
     """Return whether a field changes. Extra keys of an exported old object count as defaults."""
     if exports.is_exported(old):
-        return not _is_subset(read(new, path), read(old, path))
-    return bool(read(old, path) != read(new, path))
+        return not _is_subset(read_field(new, path), read_field(old, path))
+    return bool(read_field(old, path) != read_field(new, path))
 
 
 def _is_subset(part: Any, whole: Any) -> bool:
@@ -225,6 +244,9 @@ def _read_claim_templates(item: Located) -> list[object]:
     """Return a StatefulSet's volumeClaimTemplates for comparison, with sizes as numbers."""
     templates: list[object] = []
     for template in read_compared(item, ("spec", "volumeClaimTemplates")):
-        spec = {**template["spec"], "resources": parse_quantity(read(template, _SIZE))}
+        spec = {
+            **template["spec"],
+            "resources": parse_quantity(read_field(template, _CLAIM_SIZE_PATH)),
+        }
         templates.append((template["metadata"], spec))
     return templates

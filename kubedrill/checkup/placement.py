@@ -1,7 +1,7 @@
 """Analyze where a workload's pods may be scheduled, and build patches that spread them.
 
 The rules of the `checkup` command use this to find pods that share one node or one zone. A "place"
-is a node or a zone, and `key` is the node label that identifies it: `HOST` or `ZONE`.
+is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or `ZONE_LABEL`.
 `workload.template` is the pod spec in the workload's template. The `Inventory` has the objects that
 are examined; if it is `of_files`, the nodes are unknown. This module does no I/O.
 """
@@ -16,13 +16,13 @@ from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.kube import objects, selectors
 from kubedrill.kube.objects import Object
 
-HOST = "kubernetes.io/hostname"
-ZONE = "topology.kubernetes.io/zone"
+HOST_LABEL = "kubernetes.io/hostname"
+ZONE_LABEL = "topology.kubernetes.io/zone"
 # The word for each kind of place, for messages.
-PLACE = {HOST: "node", ZONE: "zone"}
+PLACE_NAMES = {HOST_LABEL: "node", ZONE_LABEL: "zone"}
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-_HASH = "pod-template-hash"
+_HASH_LABEL = "pod-template-hash"
 
 
 def takes_pods(node: Object) -> bool:
@@ -33,7 +33,7 @@ def takes_pods(node: Object) -> bool:
     return has_no_blocking_taint and objects.is_ready(node)
 
 
-def places(nodes: Iterable[Object], key: str) -> set[str]:
+def list_places(nodes: Iterable[Object], key: str) -> set[str]:
     """Return the values of a label on the nodes that take pods."""
     return {labels_of(node).get(key, "") for node in nodes if takes_pods(node)} - {""}
 
@@ -44,27 +44,27 @@ def select_nodes(workload: Workload, inventory: Inventory) -> list[Object]:
     return [node for node in inventory.nodes if selectors.match_labels(wanted, labels_of(node))]
 
 
-def why_pinned(workload: Workload, inventory: Inventory, key: str) -> str:
+def explain_pinning(workload: Workload, inventory: Inventory, key: str) -> str:
     """Return what may keep all pods on one node or in one zone; '' if nothing does."""
     pod = workload.template
     if pod.get("nodeName"):
         return f"its nodeName keeps it on {pod['nodeName']}"
-    allowed = places(select_nodes(workload, inventory), key)
-    is_narrowed = len(allowed) == 1 and len(places(inventory.nodes, key)) > 1
+    allowed = list_places(select_nodes(workload, inventory), key)
+    is_narrowed = len(allowed) == 1 and len(list_places(inventory.nodes, key)) > 1
     if is_narrowed or key in (pod.get("nodeSelector") or {}):
-        return f"its nodeSelector allows only one {PLACE[key]}"
+        return f"its nodeSelector allows only one {PLACE_NAMES[key]}"
     for kind in ("nodeAffinity", "podAffinity"):
-        if key in str(_affinity(workload, kind).get(_REQUIRED)):
+        if key in str(_read_affinity(workload, kind).get(_REQUIRED)):
             return "its required affinity decides where it runs"
     return ""
 
 
-def why_own_node(workload: Workload) -> str:
+def explain_need_for_own_node(workload: Workload) -> str:
     """Return why each pod may need a node of its own; '' if pods can share one."""
     exclusive = find_host_port(workload)
     if exclusive:
         return f"it uses {exclusive}, so only one pod fits on a node"
-    if _affinity(workload, "podAntiAffinity").get(_REQUIRED):
+    if _read_affinity(workload, "podAntiAffinity").get(_REQUIRED):
         return "its required anti-affinity may leave no node for a further pod"
     return ""
 
@@ -78,7 +78,7 @@ def find_host_port(workload: Workload) -> str:
     return "the host network" if workload.template.get("hostNetwork") else ""
 
 
-def _affinity(workload: Workload, kind: str) -> Object:
+def _read_affinity(workload: Workload, kind: str) -> Object:
     affinity: Object = workload.template.get("affinity", {}).get(kind, {})
     return affinity
 
@@ -88,9 +88,9 @@ def is_confined(workload: Workload, key: str) -> bool:
     pod = workload.template
     if key in (pod.get("nodeSelector") or {}):
         return True
-    if key == HOST and pod.get("nodeName"):
+    if key == HOST_LABEL and pod.get("nodeName"):
         return True
-    match _affinity(workload, "nodeAffinity").get(_REQUIRED):
+    match _read_affinity(workload, "nodeAffinity").get(_REQUIRED):
         case {"nodeSelectorTerms": [{"matchExpressions": list(expressions)}]}:
             return any(_allows_one_value(expression, key) for expression in expressions)
     return False
@@ -103,25 +103,25 @@ def _allows_one_value(expression: object, key: str) -> bool:
     return False
 
 
-def spreads(workload: Workload, key: str) -> bool:
+def has_spread(workload: Workload, key: str) -> bool:
     """Return whether the pod template spreads the pods over the values of a label of nodes."""
-    return key in spread_keys(workload)
+    return key in list_spread_keys(workload)
 
 
-def spread_keys(workload: Workload) -> set[str]:
+def list_spread_keys(workload: Workload) -> set[str]:
     """Return the labels of nodes over which the pod template spreads the workload's own pods."""
-    terms = [*constraints(workload), *anti_affinity_terms(workload)]
+    terms = [*list_spread_constraints(workload), *list_anti_affinity_terms(workload)]
     return {term["topologyKey"] for term in terms if selects_own_pods(term, workload)}
 
 
-def constraints(workload: Workload) -> list[Object]:
+def list_spread_constraints(workload: Workload) -> list[Object]:
     """Return the topologySpreadConstraints of the pod template."""
     return list(workload.template.get("topologySpreadConstraints", ()))
 
 
-def anti_affinity_terms(workload: Workload) -> list[Object]:
+def list_anti_affinity_terms(workload: Workload) -> list[Object]:
     """Return the required and the preferred terms of the pods' anti-affinity."""
-    anti_affinity = _affinity(workload, "podAntiAffinity")
+    anti_affinity = _read_affinity(workload, "podAntiAffinity")
     preferred = [entry["podAffinityTerm"] for entry in anti_affinity.get(_PREFERRED, ())]
     return [*anti_affinity.get(_REQUIRED, ()), *preferred]
 
@@ -136,46 +136,48 @@ def selects_own_pods(term: Object, workload: Workload) -> bool:
     return selectors.match_selector(term["labelSelector"], labels_of(workload.new_pod))
 
 
-def spread_fields(workload: Workload, inventory: Inventory, key: str) -> Object:
+def build_spread_fields(workload: Workload, inventory: Inventory, key: str) -> Object:
     """Return the fields to add to a pod spec so that its pods spread over nodes or zones."""
     # A patch cannot add a second constraint with the same topologyKey: it would be merged into the
     # user's.
-    is_taken = any(constraint["topologyKey"] == key for constraint in constraints(workload))
+    is_taken = any(
+        constraint["topologyKey"] == key for constraint in list_spread_constraints(workload)
+    )
     if inventory.of_files or is_taken:
         # Use anti-affinity, which is safe whether or not the cluster has zones. A constraint for
         # nodes alone would disable the scheduler's default spread over zones. A constraint for
         # zones would make the scheduler ignore all constraints on nodes without a zone.
-        return {"affinity": {"podAntiAffinity": {_PREFERRED: _preferences(workload, key)}}}
+        return {"affinity": {"podAntiAffinity": {_PREFERRED: _build_preferences(workload, key)}}}
     keys = [key]
     # The first constraint disables the scheduler's default spread over nodes and zones, so add
     # both.
-    has_zones = len(places(inventory.nodes, ZONE)) > 1
-    if has_zones and not constraints(workload):
-        keys = [HOST, ZONE]
-    return {"topologySpreadConstraints": [_constraint(workload, label) for label in keys]}
+    has_zones = len(list_places(inventory.nodes, ZONE_LABEL)) > 1
+    if has_zones and not list_spread_constraints(workload):
+        keys = [HOST_LABEL, ZONE_LABEL]
+    return {"topologySpreadConstraints": [_build_constraint(workload, label) for label in keys]}
 
 
-def _preferences(workload: Workload, key: str) -> list[Object]:
+def _build_preferences(workload: Workload, key: str) -> list[Object]:
     """Return the existing preferred anti-affinities plus a new one. A patch replaces the list."""
-    existing = copy.deepcopy(_affinity(workload, "podAntiAffinity").get(_PREFERRED, []))
-    term = {"topologyKey": key, **_own_pods(workload)}
+    existing = copy.deepcopy(_read_affinity(workload, "podAntiAffinity").get(_PREFERRED, []))
+    term = {"topologyKey": key, **_build_own_pods_selector(workload)}
     return [*existing, {"weight": 100, "podAffinityTerm": term}]
 
 
-def _constraint(workload: Workload, key: str) -> Object:
+def _build_constraint(workload: Workload, key: str) -> Object:
     return {
         "maxSkew": 1,
         "topologyKey": key,
         "whenUnsatisfiable": "ScheduleAnyway",
-        **_own_pods(workload),
+        **_build_own_pods_selector(workload),
     }
 
 
-def _own_pods(workload: Workload) -> Object:
+def _build_own_pods_selector(workload: Workload) -> Object:
     """Return the fields that select a workload's pods; for a Deployment, those of one revision."""
     # Copy the selector, because YAML would write a shared value as an alias.
     fields: dict[str, object] = {"labelSelector": copy.deepcopy(workload.selector)}
     # The API rejects a key in matchLabelKeys that the selector also has.
-    if workload.kind == "Deployment" and _HASH not in str(workload.selector):
-        fields["matchLabelKeys"] = [_HASH]
+    if workload.kind == "Deployment" and _HASH_LABEL not in str(workload.selector):
+        fields["matchLabelKeys"] = [_HASH_LABEL]
     return fields

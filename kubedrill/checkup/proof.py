@@ -40,19 +40,19 @@ _REPLACEMENT_TIMEOUT = 300.0
 # Seconds after which an unschedulable pod ends the drill, because real clients are waiting for it.
 _SCHEDULING_TIMEOUT = 15.0
 # The API's words for a pod that is gone, or that another pod of the same name has replaced.
-_GONE = ("NotFound", "not found", "Conflict")
+_POD_GONE_MESSAGES = ("NotFound", "not found", "Conflict")
 
 
-def victim(target: Workload, *, delete_data: bool = False) -> str:
+def choose_node_to_drain(target: Workload, *, delete_data: bool = False) -> str:
     """Return the node from which the drill evicts the workload's pods; '' if no pod is ready.
 
     Raises:
         KubedrillError: a drain would not move the pods, or would lose data without `delete_data`.
     """
     if target.kind == "DaemonSet":
-        raise _not_movable(target, "is a DaemonSet")
+        raise _build_unmovable_error(target, "is a DaemonSet")
     if target.template.get("nodeName"):
-        raise _not_movable(target, "has a nodeName")
+        raise _build_unmovable_error(target, "has a nodeName")
     ready = target.ready()
     node = str(ready[0]["spec"]["nodeName"]) if ready else ""
     lost = _find_local_data(target, node)
@@ -65,7 +65,7 @@ def victim(target: Workload, *, delete_data: bool = False) -> str:
     return node
 
 
-def _not_movable(target: Workload, why: str) -> KubedrillError:
+def _build_unmovable_error(target: Workload, why: str) -> KubedrillError:
     measure = "invoke measure --service NAMESPACE/NAME:PORT/PATH"
     return KubedrillError(
         f"{target} {why}, so a drain does not move its pods; nothing was changed",
@@ -77,16 +77,15 @@ def _find_local_data(target: Workload, node: str) -> list[str]:
     """Return the signs that an eviction of the workload's pods from a node loses data."""
     signs = []
     # The pods may have volumes that their template lacks, added by a webhook.
-    for pod in _pods_on(target, node):
+    for pod in _list_pods_on_node(target, node):
         for volume in volumes.declared(pod["spec"]):
             if volume.type == volumes.EMPTY_DIR:
                 signs.append(f"{pod['metadata']['name']}: emptyDir volume {volume.name}")
-    # Each of these returns a phrase or '': for data that ends with the pod, and in a hostPath.
-    signs += [state.volatile(target), state.left_behind(target)]
+    signs += [state.find_volatile_data(target), state.find_node_local_data(target)]
     return [sign for sign in signs if sign]
 
 
-def _pods_on(workload: Workload, node: str) -> list[Object]:
+def _list_pods_on_node(workload: Workload, node: str) -> list[Object]:
     return [pod for pod in workload.pods if pod["spec"].get("nodeName") == node]
 
 
@@ -101,7 +100,7 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
 
     def body(lab: Lab) -> None:
         try:
-            _Drain(lab, name, delete_data).play()
+            _DrainDrill(lab, name, delete_data).play()
         except Unmet:
             _report_fixes(lab, findings)
             raise
@@ -121,7 +120,7 @@ def _report_fixes(lab: Lab, findings: Sequence[Finding]) -> None:
 
 
 @dataclass(frozen=True)
-class _Drain:
+class _DrainDrill:
     """One run of the drill on the workload NAMESPACE/NAME."""
 
     lab: Lab
@@ -139,7 +138,7 @@ class _Drain:
         lab.apply(deployment("hello", hello_replicas), service("hello"))
         await_hello(lab, hello_replicas, within=300, every=1)
         # Users often run this right after applying a fix, and want to test the new pods.
-        self._await(f"no rollout of {self.name} is under way", _check_settled)
+        self._await_state(f"no rollout of {self.name} is under way", _check_settled)
         lab.baseline(seconds=5)  # measure the healthy state first
 
         # Read the workload again: starting the probes may have taken minutes.
@@ -148,7 +147,7 @@ class _Drain:
         with lab.fault(Cordon(node), role=f"runs a pod of {self.name}"):
             self._evict_pods(workload, node)
             moved = f"{self.name} has all of its pods on other nodes"
-            self._await(moved, lambda current: _check_moved(current, node))
+            self._await_state(moved, lambda current: _check_moved(current, node))
         lab.hold(seconds=3)  # keep measuring, in case requests fail late
         lab.verify()  # stop measuring
         lab.require_no_failure(probe)
@@ -158,24 +157,24 @@ class _Drain:
         return live.find_workload(live.read_workloads(self.lab.kubectl, namespace), self.name)
 
     def _choose_node(self, workload: Workload) -> str:
-        node = victim(workload, delete_data=self.delete_data)
+        node = choose_node_to_drain(workload, delete_data=self.delete_data)
         if not node:
             raise Unmet(f"{self.name} has no ready pod even before the drill")
         return node
 
-    def _await(self, what: str, check: Callable[[Workload], CheckResult]) -> None:
+    def _await_state(self, what: str, check: Callable[[Workload], CheckResult]) -> None:
         """Wait for a state of the workload. Give up early if one of its pods fits on no node."""
         unschedulable_since: dict[str, float] = {}
 
         def read() -> Workload:
             workload = self._read_workload()
             for pod in workload.pods:
-                self._require_node(pod, unschedulable_since)
+                self._require_schedulable(pod, unschedulable_since)
             return workload
 
         self.lab.expect(what, read, check, within=_REPLACEMENT_TIMEOUT, every=1)
 
-    def _require_node(self, pod: Object, unschedulable_since: dict[str, float]) -> None:
+    def _require_schedulable(self, pod: Object, unschedulable_since: dict[str, float]) -> None:
         """Raise if a pod has been unschedulable for too long, for example due to a local volume.
 
         Args:
@@ -191,10 +190,10 @@ class _Drain:
 
     def _evict_pods(self, workload: Workload, node: str) -> None:
         """Evict the workload's pods from a node, and retry refusals, as `kubectl drain` does."""
-        blocker = _why_never_evicted(workload)
+        blocker = _find_eviction_blocker(workload)
         if blocker:
             raise Unmet(f"{node} cannot be drained: {blocker}")
-        pods = _pods_on(workload, node)
+        pods = _list_pods_on_node(workload, node)
         names = ", ".join(pod["metadata"]["name"] for pod in pods)
         self.lab.change(f"evict {names} from {node}")
         try:
@@ -222,12 +221,12 @@ class _Drain:
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/eviction"
         command = ("create", "--raw", path, "--filename=-")
         result = self.lab.kubectl(*command, stdin=json.dumps(eviction), check=False)
-        if result.status == 0 or any(word in result.output for word in _GONE):
+        if result.status == 0 or any(word in result.output for word in _POD_GONE_MESSAGES):
             return ""
         return result.output.strip().splitlines()[-1]
 
 
-def _why_never_evicted(workload: Workload) -> str:
+def _find_eviction_blocker(workload: Workload) -> str:
     budgets = workload.budgets
     if len(budgets) > 1:
         names = " and ".join(str(budget) for budget in budgets)

@@ -33,9 +33,9 @@ def find_new_names(old: Inventory, new: Inventory) -> dict[tuple[str, ...], str]
         candidates = added_names[_fingerprint(item)]
         if candidates:
             old_name = item["metadata"]["name"]
-            closest = difflib.get_close_matches(
+            (closest,) = difflib.get_close_matches(
                 old_name, candidates[:_MAX_CANDIDATES], n=1, cutoff=0
-            )[0]
+            )
             new_names[key] = closest
             candidates.remove(closest)
     return new_names
@@ -51,6 +51,7 @@ def _fingerprint(item: Object) -> tuple[object, ...]:
     elif kind in (*CONTROLLERS, *CUSTOM_CONTROLLERS) and "template" in spec:
         for container in spec["template"]["spec"]["containers"]:
             # Reduce the image to its bare name, without registry, tag and digest.
-            image = re.split("[:@]", str(container.get("image")).rpartition("/")[2])[0]
+            last_segment = str(container.get("image")).rpartition("/")[2]
+            image = re.split("[:@]", last_segment)[0]
             traits.add((image, *container.get("command", ())))
     return kind, item["metadata"]["namespace"], frozenset(traits)

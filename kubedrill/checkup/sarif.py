@@ -23,7 +23,7 @@ from kubedrill.checkup.rules import RULES
 from kubedrill.checkup.templates import Charts
 from kubedrill.kube.objects import Object
 
-_STANDARD = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os"
+_SARIF_SPEC_URL = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os"
 # In a message, brackets begin a link, and braces a placeholder (section 3.11 of the standard).
 _ESCAPES = str.maketrans({"[": "\\[", "]": "\\]", "{": "{{", "}": "}}"})
 
@@ -35,7 +35,7 @@ def build_log(findings: Sequence[Finding]) -> Object:
     charts = Charts()
     results = [_build_result(finding, charts) for finding in findings]
     return {
-        "$schema": f"{_STANDARD}/schemas/sarif-schema-2.1.0.json",
+        "$schema": f"{_SARIF_SPEC_URL}/schemas/sarif-schema-2.1.0.json",
         "version": "2.1.0",
         "runs": [{"tool": {"driver": driver}, "results": results}],
     }
@@ -60,23 +60,25 @@ def _build_result(finding: Finding, charts: Charts) -> Object:
     if finding.before:
         message += f". Old version: {finding.old_place}"
     identity = ascii((finding.rule, finding.subject["kind"], finding.workload, finding.path))
+    short_hash = hashlib.sha256(identity.encode()).hexdigest()[:16]
+    # A `known` finding is also in the old version that `--from` names.
+    baseline_state = {"baselineState": "unchanged"} if finding.known else {}
     return {
         "ruleId": finding.rule,
         "ruleIndex": list(RULES).index(finding.rule),
         "level": finding.severity,
-        # A `known` finding is also in the old version that `--from` names.
-        **({"baselineState": "unchanged"} if finding.known else {}),
+        **baseline_state,
         "message": {"text": message.translate(_ESCAPES)},
-        "locations": [_locate(finding, charts)],
+        "locations": [_build_location(finding, charts)],
         "partialFingerprints": {
             "workload/v1": f"{finding.rule}:{finding.workload}",
             # GitHub uses only this fingerprint to recognize a finding across runs.
-            "primaryLocationLineHash": f"{hashlib.sha256(identity.encode()).hexdigest()[:16]}:1",
+            "primaryLocationLineHash": f"{short_hash}:1",
         },
     }
 
 
-def _locate(finding: Finding, charts: Charts) -> Object:
+def _build_location(finding: Finding, charts: Charts) -> Object:
     """Return the SARIF location of the field to edit."""
     item, field = finding.culprit or (finding.subject, finding.path)
     logical = {"logicalLocations": [{"fullyQualifiedName": finding.workload, "kind": "resource"}]}

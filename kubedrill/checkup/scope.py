@@ -19,8 +19,8 @@ from kubedrill.application import omissions
 from kubedrill.application.metadata import key_of, named
 from kubedrill.application.omissions import Omission, join_some
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup.declaration import ASK_NAMESPACE
-from kubedrill.checkup.findings import ACCEPT, ALLOW, Finding, listed_rules
+from kubedrill.checkup.declaration import NAMESPACE_ADVICE
+from kubedrill.checkup.findings import ACCEPT, ALLOW, Finding, list_annotated_rules
 from kubedrill.checkup.rules import RULES
 from kubedrill.config.spec import nearest
 from kubedrill.kube.objects import Object
@@ -33,7 +33,7 @@ _NEVER_EXAMINED = (
 )
 
 
-def examined(inventory: Inventory) -> str:
+def describe_examined(inventory: Inventory) -> str:
     """Return the line that lists the examined workloads."""
     names = [str(workload) for workload in inventory.serving]
     workloads = f"{several(len(names), 'workload')} behind a Service ({join_some(names) or 'none'})"
@@ -68,7 +68,7 @@ def describe_comparison(inventory: Inventory, old: Sequence[str], release: str) 
         yield f"compared {objects} with {join_some(old)}; {added} added, {removed} removed"
 
 
-def left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
+def describe_left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
     """Return a line for each kind of thing that was not examined, or only in part."""
     omitted = list(inventory.omissions)
     omitted += [Omission(reason, name) for reason, name in _find_omissions(inventory)]
@@ -78,9 +78,9 @@ def left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str
     if inventory.mixed_namespaces:
         others = join_some(inventory.mixed_namespaces)
         mixed = f"some objects name a namespace ({others}), and others were read as in default"
-        lines.append(f"{mixed}; {ASK_NAMESPACE}")
+        lines.append(f"{mixed}; {NAMESPACE_ADVICE}")
     lines += _find_unknown_rules(inventory)
-    lines += _find_misplaced_consent(inventory)
+    lines += _find_misplaced_allow_annotations(inventory)
     blind_spots = _NOT_IN_FILES + _NEVER_EXAMINED if inventory.of_files else _NEVER_EXAMINED
     return [*lines, f"checkup cannot examine: {blind_spots}"]
 
@@ -127,13 +127,13 @@ def _leads_elsewhere(service: Object, inventory: Inventory) -> bool:
 
 def _find_unknown_rules(inventory: Inventory) -> Iterator[str]:
     for item, annotation in itertools.product(inventory.items, (ACCEPT, ALLOW)):
-        for name in listed_rules(item, annotation):
+        for name in list_annotated_rules(item, annotation):
             if name not in RULES:
                 guess = nearest(name, list(RULES))
                 yield f"{annotation} of {named(item)}: there is no rule '{name}'{guess}"
 
 
-def _find_misplaced_consent(inventory: Inventory) -> Iterator[str]:
+def _find_misplaced_allow_annotations(inventory: Inventory) -> Iterator[str]:
     """Yield a warning for each `ALLOW` annotation that is not on a workload itself."""
     places = []
     for item in inventory.items:
@@ -142,5 +142,5 @@ def _find_misplaced_consent(inventory: Inventory) -> Iterator[str]:
     for workload in inventory.workloads:
         places.append((workload.item["spec"]["template"], f"the pod template of {workload}"))
     for item, place in places:
-        if listed_rules(item, ALLOW):
+        if list_annotated_rules(item, ALLOW):
             yield f"{ALLOW} has no effect on {place}; annotate the workload itself"

@@ -1,12 +1,12 @@
 """Detect signs that a workload's pods hold data, such as a database's.
 
 The `checkup` command proposes patches that add a replica or restart pods. That can corrupt or lose
-data, so its rules ask here first. Despite their names, the public functions return a phrase for the
-user, or '' if they find nothing.
+data, so its rules ask here first. The public functions return a phrase for the user, or '' if they
+find nothing.
 
-`kept` and `is_stateful` state facts from the manifest. Most others guess from image names, ports
-and volumes, and a guess should only ever withhold a patch. A "store" is any program that holds
-data: a database, a cache or a queue. This module does no I/O.
+`find_persistent_data` and `find_declared_state` report facts from the manifest. Most others guess
+from image names, ports and volumes, and a guess should only ever withhold a patch. A "store" is any
+program that holds data: a database, a cache or a queue. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.kube.objects import Object
 
 
-def _words(text: str) -> frozenset[str]:
+def _split_words(text: str) -> frozenset[str]:
     """Split a text into lowercase words without digits, except for the '4j' of neo4j."""
     return frozenset(re.findall("[a-z]+(?:4j)?", text.lower()))
 
 
 # Two pods of one of these are two separate databases, unless they are set up to replicate.
-_DATABASES = _words(
+_DATABASES = _split_words(
     "redis valkey keydb postgres postgresql postgis mysql mariadb mongo mongodb mssql",
 )
-_STORES = _DATABASES | _words(
+_STORES = _DATABASES | _split_words(
     """activemq alertmanager arangodb artemis cassandra clickhouse cockroach cockroachdb consul
     couchbase couchdb dex dragonfly elasticsearch emqx etcd gitea grafana hazelcast influxdb jaeger
     jenkins kafka keycloak loki meilisearch memcached milvus minio mosquitto nats neo4j openbao
@@ -35,7 +35,7 @@ _STORES = _DATABASES | _words(
     solr sqlite timescaledb typesense weaviate zookeeper"""
 )
 # Generic words that suggest a store in the name of a workload or container, but not of an image.
-_ROLES = _words("broker cache database db queue")
+_STORE_ROLE_WORDS = _split_words("broker cache database db queue")
 _STORE_PORTS = {
     1433: "SQL Server",
     1521: "Oracle",
@@ -61,28 +61,37 @@ _STORE_PORTS = {
     61616: "ActiveMQ",
 }
 # Words in the names of programs that work with a store, and hold no data themselves.
-_STORE_COMPANIONS = _words("exporter operator proxy haproxy adapter ui client commander admin")
+_STORE_COMPANIONS = _split_words(
+    "exporter operator proxy haproxy adapter ui client commander admin"
+)
 # Ignored in image names: shop-with-jaeger only sends traces, whereas shop-with-sqlite holds data.
 _MONITORING_SUFFIX = re.compile(r"[-_]with[-_](jaeger|loki|prometheus)")
-_REPLICATION_WORDS = _words(
+_REPLICATION_WORDS = _split_words(
     "replica replicas replicaof replication slave slaveof follower cluster sentinel ha galera",
 )
 # Words in the mount paths of temporary files.
-_SCRATCH_WORDS = _words("tmp temp cache run log logs shm scratch socket sockets")
+_SCRATCH_WORDS = _split_words("tmp temp cache run log logs shm scratch socket sockets")
 
 
-def holds(workload: Workload) -> str:
+def find_data_sign(workload: Workload) -> str:
     """Return the strongest sign that the pods hold data; '' if there is none."""
-    return (
-        volatile(workload) or kept(workload) or _find_store_sign(workload) or is_stateful(workload)
-    )
+    for find_sign in (
+        find_volatile_data,
+        find_persistent_data,
+        _find_store_sign,
+        find_declared_state,
+    ):
+        sign = find_sign(workload)
+        if sign:
+            return sign
+    return ""
 
 
-def is_stateful(workload: Workload) -> str:
+def find_declared_state(workload: Workload) -> str:
     """Return what in a manifest says that the pods hold data; '' if nothing does."""
-    if not kept(workload) and workload.kind == "StatefulSet":
+    if not find_persistent_data(workload) and workload.kind == "StatefulSet":
         return "it is a StatefulSet, whose pods have identities"
-    return kept(workload)
+    return find_persistent_data(workload)
 
 
 def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:
@@ -97,7 +106,7 @@ def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:
     return ""
 
 
-def volatile(workload: Workload) -> str:
+def find_volatile_data(workload: Workload) -> str:
     """Return the sign that the end of a pod deletes data; '' if there is none."""
     store = _find_store_sign(workload)
     mounts = volumes.written_while_running(workload.template)
@@ -106,14 +115,14 @@ def volatile(workload: Workload) -> str:
         # The data is on the persistent volume. Any emptyDir is then for sockets or generated files.
         return ""
     for mount in mounts:
-        is_scratch = not store and _words(mount.path) & _SCRATCH_WORDS
+        is_scratch = not store and _split_words(mount.path) & _SCRATCH_WORDS
         if mount.volume.ends_with_pod and not is_scratch:
             sign = f"its volume '{mount.volume.name}' at {mount.path} is deleted with the pod"
             return f"{store}, and {sign}" if store else sign
     return f"{store}, without a persistent volume" if store else ""
 
 
-def kept(workload: Workload) -> str:
+def find_persistent_data(workload: Workload) -> str:
     """Return the sign that the pods write to a volume that outlives them; '' if there is none."""
     if workload.item["spec"].get("volumeClaimTemplates"):
         return "each of its pods has a PersistentVolumeClaim"
@@ -127,7 +136,7 @@ def kept(workload: Workload) -> str:
     return ""
 
 
-def left_behind(workload: Workload) -> str:
+def find_node_local_data(workload: Workload) -> str:
     """Return the sign that a pod's data stays on its node when the pod moves; '' for none."""
     for mount in volumes.written_while_running(workload.template):
         if mount.volume.host_path:
@@ -135,34 +144,38 @@ def left_behind(workload: Workload) -> str:
     return ""
 
 
-def unreplicated(workload: Workload) -> str:
+def find_unreplicated_database(workload: Workload) -> str:
     """Return the database that each pod runs alone; '' if there is none, or it may replicate."""
     # The container that responds on the Service's main port; empty if that is unknown.
     server = workload.ports[0].server
     if not server:
         return ""
     settings = [server.get(key) for key in ("name", "image", "command", "args", "env")]
-    if _words(f"{workload.name} {settings}") & _REPLICATION_WORDS:
+    if _split_words(f"{workload.name} {settings}") & _REPLICATION_WORDS:
         return ""
     return min(_list_program_words(server) & _DATABASES, default="")
 
 
 def _find_store_sign(workload: Workload) -> str:
     """Return the sign that a workload is a database, a cache or a queue."""
-    return _store_by_program(workload) or _store_by_port(workload) or _store_by_name(workload)
+    return (
+        _guess_store_by_program(workload)
+        or _guess_store_by_port(workload)
+        or _guess_store_by_name(workload)
+    )
 
 
-def _store_by_program(workload: Workload) -> str:
+def _guess_store_by_program(workload: Workload) -> str:
     for container in pods.running_containers(workload.template):
         stores = _list_program_words(container) & _STORES
         if stores:
             return f"it seems to run {min(stores)}"
-        if "sqlite" in _words(f"{container.get('args')} {container.get('env')}"):
+        if "sqlite" in _split_words(f"{container.get('args')} {container.get('env')}"):
             return "its settings name an SQLite database"
     return ""
 
 
-def _store_by_port(workload: Workload) -> str:
+def _guess_store_by_port(workload: Workload) -> str:
     numbers = []
     for container in pods.running_containers(workload.template):
         numbers += [port["containerPort"] for port in ports.tcp(container)]
@@ -173,12 +186,12 @@ def _store_by_port(workload: Workload) -> str:
     return ""
 
 
-def _store_by_name(workload: Workload) -> str:
-    candidates = [(workload.name, _STORES | _ROLES)]
+def _guess_store_by_name(workload: Workload) -> str:
+    candidates = [(workload.name, _STORES | _STORE_ROLE_WORDS)]
     for container in pods.running_containers(workload.template):
-        candidates.append((container["name"], _ROLES))
+        candidates.append((container["name"], _STORE_ROLE_WORDS))
     for name, signs in candidates:
-        words = _words(name)
+        words = _split_words(name)
         if words & signs and not words & _STORE_COMPANIONS:
             return f"'{min(words & signs)}' in its name suggests data"
     return ""
@@ -187,10 +200,12 @@ def _store_by_name(workload: Workload) -> str:
 def _list_program_words(container: Object) -> frozenset[str]:
     """Return the words in a container's name, image and command; none for a store's companion."""
     # Reduce the image to its bare name, without registry, tag and digest.
-    image = re.split("[:@]", str(container.get("image", "")).rpartition("/")[2])[0]
+    last_segment = str(container.get("image", "")).rpartition("/")[2]
+    image = re.split("[:@]", last_segment)[0]
     image = _MONITORING_SUFFIX.sub("", image)
-    command = str((container.get("command") or [""])[0]).rpartition("/")[2]
-    if _words(f"{container['name']} {image} {command}") & _STORE_COMPANIONS:
+    command_words = container.get("command") or [""]
+    command = str(command_words[0]).rpartition("/")[2]  # the program, without its directory
+    if _split_words(f"{container['name']} {image} {command}") & _STORE_COMPANIONS:
         return frozenset()
     # Use only the first part of the name: redis-master is Redis, but php-redis is a client.
-    return _words(f"{container['name'].partition('-')[0]} {image} {command}")
+    return _split_words(f"{container['name'].partition('-')[0]} {image} {command}")

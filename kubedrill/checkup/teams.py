@@ -47,7 +47,7 @@ def has_clients(workload: Workload) -> bool:
     return any(port.for_clients for port in workload.ports)
 
 
-def with_clients(inventory: Inventory) -> list[Workload]:
+def list_workloads_with_clients(inventory: Inventory) -> list[Workload]:
     """Return the workloads that should have pods, and that clients use."""
     return [workload for workload in inventory.serving if has_clients(workload)]
 
@@ -58,8 +58,8 @@ def _find_teams(inventory: Inventory) -> dict[int, Team]:
     return {id(workload): _choose_team(workload, inventory) for workload in inventory.serving}
 
 
-def team_of(workload: Workload, inventory: Inventory) -> Team:
-    """Return a workload's team. If it has several Services, that of the one with fewest pods."""
+def find_team(workload: Workload, inventory: Inventory) -> Team:
+    """Return a workload's team. With several Services, take the one with the fewest pods."""
     return _find_teams(inventory)[id(workload)]
 
 
@@ -69,18 +69,18 @@ def _choose_team(workload: Workload, inventory: Inventory) -> Team:
     return min(teams, key=lambda team: team.fewest)
 
 
-def speaks_for_team(workload: Workload, inventory: Inventory) -> bool:
+def represents_team(workload: Workload, inventory: Inventory) -> bool:
     """Return whether this is the member under whose name the team's findings are reported.
 
     That is the first member for which this is its own team, so each finding appears only once.
     """
-    members = team_of(workload, inventory).members
+    members = find_team(workload, inventory).members
     for member in members:
-        if has_clients(member) and team_of(member, inventory).members == members:
+        if has_clients(member) and find_team(member, inventory).members == members:
             return member is workload
     return True
 
 
-def is_single(workload: Workload, inventory: Inventory) -> bool:
+def is_only_pod_of_service(workload: Workload, inventory: Inventory) -> bool:
     """Return whether a Service may depend on a single pod of a workload."""
-    return workload.kind != "DaemonSet" and team_of(workload, inventory).fewest == 1
+    return workload.kind != "DaemonSet" and find_team(workload, inventory).fewest == 1

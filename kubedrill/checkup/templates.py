@@ -33,13 +33,15 @@ class Charts:
         for directory in self._directories.get(name, ()):
             file = directory / inner
             if file.resolve().is_relative_to(directory.resolve()) and file.is_file():
-                return file, _find_line(_read(file).splitlines(), item["kind"], field)
+                return file, _find_line(_read_text(file).splitlines(), item["kind"], field)
             # The object is from a subchart that exists only as an archive. Point to that
             # subchart's section in values.yaml instead.
             if inner.startswith("charts/") and (directory / "values.yaml").is_file():
                 values = directory / "values.yaml"
                 subchart = inner.split("/")[1]
-                return values, _find_line(_read(values).splitlines(), kind="", field=(subchart,))
+                return values, _find_line(
+                    _read_text(values).splitlines(), kind="", field=(subchart,)
+                )
         return Path(item.template), 1
 
     @cached_property
@@ -51,12 +53,12 @@ class Charts:
             visible = sorted(child for child in children if not child.startswith("."))
             children[:] = visible if len(directory.parts) < _MAX_DEPTH else []
             if "Chart.yaml" in files:
-                for name in _CHART_NAME.findall(_read(directory / "Chart.yaml")):
+                for name in _CHART_NAME.findall(_read_text(directory / "Chart.yaml")):
                     by_name.setdefault(name, []).append(directory)
         return by_name
 
 
-def _read(file: Path) -> str:
+def _read_text(file: Path) -> str:
     try:
         return file.read_text(errors="replace")
     except OSError:  # the finding is still shown, at the first line
@@ -75,6 +77,7 @@ def _find_line(lines: Sequence[str], kind: str, field: FieldPath) -> int:
     for key in field:
         if isinstance(key, int):
             continue
+        # The key, after at least `indent` spaces or list dashes.
         pattern = re.compile(rf"([ -]{{{indent},}}){re.escape(key)}:")
         for index in range(position, len(lines)):
             match = pattern.match(lines[index])
@@ -82,6 +85,6 @@ def _find_line(lines: Sequence[str], kind: str, field: FieldPath) -> int:
                 position = index
                 indent = len(match[1]) + 1
                 break
-        else:
+        else:  # no line has the key
             break
     return position + 1

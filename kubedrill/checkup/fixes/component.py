@@ -30,18 +30,20 @@ from kubedrill.kube.objects import Object
 from kubedrill.system import dry_run, writable
 
 # The comment at the top of kustomization.yaml.
-_HEAD = f"""\
+_HEADER = f"""\
 {FIXES}
 # List this directory under `components` of a kustomization \
 whose resources are the examined objects.
 """
 # The longest file name, without its suffix.
-_LONGEST_STEM = 200
+_MAX_STEM_LENGTH = 200
 # The pseudo file name (`Located.file`) of an object that a patch adds.
-FILE_OF_NEW = "the fixes"
+FILE_OF_ADDED_OBJECTS = "the fixes"
 
 
-def as_written(patch: Object, finding: Finding, inventory: Inventory) -> dict[str, Any]:
+def match_written_namespace(
+    patch: Object, finding: Finding, inventory: Inventory
+) -> dict[str, Any]:
     """Return a copy of a patch, with a namespace only if the user's file names one."""
     # Copy through JSON. deepcopy would keep shared values, which YAML writes as aliases.
     copy: dict[str, Any] = json.loads(json.dumps(patch))
@@ -63,15 +65,15 @@ def _collect_fixes(findings: Sequence[Finding], inventory: Inventory) -> _Fixes:
     for finding in findings:
         for patch in finding.patches:
             if key_of(patch) not in inventory.by_key:
-                fixes.new[key_of(patch)] = as_written(patch, finding, inventory)
-    for key, patch in patch_file.by_object(findings).items():
+                fixes.new[key_of(patch)] = match_written_namespace(patch, finding, inventory)
+    for key, patch in patch_file.merge_by_object(findings).items():
         target = inventory.by_key.get(key)
         if isinstance(target, Located):
             fixes.operations[key] = json_patch.list_operations(target.written, patch)
     return fixes
 
 
-def files(findings: Sequence[Finding], inventory: Inventory) -> dict[str, str]:
+def render_files(findings: Sequence[Finding], inventory: Inventory) -> dict[str, str]:
     """Return the names and texts of the component's files; none if no finding has a patch."""
     fixes = _collect_fixes(findings, inventory)
     contents = {**fixes.new, **fixes.operations}
@@ -88,7 +90,7 @@ def files(findings: Sequence[Finding], inventory: Inventory) -> dict[str, str]:
     }
     without_empty_lists = {key: value for key, value in kustomization.items() if value}
     texts = {names[key]: to_yaml([content]) for key, content in contents.items()}
-    return {"kustomization.yaml": _HEAD + to_yaml([without_empty_lists]), **texts}
+    return {"kustomization.yaml": _HEADER + to_yaml([without_empty_lists]), **texts}
 
 
 def _build_patch_entry(file: str, item: Any) -> Object:
@@ -118,10 +120,11 @@ def apply(
         by_origin[id(target.written)] = operations
     fixed = []
     for item in objects:
-        fixed.append(item.like(json_patch.apply(item, by_origin.get(id(item.written), ()))))
+        item_operations = by_origin.get(id(item.written), ())
+        fixed.append(item.like(json_patch.apply(item, item_operations)))
     for content in fixes.new.values():
         new = Located(content)
-        new.file = FILE_OF_NEW
+        new.file = FILE_OF_ADDED_OBJECTS
         new.names_namespace = "namespace" in content["metadata"]
         fixed.append(new)
     return fixed
@@ -129,7 +132,7 @@ def apply(
 
 def _name_files(keys: Iterable[tuple[str, ...]]) -> dict[tuple[str, ...], str]:
     """Return a unique, safe file name for each object, whose own name could contain '/'."""
-    stems = {key: re.sub(r"[^\w-]", "_", "_".join(key).lower())[:_LONGEST_STEM] for key in keys}
+    stems = {key: re.sub(r"[^\w-]", "_", "_".join(key).lower())[:_MAX_STEM_LENGTH] for key in keys}
     if len(set(stems.values())) < len(stems):
         stems = {key: f"{stem}_{number}" for number, (key, stem) in enumerate(stems.items())}
     return {key: f"{stem}.yaml" for key, stem in stems.items()}

@@ -6,8 +6,8 @@ template, it asks the functions here. Most return the reason as a phrase for the
 there is none.
 
 A hazard follows from the manifest, and rules the patch out. A "guess" is only a heuristic sign,
-which the user can overrule with `--allow`. The functions of `state` return such phrases, too: signs
-that the pods hold data. `workload.fewest` is the number of replicas, or the minimum of the
+which the user can overrule with `--allow`.
+`workload.fewest` is the number of replicas, or the minimum of the
 workload's autoscaler. This module does no I/O.
 """
 
@@ -21,89 +21,103 @@ from kubedrill.application.pods import resolve_percent
 from kubedrill.application.workloads import AUTOSCALERS, Inventory, Workload
 from kubedrill.checkup import capacity, placement, state
 
-_NO_ELECTION = re.compile(r"leader.?elect\w*[= ]false", re.IGNORECASE)
-_IN_MEMORY = re.compile(r"=(in[-_]?memory|memory|jdbc:h2:mem.*)$|in[-_]?memory\w*=true$", re.I)
+# Matches settings such as --leader-elect=false.
+_ELECTION_OFF_SETTING = re.compile(r"leader.?elect\w*[= ]false", re.IGNORECASE)
+# Matches settings such as STORE=in-memory, URL=jdbc:h2:mem:db and IN_MEMORY_DB=true.
+_IN_MEMORY_SETTING = re.compile(
+    r"=(in[-_]?memory|memory|jdbc:h2:mem.*)$|in[-_]?memory\w*=true$", re.I
+)
 _WRITE_VERBS = frozenset(("*", "create", "update", "patch", "delete"))
 # Permission to create these resources does not make a program a controller: they change nothing.
 _HARMLESS_RESOURCES = frozenset(("events", "tokenreviews", "subjectaccessreviews"))
-_ZERO = (0, "0%")
+_ZERO_AMOUNTS = (0, "0%")
 _DATA_RISK = "a second pod might have other data, or write the same files"
 
 
-def second_pod(workload: Workload, inventory: Inventory) -> str:
+def find_second_pod_hazard(workload: Workload, inventory: Inventory) -> str:
     """Return why a workload with one pod must not get a second one."""
-    if sign := state.is_stateful(workload):
+    sign = state.find_declared_state(workload)
+    if sign:
         return f"{sign}; {_DATA_RISK}"
-    if never_two(workload):
-        return f"{never_two(workload)}, so probably only one pod may run"
+    if find_single_pod_setting(workload):
+        return f"{find_single_pod_setting(workload)}, so probably only one pod may run"
     if _has_no_election(workload, inventory):
-        return f"{why_no_leader(workload, inventory)}, so probably only one pod may run"
+        return (
+            f"{find_missing_leader_election(workload, inventory)}, so probably only one pod may run"
+        )
     if AUTOSCALERS in inventory.unread:
         return "you may not read autoscalers, and one may own the number of pods"
-    # `pinned` says why both pods would end up on the same node.
-    pinned = placement.why_pinned(workload, inventory, placement.HOST)
+    # If the workload is pinned to one node, both pods would end up there.
+    pinned = placement.explain_pinning(workload, inventory, placement.HOST_LABEL)
     return capacity.why_no_room(workload, inventory) or pinned
 
 
-def guess_against_second_pod(workload: Workload, inventory: Inventory) -> str:
+def guess_second_pod_risk(workload: Workload, inventory: Inventory) -> str:
     """Return a heuristic sign that a second pod might do harm."""
-    if sign := state.holds(workload) or _find_memory_setting(workload, inventory):
+    sign = state.find_data_sign(workload) or _find_memory_setting(workload, inventory)
+    if sign:
         return f"{sign}; {_DATA_RISK}"
-    if sign := why_no_leader(workload, inventory):
+    sign = find_missing_leader_election(workload, inventory)
+    if sign:
         return f"{sign}, so perhaps only one pod may run"
     return ""
 
 
-def guess_against_restart(workload: Workload, inventory: Inventory) -> str:
+def guess_restart_risk(workload: Workload, inventory: Inventory) -> str:
     """Return a heuristic sign that restarting the pods might lose data."""
-    if sign := state.volatile(workload) or _find_memory_setting(workload, inventory):
+    sign = state.find_volatile_data(workload) or _find_memory_setting(workload, inventory)
+    if sign:
         return f"a change would restart its pods, and might lose data: {sign}"
-    if sign := state.holds(workload):
+    sign = state.find_data_sign(workload)
+    if sign:
         return f"a new pod template restarts its pods, and {sign}"
     return ""
 
 
 def _has_no_election(workload: Workload, inventory: Inventory) -> bool:
-    return bool(_NO_ELECTION.search(" ".join(settings.list_settings(workload, inventory))))
+    return bool(_ELECTION_OFF_SETTING.search(" ".join(settings.list_settings(workload, inventory))))
 
 
 def _find_memory_setting(workload: Workload, inventory: Inventory) -> str:
     for setting in settings.list_settings(workload, inventory):
-        if _IN_MEMORY.search(setting):
+        if _IN_MEMORY_SETTING.search(setting):
             return "its settings say that it keeps data in memory"
     return ""
 
 
-def why_no_leader(workload: Workload, inventory: Inventory) -> str:
+def find_missing_leader_election(workload: Workload, inventory: Inventory) -> str:
     """Return a sign that a workload is a controller without leader election."""
     if _has_no_election(workload, inventory):
         return "its leader election is switched off"
-    written: set[str] = set()
+    writable_resources: set[str] = set()
     for permission in settings.list_permissions(workload, inventory):
         if not _WRITE_VERBS.isdisjoint(permission["verbs"]):
-            written.update(permission.get("resources") or ())
-    if written - _HARMLESS_RESOURCES and written.isdisjoint(("leases", "*")):
+            writable_resources.update(permission.get("resources") or ())
+    if writable_resources - _HARMLESS_RESOURCES and writable_resources.isdisjoint(("leases", "*")):
         return "it may change objects of the cluster, but take no Lease to elect a leader"
     return ""
 
 
-def never_two(workload: Workload) -> str:
+def find_single_pod_setting(workload: Workload) -> str:
     """Return the setting that keeps an old and a new pod from running at the same time."""
     strategy = workload.item["spec"].get("strategy", {})
     if strategy.get("type") == "Recreate":
         return "its strategy is Recreate"
-    if workload.fewest == 1 and strategy.get("rollingUpdate", {}).get("maxSurge") in _ZERO:
+    if workload.fewest == 1 and strategy.get("rollingUpdate", {}).get("maxSurge") in _ZERO_AMOUNTS:
         return "its maxSurge is 0"
     return ""
 
 
-def new_template(workload: Workload, inventory: Inventory, *, strategy_is_fixed: bool) -> str:
+def find_new_template_hazard(
+    workload: Workload, inventory: Inventory, *, strategy_is_fixed: bool
+) -> str:
     """Return why a change of the pod template, which replaces all pods, might do harm.
 
     Args:
         strategy_is_fixed: whether the same patch also gives the workload a safe update strategy.
     """
-    if sign := state.is_stateful(workload):
+    sign = state.find_declared_state(workload)
+    if sign:
         return f"a new pod template restarts its pods, and {sign}"
     if workload.item["spec"].get("paused"):
         return "its rollout is paused, so a new pod template would not reach its pods"
@@ -112,7 +126,7 @@ def new_template(workload: Workload, inventory: Inventory, *, strategy_is_fixed:
         return "a new pod template starts a release, which may need your promotion"
     if strategy_is_fixed:
         return ""
-    if all_at_once(workload):
+    if may_end_all_pods(workload):
         return "with its update strategy, the fix would restart all of its pods at once"
     if workload.kind == "Deployment" and not count_unavailable(workload):
         crowded = capacity.why_no_room(workload, inventory)
@@ -121,7 +135,7 @@ def new_template(workload: Workload, inventory: Inventory, *, strategy_is_fixed:
     return ""
 
 
-def all_at_once(workload: Workload) -> bool:
+def may_end_all_pods(workload: Workload) -> bool:
     """Return whether an update may end all pods before new ones serve."""
     return count_unavailable(workload) >= workload.fewest
 
@@ -139,6 +153,6 @@ def count_unavailable(workload: Workload) -> int:
         return math.ceil(resolve_percent(rolling.get("maxUnavailable", 1), workload.fewest))
     unavailable = math.floor(resolve_percent(rolling.get("maxUnavailable", "25%"), workload.fewest))
     # Without a surge, Kubernetes allows one unavailable pod, or the update could never begin.
-    if rolling.get("maxSurge") in _ZERO:
+    if rolling.get("maxSurge") in _ZERO_AMOUNTS:
         return max(unavailable, 1)
     return unavailable

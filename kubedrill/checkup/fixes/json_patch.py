@@ -20,20 +20,20 @@ def list_operations(written: Object, change: Object) -> list[Object]:
     A `test` of the old value precedes each operation that sets a field. If the user edits that
     field later, kustomize fails instead of overwriting it.
     """
-    return list(_compare(written["spec"], change["spec"], "/spec"))
+    return list(_list_merge_operations(written["spec"], change["spec"], "/spec"))
 
 
-def _compare(old: Any, new: Any, path: str) -> Iterator[Object]:
+def _list_merge_operations(old: Any, new: Any, path: str) -> Iterator[Object]:
     """Yield the operations that merge `new` into `old`, which is at the JSON pointer `path`."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key, value in new.items():
-            yield from _compare(old.get(key), value, f"{path}/{key}")
+            yield from _list_merge_operations(old.get(key), value, f"{path}/{key}")
     elif path.endswith("/containers"):
         names = [container["name"] for container in old]
         for container in new:
             index = names.index(container["name"])
             yield {"op": "test", "path": f"{path}/{index}/name", "value": container["name"]}
-            yield from _compare(old[index], container, f"{path}/{index}")
+            yield from _list_merge_operations(old[index], container, f"{path}/{index}")
     # A change's list starts with the existing entries, so append only the rest.
     elif isinstance(old, list):
         for entry in new[len(old) :]:

@@ -14,7 +14,7 @@ from kubedrill.kube.objects import Object
 
 _MANAGED_BY = "app.kubernetes.io/managed-by"
 # The labels and annotations by which these tools mark their objects.
-_MARKS = {
+_TOOLS_BY_MARK = {
     "argocd.argoproj.io/tracking-id": "Argo CD",
     "argocd.argoproj.io/instance": "Argo CD",
     "kustomize.toolkit.fluxcd.io/name": "Flux",
@@ -23,10 +23,15 @@ _MARKS = {
     "objectset.rio.cattle.io/hash": "k3s or Fleet",
 }
 # Tools that leave no label, by the prefix of their name in `managedFields`.
-_MANAGERS = {"helm": "Helm", "argocd": "Argo CD", "terraform": "Terraform", "pulumi": "Pulumi"}
+_TOOLS_BY_MANAGER_PREFIX = {
+    "helm": "Helm",
+    "argocd": "Argo CD",
+    "terraform": "Terraform",
+    "pulumi": "Pulumi",
+}
 
 
-def first_owner(items: Iterable[Object | None]) -> str:
+def describe_first_owner(items: Iterable[Object | None]) -> str:
     """Return advice for the first object that a tool manages; '' if no tool manages any."""
     owners = (_describe_owner(item) for item in items if item)
     return next(filter(None, owners), "")
@@ -55,10 +60,10 @@ def _describe_owner(item: Object) -> str:
 
 def _find_tool(item: Object, marks: Mapping[str, str]) -> str:
     """Return the name of the managing tool, or ''. `marks` are the labels and annotations."""
-    for mark, tool in _MARKS.items():
+    for mark, tool in _TOOLS_BY_MARK.items():
         if mark in marks:
             return tool
-    for prefix, tool in _MANAGERS.items():
+    for prefix, tool in _TOOLS_BY_MANAGER_PREFIX.items():
         for fields in item["metadata"].get("managedFields") or ():
             if str(fields.get("manager")).lower().startswith(prefix):
                 return tool

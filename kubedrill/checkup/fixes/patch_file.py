@@ -34,7 +34,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.system import dry_run, writable
 
-_HEAD = """\
+_HEADER = """\
 # Written by kubedrill checkup.
 # It has only the fields that change. The lines with $patch make `kubectl apply` \
 leave all other fields alone.
@@ -44,24 +44,24 @@ leave all other fields alone.
 _MERGE_KEYS = ("name", "topologyKey")
 
 
-def text(findings: Sequence[Finding], inventory: Inventory) -> str:
+def render(findings: Sequence[Finding], inventory: Inventory) -> str:
     """Return the patches of findings as YAML, one document for each object; '' for none."""
     live = dict(inventory.by_key)
     for workload in inventory.workloads:
         if workload.autoscaler:
             live[key_of(workload.autoscaler)] = workload.autoscaler
     documents = []
-    for key, patch in by_object(findings).items():
-        documents.append(_for_apply(patch, live[key]) if key in live else patch)
-    return _HEAD + to_yaml(documents) if documents else ""
+    for key, patch in merge_by_object(findings).items():
+        documents.append(_add_apply_directives(patch, live[key]) if key in live else patch)
+    return _HEADER + to_yaml(documents) if documents else ""
 
 
-def by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
+def merge_by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
     """Merge the findings' patches into one for each object, by kind, namespace and name."""
     patches: dict[tuple[str, ...], Object] = {}
     for finding in findings:
         for patch in finding.patches:
-            patches[key_of(patch)] = merged(patches.get(key_of(patch)), patch)
+            patches[key_of(patch)] = merge_patches(patches.get(key_of(patch)), patch)
     return patches
 
 
@@ -87,12 +87,13 @@ def _back_up(file: Path, content: str) -> Path | None:
     """Back up a file that has other content: it may be a manifest, or a patch with edits."""
     if not file.is_file() or file.read_bytes() in (b"", content.encode()):
         return None
+    # The candidates are FILE.orig, FILE.orig1, FILE.orig2, and so on.
     names = (file.with_name(f"{file.name}.orig{number or ''}") for number in itertools.count())
     free_name = next(name for name in names if not os.path.lexists(name))
     return Path(shutil.copy2(file, free_name))
 
 
-def _for_apply(patch: Object, live: Object) -> Object:
+def _add_apply_directives(patch: Object, live: Object) -> Object:
     """Return the patch of a live object with the directives that make `kubectl apply` safe."""
     spec = dict(patch["spec"])
     # Without a last-applied annotation, there are no deletions to replace, and kubectl would drop
@@ -106,14 +107,14 @@ def _for_apply(patch: Object, live: Object) -> Object:
     return {**patch, "metadata": {**patch["metadata"], "$patch": "delete"}, "spec": spec}
 
 
-def merged(old: Any, new: Any) -> Any:
+def merge_patches(old: Any, new: Any) -> Any:
     """Merge two patches as Kubernetes would: objects by their keys, lists by their merge key."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
-        return {**old, **{key: merged(old.get(key), value) for key, value in new.items()}}
+        return {**old, **{key: merge_patches(old.get(key), value) for key, value in new.items()}}
     if isinstance(old, list) and isinstance(new, list):
         for key in _MERGE_KEYS:
             if all(isinstance(entry, Mapping) and key in entry for entry in (*old, *new)):
                 old_entries = {entry[key]: entry for entry in old}
                 new_entries = {entry[key]: entry for entry in new}
-                return list(merged(old_entries, new_entries).values())
+                return list(merge_patches(old_entries, new_entries).values())
     return new

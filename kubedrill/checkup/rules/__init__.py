@@ -22,24 +22,24 @@ from kubedrill._renamed import moved_names
 from kubedrill.application.metadata import key_of
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import renames
-from kubedrill.checkup.declaration import CheckupRule, by_name
+from kubedrill.checkup.declaration import CheckupRule, index_by_name
 from kubedrill.checkup.findings import SEVERITIES, Finding
 
 
-def _declared_rules() -> Iterator[CheckupRule]:
+def _list_declared_rules() -> Iterator[CheckupRule]:
     for entry in pkgutil.iter_modules(__path__):
         module = importlib.import_module(f"{__name__}.{entry.name}")
         yield from (value for value in vars(module).values() if isinstance(value, CheckupRule))
 
 
-RULES: Mapping[str, CheckupRule] = by_name(_declared_rules())
+RULES: Mapping[str, CheckupRule] = index_by_name(_list_declared_rules())
 
 
 def findings_of(inventory: Inventory) -> list[Finding]:
     """Return all findings, including accepted ones, by the rules' rank and with notes last."""
     findings = []
     for rule in RULES.values():
-        findings += rule.findings(inventory)
+        findings += rule.list_findings(inventory)
     if inventory.previous:
         findings = list(_mark_known(findings, inventory.previous, inventory))
     return sorted(findings, key=lambda finding: finding.note)
@@ -53,8 +53,7 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
 
     def identify(finding: Finding) -> tuple[str, ...]:
         """Return what stays the same when a finding moves to another file, line or name."""
-        # Remove file positions ('at FILE:LINE') and renamed names from the message.
-        message = re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", finding.what)
+        message = _remove_file_positions(finding.what)
         words = [word for word in re.findall(r"[\w.-]+", message) if word not in renamed]
         key = key_of(finding.subject)
         kind, namespace, name = key
@@ -62,12 +61,18 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
 
     old_findings = {(identify(finding), finding.severity) for finding in findings_of(old)}
     for finding in findings:
+        # SEVERITIES is sorted from the most severe to the mildest.
         at_least_as_bad = SEVERITIES[: SEVERITIES.index(finding.severity) + 1]
         is_known = any(
             (identify(finding), severity) in old_findings for severity in at_least_as_bad
         )
         # A finding about the upgrade itself (it has `before`) always counts as new.
         yield replace(finding, known=is_known and not finding.before)
+
+
+def _remove_file_positions(message: str) -> str:
+    """Return a finding's message without the 'at FILE:LINE' at its end."""
+    return re.sub(r"( differs from the one) at .*| at .*:\d+$", r"\1", message)
 
 
 # Released names that have moved to other modules.

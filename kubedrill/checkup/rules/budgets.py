@@ -1,10 +1,9 @@
 """Rules about PodDisruptionBudgets that are missing, duplicated, or block every drain.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
-`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
-`guess` speaks against it, the user must confirm it with `--allow`.
+cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
+unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
+holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
 A "team" is all workloads behind one Service. A "stray" is a pod that belongs to no workload. A
 budget is `hopeless` if it allows no eviction even while all its pods are healthy. `workload.fewest`
@@ -24,23 +23,23 @@ from kubedrill.application.label_index import selector_of
 from kubedrill.application.metadata import labels_of, named
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import state
-from kubedrill.checkup.declaration import ANY_PROGRAM, ASK_NAMESPACE, Problem, rule
+from kubedrill.checkup.declaration import ALWAYS_SAFE, NAMESPACE_ADVICE, Problem, rule
 from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.fixes import owners
 from kubedrill.checkup.fixes.changes import change_spec
 from kubedrill.checkup.rules.pods import gets_second_pod
-from kubedrill.checkup.teams import Team, speaks_for_team, team_of, with_clients
+from kubedrill.checkup.teams import Team, find_team, list_workloads_with_clients, represents_team
 from kubedrill.kube.objects import Object
 
-_DRAIN_BLOCKS = (
+_DRAIN_BLOCKS_IMPACT = (
     "each drain of its nodes waits for ever, and whoever forces it ends all pods at once"
 )
-_ALL_EVICTED = "a drain may evict all of the workload's pods at once"
+_ALL_EVICTED_IMPACT = "a drain may evict all of the workload's pods at once"
 # A replicated database needs this many members to keep its quorum when one is evicted.
-_QUORUM = 3
+_MIN_MEMBERS_FOR_QUORUM = 3
 # A name may have 253 characters. This leaves room for a numeric suffix.
-_LONGEST_STEM = 240
-_LABELS = ("spec", "template", "metadata", "labels")
+_MAX_STEM_LENGTH = 240
+_POD_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 
 @rule(
@@ -54,25 +53,31 @@ _LABELS = ("spec", "template", "metadata", "labels")
 )
 def two_budgets(inventory: Inventory) -> Iterator[Problem]:
     """Find pods that several budgets select, which the API refuses to evict."""
-    hurts = "no drain of its nodes can end: the API refuses to evict a pod with more than one"
+    impact = "no drain of its nodes can end: the API refuses to evict a pod with more than one"
     advice = "only you know which one is meant; delete the others, or narrow their selectors"
     for workload in filter(_is_drained, inventory.workloads):
         if len(workload.budgets) > 1:
-            what = f"its pods have several PodDisruptionBudgets: {_join_names(workload.budgets)}"
-            yield Problem(workload, what, hurts, hazard=advice, field=_LABELS)
-    # The same check for stray pods. Report each combination of budgets once.
-    budgets_of: dict[int, list[Budget]] = {}
+            summary = f"its pods have several PodDisruptionBudgets: {_join_names(workload.budgets)}"
+            yield Problem(workload, summary, impact, advice=advice, field=_POD_LABELS_PATH)
+    yield from _find_strays_with_several_budgets(inventory, impact, advice)
+
+
+def _find_strays_with_several_budgets(
+    inventory: Inventory, impact: str, advice: str
+) -> Iterator[Problem]:
+    """Yield a problem for each combination of budgets that selects a pod without a workload."""
+    budgets_by_pod_id: dict[int, list[Budget]] = {}
     for budget in inventory.budgets:
         for pod in inventory.stray_index.selected_by(budget.item):
-            budgets_of.setdefault(id(pod), []).append(budget)
+            budgets_by_pod_id.setdefault(id(pod), []).append(budget)
     reported = set()
     for pod in inventory.strays:
-        budgets = budgets_of.get(id(pod), [])
+        budgets = budgets_by_pod_id.get(id(pod), [])
         names = _join_names(budgets)
         if len(budgets) > 1 and names not in reported:
             reported.add(names)
-            what = f"the pod {pod['metadata']['name']} has several PodDisruptionBudgets: {names}"
-            yield Problem(budgets[0].item, what, hurts, hazard=advice)
+            summary = f"the pod {pod['metadata']['name']} has several PodDisruptionBudgets: {names}"
+            yield Problem(budgets[0].item, summary, impact, advice=advice)
 
 
 def _join_names(budgets: Sequence[Budget]) -> str:
@@ -99,22 +104,22 @@ def never_evicted(inventory: Inventory) -> Iterator[Problem]:
         covered = list(filter(_is_drained, inventory.workload_index.selected_by(budget.item)))
         strays = inventory.stray_index.selected_by(budget.item)
         if covered:
-            yield from _blocked_workloads(budget, covered, inventory)
+            yield from _report_blocked_workloads(budget, covered, inventory)
         # `count_pods` is 0 for an operator's predicted pods if their number is unknown.
         elif budget.hopeless and strays and all(map(operators.count_pods, strays)):
             yield Problem(
                 budget.item,
-                what="this PodDisruptionBudget allows no eviction",
-                hurts=_DRAIN_BLOCKS,
+                summary="this PodDisruptionBudget allows no eviction",
+                impact=_DRAIN_BLOCKS_IMPACT,
                 field=("spec",),
-                hazard=(
+                advice=(
                     "its pods belong to no Deployment or StatefulSet, "
                     "so it is unknown whether they would come back"
                 ),
             )
 
 
-def _blocked_workloads(
+def _report_blocked_workloads(
     budget: Budget,
     covered: Sequence[Workload],
     inventory: Inventory,
@@ -127,10 +132,10 @@ def _blocked_workloads(
     gets_two_pods = len(covered) == 1 and gets_second_pod(covered[0], inventory)
     if gets_two_pods and spec.get("minAvailable") == 1:
         return  # the second pod fixes this, too
-    pod_count = 2 if gets_two_pods else _fewest_pods(budget, covered)
-    what = f"its PodDisruptionBudget {budget} allows no eviction"
+    pod_count = 2 if gets_two_pods else _count_minimum_pods(budget, covered)
+    summary = f"its PodDisruptionBudget {budget} allows no eviction"
     if not budget.hopeless:
-        what += f" with {pod_count} pods"
+        summary += f" with {pod_count} pods"
     fix = {"maxUnavailable": 1} if "maxUnavailable" in spec else {"minAvailable": pod_count - 1}
     # If the budget already has the value that we would propose, the cause is elsewhere.
     if fix.items() <= spec.items():
@@ -138,27 +143,27 @@ def _blocked_workloads(
         hazard = "Kubernetes cannot count the pods that it selects; see its events"
     else:
         changes = [change_spec(budget.item, fix)]
-        hazard = _eviction_hazard(covered, pod_count)
+        hazard = _find_reason_to_block_eviction(covered, pod_count)
     yield Problem(
         covered[0],
-        what,
-        _DRAIN_BLOCKS,
+        summary,
+        _DRAIN_BLOCKS_IMPACT,
         changes,
         hazard,
-        touches=budget.item,
+        also_changes=budget.item,
         safe_if="it works with one pod fewer",
         field=("spec", "replicas"),
-        culprit=(budget.item, ("spec", *fix)),
+        field_to_edit=(budget.item, ("spec", *fix)),
     )
 
 
 def _blocks_when_scaled_down(budget: Budget, covered: Sequence[Workload]) -> bool:
     """Return whether minAvailable leaves no pod to evict at the autoscalers' minimum."""
     wanted = budget.item["spec"].get("minAvailable")
-    return isinstance(wanted, int) and wanted >= _fewest_pods(budget, covered)
+    return isinstance(wanted, int) and wanted >= _count_minimum_pods(budget, covered)
 
 
-def _fewest_pods(budget: Budget, covered: Sequence[Workload]) -> int:
+def _count_minimum_pods(budget: Budget, covered: Sequence[Workload]) -> int:
     """Return how many pods a budget selects when all autoscalers have scaled down."""
     fewest = sum(workload.fewest for workload in covered)
     if any(workload.autoscaler for workload in covered):
@@ -168,11 +173,10 @@ def _fewest_pods(budget: Budget, covered: Sequence[Workload]) -> int:
     return max(fewest, expected)
 
 
-def _eviction_hazard(covered: Sequence[Workload], pods: int) -> str:
+def _find_reason_to_block_eviction(covered: Sequence[Workload], pods: int) -> str:
     """Return why a budget may be meant to allow no eviction."""
     for workload in covered:
-        # `state.volatile` and `state.holds` return a phrase if the pods seem to hold data.
-        sign = state.volatile(workload)
+        sign = state.find_volatile_data(workload)
         if sign:
             return f"the PodDisruptionBudget may be what protects its data: {sign}"
     if pods == 1:
@@ -181,8 +185,8 @@ def _eviction_hazard(covered: Sequence[Workload], pods: int) -> str:
             "which the PodDisruptionBudget may be meant to prevent"
         )
     for workload in covered:
-        sign = state.holds(workload)
-        if sign and pods < _QUORUM:
+        sign = state.find_data_sign(workload)
+        if sign and pods < _MIN_MEMBERS_FOR_QUORUM:
             return f"{sign}, and it may need both pods"
     return ""
 
@@ -202,18 +206,18 @@ def no_budget(inventory: Inventory) -> Iterator[Problem]:
     taken_names = {str(budget) for budget in inventory.budgets}
     covered = {id(workload) for workload in inventory.workloads if workload.budgets}
     elsewhere = _find_budgets_elsewhere(inventory)
-    for workload in with_clients(inventory):
+    for workload in list_workloads_with_clients(inventory):
         yield from _find_useless_budgets(workload)
         if not _needs_budget(workload, inventory, covered):
             continue
-        member_ids = [id(member) for member in team_of(workload, inventory).members]
-        problem = _missing_budget(workload, inventory, taken_names)
+        member_ids = [id(member) for member in find_team(workload, inventory).members]
+        problem = _report_missing_budget(workload, inventory, taken_names)
         other_budget = next((elsewhere[key] for key in member_ids if key in elsewhere), None)
         if other_budget:
             hazard = (
-                f"the PodDisruptionBudget {other_budget} would select its pods; {ASK_NAMESPACE}"
+                f"the PodDisruptionBudget {other_budget} would select its pods; {NAMESPACE_ADVICE}"
             )
-            problem = replace(problem, changes=(), hazard=hazard, note=True)
+            problem = replace(problem, changes=(), advice=hazard, is_note=True)
         if problem.changes and not no_budget.is_accepted_for(workload):
             taken_names.update(map(named, problem.changes))
             covered.update(member_ids)
@@ -225,11 +229,11 @@ def _find_useless_budgets(workload: Workload) -> Iterator[Problem]:
         if budget.keeps_none and _is_drained(workload):
             yield Problem(
                 workload,
-                what=f"its PodDisruptionBudget {budget} lets all of its pods be evicted",
-                hurts=_ALL_EVICTED,
-                hazard="unless that is meant, give the budget maxUnavailable 1",
+                summary=f"its PodDisruptionBudget {budget} lets all of its pods be evicted",
+                impact=_ALL_EVICTED_IMPACT,
+                advice="unless that is meant, give the budget maxUnavailable 1",
                 field=("spec", "replicas"),
-                culprit=(budget.item, ("spec",)),
+                field_to_edit=(budget.item, ("spec",)),
             )
 
 
@@ -250,47 +254,49 @@ def _needs_budget(workload: Workload, inventory: Inventory, covered: set[int]) -
         covered: the `id` of each workload that has a budget, or a proposed one.
     """
     # Report it only once for each team.
-    if not speaks_for_team(workload, inventory):
+    if not represents_team(workload, inventory):
         return False
-    team = team_of(workload, inventory)
+    team = find_team(workload, inventory)
     if any(id(member) in covered or not _is_drained(member) for member in team.members):
         return False
     return team.fewest > 1 or gets_second_pod(workload, inventory)
 
 
-def _missing_budget(workload: Workload, inventory: Inventory, taken: set[str]) -> Problem:
-    """Return the problem with a new budget as its patch. `taken` are the budgets' names in use."""
-    team = team_of(workload, inventory)
-    what = "it has no PodDisruptionBudget"
+def _report_missing_budget(
+    workload: Workload, inventory: Inventory, taken_names: set[str]
+) -> Problem:
+    """Return the problem with a new budget as its patch. `taken_names` are the budgets' names in use."""
+    team = find_team(workload, inventory)
+    summary = "it has no PodDisruptionBudget"
     named_after = workload.item
     selector = workload.selector
     if team.is_shared:
-        what = f"the pods of the Service {named(team.service)} have no PodDisruptionBudget"
+        summary = f"the pods of the Service {named(team.service)} have no PodDisruptionBudget"
         named_after = team.service
         selector = {"matchLabels": team.service["spec"]["selector"]}
     elif workload.canary:
-        what = "the pods that Flagger runs for it have no PodDisruptionBudget"
+        summary = "the pods that Flagger runs for it have no PodDisruptionBudget"
         labels = labels_of(workload.serving_pod)
         keys = labels.keys() & selector.get("matchLabels", labels)
         selector = {"matchLabels": {key: labels[key] for key in sorted(keys)}}
-    problem = Problem(workload, what, _ALL_EVICTED, field=("spec", "replicas"))
+    problem = Problem(workload, summary, _ALL_EVICTED_IMPACT, field=("spec", "replicas"))
     namespaces = (workload.namespace, *inventory.other_homes(workload.item))
     for namespace in namespaces:
         other_match = _find_other_match(namespace, selector, team, inventory)
         if other_match:
             advice = "give its pods a label of their own first"
-            return replace(problem, hazard=f"its selector also covers the {other_match}; {advice}")
+            return replace(problem, advice=f"its selector also covers the {other_match}; {advice}")
     # If a tool such as Helm manages the workloads, or the autoscaler that would add the second pod,
     # then the budget belongs in that tool's source, too.
     sources: list[Object | None] = [member.item for member in team.members]
     if workload.fewest == 1:
         sources.append(workload.autoscaler)
-    name = _find_free_name(named_after["metadata"]["name"], namespaces, taken)
+    name = _find_free_name(named_after["metadata"]["name"], namespaces, taken_names)
     return replace(
         problem,
-        changes=[_new_budget(name, workload.namespace, selector)],
-        hazard=owners.first_owner(sources),
-        safe_if=ANY_PROGRAM,
+        changes=[_build_budget(name, workload.namespace, selector)],
+        advice=owners.describe_first_owner(sources),
+        safe_if=ALWAYS_SAFE,
     )
 
 
@@ -310,17 +316,17 @@ def _find_other_match(namespace: str, selector: Object, team: Team, inventory: I
     return ""
 
 
-def _find_free_name(name: str, namespaces: Sequence[str], taken: set[str]) -> str:
+def _find_free_name(name: str, namespaces: Sequence[str], taken_names: set[str]) -> str:
     """Return a name, with a number if a budget in one of the namespaces has it."""
-    stem = name[:_LONGEST_STEM]
+    stem = name[:_MAX_STEM_LENGTH]
     number = 1
-    while any(f"{namespace}/{name}" in taken for namespace in namespaces):
+    while any(f"{namespace}/{name}" in taken_names for namespace in namespaces):
         number += 1
         name = f"{stem}-{number}"
     return name
 
 
-def _new_budget(name: str, namespace: str, selector: Object) -> Object:
+def _build_budget(name: str, namespace: str, selector: Object) -> Object:
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",

@@ -1,12 +1,9 @@
 """Rules about Helm's pitfalls: hooks, the crds/ directory, random passwords, version labels.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
-automatic fix. `note` marks a case as merely informational. `unknown` names a fact that the
-manifests do not show, and lowers an error to a warning.
+cluster. It yields a `Problem` for each case that it finds.
 
-With `--from`, `inventory.previous` holds the old version, and a problem's `before` points into it.
+With `--from`, `inventory.previous` holds the old version, and `old_field` points into it.
 A `Located` is a Kubernetes object that knows its file and line. Its `template` is the chart file
 that rendered it, `is_never_upgraded` means that it is from crds/, and `refusals` are the reasons
 why the API would reject it. An "ordinary" object is neither a hook nor from crds/. `list_hooks`
@@ -29,17 +26,18 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.kube.objects import Object
 
 _SERVING_KINDS = (*CONTROLLERS, "Service", "Ingress")
-_CERTIFICATE = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.IGNORECASE)
+_CERTIFICATE_KEY = re.compile(r"(^|\.)(crt|key|pem|jks|p12)$|^(ca|tls)\b|cert", re.IGNORECASE)
 # The output of Helm's functions bcrypt and htpasswd. It differs in each call even for the same
 # password.
-_SALTED = re.compile(rb"\$2[abxy]\$\d\d\$[./A-Za-z0-9]{53}")
+_SALTED_HASH = re.compile(rb"\$2[abxy]\$\d\d\$[./A-Za-z0-9]{53}")
 _CHART_LABELS = ("helm.sh/chart", "chart")
+# The version in a chart label such as shop-1.2.3.
 _CHART_VERSION = re.compile(r"-(v?\d+\.\d+\.\d+.*)")
 _OLD_VALUE_NEEDED = "anything still needs the old value"
 _HOOK_ANNOTATION = ("metadata", "annotations", "helm.sh/hook")
 
 
-def _list_written(inventory: Inventory | None) -> list[Located]:
+def _list_objects_in_files(inventory: Inventory | None) -> list[Located]:
     """Return the objects that stand in the files, without those that a controller would add."""
     items = inventory.everything if inventory else ()
     return [item for item in items if isinstance(item, Located) and not item.is_derived]
@@ -70,34 +68,38 @@ def _find_dependent_workload(item: Located, inventory: Inventory) -> Workload | 
 )
 def deleted_by_helm(inventory: Inventory) -> Iterator[Problem]:
     """Find objects that become a hook in a release, and hooks that pods need after their end."""
-    written = _list_written(inventory)
+    written = _list_objects_in_files(inventory)
     ordinary = {key_of(item) for item in written if not list_hooks(item)}
-    old = {key_of(item): item for item in _list_written(inventory.previous) if not list_hooks(item)}
+    old = {
+        key_of(item): item
+        for item in _list_objects_in_files(inventory.previous)
+        if not list_hooks(item)
+    }
     hooks = [item for item in (*written, *inventory.later_hooks) if list_hooks(item)]
     for hook in hooks:
         dependent = _find_dependent_workload(hook, inventory)
-        hurts = (
-            f"the pods of {dependent} cannot start without it"
-            if dependent
-            else "its clients lose it"
-        )
+        impact = "its clients lose it"
+        if dependent:
+            impact = f"the pods of {dependent} cannot start without it"
         advice = "keep it an ordinary object, and give the hook a copy under another name"
         policy = annotations_of(hook).get("helm.sh/hook-delete-policy", "")
         old_item = old.get(key_of(hook))
+        is_needed = dependent or hook["kind"] in _SERVING_KINDS
         # The hook is only a copy of an ordinary object, which stays.
         if key_of(hook) in ordinary:
             continue
         if dependent and "hook-succeeded" in policy:
-            what = f"Helm deletes this {hook['kind']} once the hooks have succeeded"
-            yield Problem(hook, what, hurts, hazard=advice, field=_HOOK_ANNOTATION)
-        elif (
-            old_item
-            and (dependent or hook["kind"] in _SERVING_KINDS)
-            and _is_deleted_in_upgrade(old_item, hook)
-        ):
-            what = f"this {hook['kind']} becomes a hook, so the upgrade deletes it"
+            summary = f"Helm deletes this {hook['kind']} once the hooks have succeeded"
+            yield Problem(hook, summary, impact, advice=advice, field=_HOOK_ANNOTATION)
+        elif old_item and is_needed and _is_deleted_in_upgrade(old_item, hook):
+            summary = f"this {hook['kind']} becomes a hook, so the upgrade deletes it"
             yield Problem(
-                hook, what, hurts, hazard=advice, field=_HOOK_ANNOTATION, before=(old_item, ())
+                hook,
+                summary,
+                impact,
+                advice=advice,
+                field=_HOOK_ANNOTATION,
+                old_field=(old_item, ()),
             )
 
 
@@ -118,14 +120,14 @@ def _is_deleted_in_upgrade(old: Located, hook: Located) -> bool:
 def not_owned(inventory: Inventory) -> Iterator[Problem]:
     """Find ordinary objects that the old version has created as hooks, or from crds."""
     previous = inventory.previous
-    old = [*_list_written(previous), *(previous.later_hooks if previous else ())]
+    old = [*_list_objects_in_files(previous), *(previous.later_hooks if previous else ())]
     # Helm also adopts an object whose manifest has the annotation with the release's name.
     owned = {key_of(item) for item in old if _is_ordinary(item) or _names_its_release(item)}
-    new = {key_of(item): item for item in _list_written(inventory) if _is_ordinary(item)}
+    new = {key_of(item): item for item in _list_objects_in_files(inventory) if _is_ordinary(item)}
     for old_item in old:
         item = new.get(key_of(old_item))
         policy = annotations_of(old_item).get("helm.sh/hook-delete-policy", "")
-        expires = immutable.read(old_item, ("spec", "ttlSecondsAfterFinished")) is not None
+        expires = immutable.read_field(old_item, ("spec", "ttlSecondsAfterFinished")) is not None
         is_crd = old_item["kind"] == "CustomResourceDefinition"
         # A hook that was deleted after its run is no obstacle.
         is_gone = ("hook-succeeded" in policy or expires) and not is_crd
@@ -135,14 +137,14 @@ def not_owned(inventory: Inventory) -> Iterator[Problem]:
         origin = "a hook" if hooks else "in crds"
         yield Problem(
             item,
-            what=f"this {item['kind']} was {origin}, so no release owns it",
-            hurts="Helm refuses the upgrade: invalid ownership metadata",
-            hazard=(
+            summary=f"this {item['kind']} was {origin}, so no release owns it",
+            impact="Helm refuses the upgrade: invalid ownership metadata",
+            advice=(
                 "leave it as it was, or upgrade with --take-ownership, "
                 "after which `helm uninstall` deletes it"
             ),
-            before=(old_item, ()),
-            unknown="that hook has ever run" if hooks and "install" not in hooks else "",
+            old_field=(old_item, ()),
+            unknown_whether="that hook has ever run" if hooks and "install" not in hooks else "",
         )
 
 
@@ -165,11 +167,13 @@ def _names_its_release(item: Located) -> bool:
 )
 def early_hook(inventory: Inventory) -> Iterator[Problem]:
     """Find hooks whose pod names a Secret, ConfigMap, claim or account that comes later."""
-    written = [*_list_written(inventory), *inventory.later_hooks]
+    written = [*_list_objects_in_files(inventory), *inventory.later_hooks]
     # For each hook event, the objects that already exist when it runs.
     existing: dict[str, set[tuple[str, ...]]] = {"pre-install": set()}
     if inventory.previous:
-        existing["pre-upgrade"] = {key_of(item) for item in _list_written(inventory.previous)}
+        existing["pre-upgrade"] = {
+            key_of(item) for item in _list_objects_in_files(inventory.previous)
+        }
     for hook in written:
         if not list_hooks(hook):
             continue
@@ -190,9 +194,9 @@ def _find_late_objects(
             if is_lacking and all(_comes_later(item, hook, event) for item in sources):
                 yield Problem(
                     hook,
-                    what=f"this {event} hook needs the {kind} {name}, which comes later",
-                    hurts=f"its pod cannot start, so helm {event.removeprefix('pre-')} fails",
-                    hazard=f"give it a {kind} that is a hook with a lower weight",
+                    summary=f"this {event} hook needs the {kind} {name}, which comes later",
+                    impact=f"its pod cannot start, so helm {event.removeprefix('pre-')} fails",
+                    advice=f"give it a {kind} that is a hook with a lower weight",
                     field=_HOOK_ANNOTATION,
                 )
 
@@ -204,7 +208,7 @@ def _find_new_keys(
 
     Such a hook still sees the ConfigMaps and Secrets of the old version.
     """
-    old = {key_of(item): item for item in _list_written(inventory.previous)}
+    old = {key_of(item): item for item in _list_objects_in_files(inventory.previous)}
     spec = references.find_pod_spec(hook)
     for reference, keys in references.list_required_keys(spec, hook["metadata"]["namespace"]):
         sources = [item for item in written if key_of(item) == reference]
@@ -218,9 +222,9 @@ def _find_new_keys(
             kind, _, name = reference
             yield Problem(
                 hook,
-                what=f"this pre-upgrade hook needs the new key {key} of the {kind} {name}",
-                hurts="its pod cannot start, so helm upgrade fails",
-                hazard=f"give it a {kind} that is a hook with a lower weight",
+                summary=f"this pre-upgrade hook needs the new key {key} of the {kind} {name}",
+                impact="its pod cannot start, so helm upgrade fails",
+                advice=f"give it a {kind} that is a hook with a lower weight",
                 field=_HOOK_ANNOTATION,
             )
             return
@@ -255,27 +259,27 @@ def stale_crd(inventory: Inventory) -> Iterator[Problem]:
     """Find what is new or changed in a chart's directory crds, which no upgrade reads."""
     if not inventory.previous:
         return
-    old = {key_of(item): item for item in _list_written(inventory.previous)}
-    for crd in _list_written(inventory):
+    old = {key_of(item): item for item in _list_objects_in_files(inventory.previous)}
+    for crd in _list_objects_in_files(inventory):
         before = old.get(key_of(crd))
         if not crd.is_never_upgraded or (before and not immutable.differs(before, crd, ("spec",))):
             continue
-        kind = immutable.read(crd, ("spec", "names", "kind"))
-        group = immutable.read(crd, ("spec", "group"))
+        kind = immutable.read_field(crd, ("spec", "names", "kind"))
+        group = immutable.read_field(crd, ("spec", "group"))
         instances = [item for item in inventory.unexamined if api_group(item) == group]
         instances = [item for item in instances if item["kind"] == kind]
         fails_upgrade = bool(instances) and before is None
-        hurts = "the program runs without it"
+        impact = "the program runs without it"
         if fails_upgrade:
-            hurts = f"the API does not know the {kind} {named(instances[0])}, so the upgrade fails"
+            impact = f"the API does not know the {kind} {named(instances[0])}, so the upgrade fails"
         yield Problem(
             crd,
-            what=f"this CRD is {'changed' if before else 'new'} in crds, which no upgrade installs",
-            hurts=hurts,
-            hazard="apply it with kubectl before the upgrade",
-            note=not fails_upgrade,
-            unknown="somebody has applied it already" if fails_upgrade else "",
-            before=(before, ()) if before else None,
+            summary=f"this CRD is {'changed' if before else 'new'} in crds, which no upgrade installs",
+            impact=impact,
+            advice="apply it with kubectl before the upgrade",
+            is_note=not fails_upgrade,
+            unknown_whether="somebody has applied it already" if fails_upgrade else "",
+            old_field=(before, ()) if before else None,
         )
 
 
@@ -290,14 +294,14 @@ def stale_crd(inventory: Inventory) -> Iterator[Problem]:
 )
 def new_password(inventory: Inventory) -> Iterator[Problem]:
     """Find values of Secrets that a chart makes up in each upgrade, and that pods need."""
-    old = {key_of(item): item for item in _list_written(inventory.previous)}
-    for secret in _list_written(inventory):
+    old = {key_of(item): item for item in _list_objects_in_files(inventory.previous)}
+    for secret in _list_objects_in_files(inventory):
         # `random_keys` are the keys whose values the chart generates anew in each upgrade.
         keys = list(secret.random_keys)
         # New certificates and newly salted hashes are harmless, unless the Secret is immutable.
         if keys and not secret.get("immutable"):
             data = immutable.read_data(secret)
-            keys = [key for key in keys if not _CERTIFICATE.search(key)]
+            keys = [key for key in keys if not _CERTIFICATE_KEY.search(key)]
             keys = [key for key in keys if not _is_salted(data.get(key, ""))]
         if not keys:
             continue
@@ -305,20 +309,20 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
         before = old.get(key_of(secret))
         yield Problem(
             secret,
-            what=f"each upgrade makes up a new {', '.join(keys[:3])} for this Secret",
-            hurts=harm or "whoever has the old value loses access",
-            hazard="keep the old value with `lookup`, or give it as a value",
-            note=not harm,
-            unknown=_OLD_VALUE_NEEDED if harm and not secret.get("immutable") else "",
+            summary=f"each upgrade makes up a new {', '.join(keys[:3])} for this Secret",
+            impact=harm or "whoever has the old value loses access",
+            advice="keep the old value with `lookup`, or give it as a value",
+            is_note=not harm,
+            unknown_whether=_OLD_VALUE_NEEDED if harm and not secret.get("immutable") else "",
             field=("data",),
-            before=(before, ("data",)) if before else None,
+            old_field=(before, ("data",)) if before else None,
         )
     yield from _find_moved_passwords(inventory)
 
 
 def _is_salted(encoded: str) -> bool:
     try:
-        return bool(_SALTED.search(base64.b64decode(encoded)))
+        return bool(_SALTED_HASH.search(base64.b64decode(encoded)))
     except ValueError:
         return False
 
@@ -331,8 +335,11 @@ def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
     previous = inventory.previous
     old = {key_of(workload.item): workload for workload in previous.workloads} if previous else {}
     for workload in inventory.workloads:
-        # `state.kept` tells whether the pods write to a persistent volume.
-        if previous is None or key_of(workload.item) not in old or not state.kept(workload):
+        if (
+            previous is None
+            or key_of(workload.item) not in old
+            or not state.find_persistent_data(workload)
+        ):
             continue
         before = _read_passwords(old[key_of(workload.item)], previous)
         for variable, (secret, value) in _read_passwords(workload, inventory).items():
@@ -340,19 +347,21 @@ def _find_moved_passwords(inventory: Inventory) -> Iterator[Problem]:
             if secret.name != old_secret.name and value != old_value and not _is_salted(value):
                 yield Problem(
                     secret,
-                    what=f"this Secret replaces {old_secret.name}, with another {variable}",
-                    hurts=f"the data of {workload} outlasts the old value",
-                    unknown=_OLD_VALUE_NEEDED,
-                    hazard="keep the old name, or take the value from the old Secret",
+                    summary=f"this Secret replaces {old_secret.name}, with another {variable}",
+                    impact=f"the data of {workload} outlasts the old value",
+                    unknown_whether=_OLD_VALUE_NEEDED,
+                    advice="keep the old name, or take the value from the old Secret",
                     field=("data",),
-                    before=(old_secret, ("data",)),
+                    old_field=(old_secret, ("data",)),
                 )
                 break
 
 
 def _read_passwords(workload: Workload, inventory: Inventory) -> dict[str, tuple[Located, str]]:
     """Return by name the environment variables that hold a password, with Secret and value."""
-    secrets = {key_of(item): item for item in _list_written(inventory) if item["kind"] == "Secret"}
+    secrets = {
+        key_of(item): item for item in _list_objects_in_files(inventory) if item["kind"] == "Secret"
+    }
     passwords = {}
     for container in pods.all_containers(workload.template):
         # Pairs of a variable's name and its Secret reference. With envFrom, the name is '', because
@@ -379,11 +388,11 @@ def _describe_password_harm(secret: Located, keys: list[str], inventory: Invento
         is_in_namespace = workload.namespace == secret["metadata"]["namespace"]
         if not is_in_namespace or not _uses_password(workload.template, secret, keys):
             continue
-        if state.kept(workload):
+        if state.find_persistent_data(workload):
             return f"the data of {workload} outlasts the old value"
         if not _restarts_each_time(workload):
             return f"the pods of {workload} keep the old value, and later ones get the new one"
-    for hook in (*_list_written(inventory), *_list_written(inventory.previous)):
+    for hook in (*_list_objects_in_files(inventory), *_list_objects_in_files(inventory.previous)):
         runs_once = "install" in list_hooks(hook) and "upgrade" not in list_hooks(hook)
         uses_secret = runs_once and key_of(secret) in _list_dependencies(hook)
         if uses_secret and _uses_password(references.find_pod_spec(hook), secret, keys):
@@ -419,22 +428,26 @@ def versioned_field(inventory: Inventory) -> Iterator[Problem]:
         for key in version_keys:
             yield Problem(
                 service,
-                what=f"this Service selects a version, by {key}",
-                hurts="each release that changes it cuts off the old pods before new ones serve",
-                hazard=f"remove {key} from the selector",
+                summary=f"this Service selects a version, by {key}",
+                impact="each release that changes it cuts off the old pods before new ones serve",
+                advice=f"remove {key} from the selector",
                 field=("spec", "selector", key),
             )
     for workload in inventory.workloads:
         item = workload.item
-        if not isinstance(item, Located) or list_hooks(item) or immutable.is_replaced(item):
+        if (
+            not isinstance(item, Located)
+            or list_hooks(item)
+            or immutable.is_recreated_by_gitops(item)
+        ):
             continue
-        for field, value in _list_fixed_labels(workload):
+        for field, value in _list_immutable_labels(workload):
             if _is_version(value, item):
                 yield Problem(
                     workload,
-                    what=f"{dotted(field)} holds a version, and cannot change",
-                    hurts="the API will refuse the release that changes the version",
-                    hazard="leave the label out there; after a release, that takes a new workload",
+                    summary=f"{dotted(field)} holds a version, and cannot change",
+                    impact="the API will refuse the release that changes the version",
+                    advice="leave the label out there; after a release, that takes a new workload",
                     field=field,
                 )
                 break
@@ -459,7 +472,7 @@ def _list_versions(item: Located) -> list[str]:
     return [version.removeprefix("v") for version in versions if re.search(r"\d\.\d", version)]
 
 
-def _list_fixed_labels(workload: Workload) -> Iterator[tuple[FieldPath, str]]:
+def _list_immutable_labels(workload: Workload) -> Iterator[tuple[FieldPath, str]]:
     """Yield the path and value of each immutable label: in the selector and the claim templates."""
     for key, value in workload.selector.get("matchLabels", {}).items():
         yield ("spec", "selector", "matchLabels", key), value

@@ -1,10 +1,7 @@
 """Rules about manifests that cannot be installed as they are.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
-automatic fix. `note` marks a case as merely informational. `unknown` names a fact that the
-manifests do not show, and lowers an error to a warning.
+cluster. It yields a `Problem` for each case that it finds.
 
 A `Located` is a Kubernetes object that knows its file and line. Objects from a live cluster are not
 `Located`. Its `refusals` are the fields that the API would reject, each with the reason. Its
@@ -47,25 +44,30 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
                 advice += f"; if the chart chooses by the cluster, render it with {flag}"
             yield Problem(
                 item,
-                what=f"the API would refuse this {item['kind']}: {why}",
-                hurts="the installation fails, or goes on without it",
-                hazard=advice,
+                summary=f"the API would refuse this {item['kind']}: {why}",
+                impact="the installation fails, or goes on without it",
+                advice=advice,
                 field=field,
             )
     if not inventory.of_files:
         return
-    # Duplicate list entries, such as two variables of one name, fail only with server-side apply.
-    # Helm 4 uses that, so for anything but a chart this is just a note.
+    yield from _find_duplicate_entries(inventory)
+
+
+def _find_duplicate_entries(inventory: Inventory) -> Iterator[Problem]:
+    """Yield a problem for each repeated list entry, such as two variables of one name."""
+    # Duplicates fail only with server-side apply. Helm 4 uses that, so for anything but a chart
+    # this is just a note.
     for workload in inventory.workloads:
         for field, why in validation.find_repeated_keys(workload.template):
             yield Problem(
                 workload,
-                what=why,
-                hurts="server-side apply refuses that",
-                hazard="keep only the last one",
-                note=not (isinstance(workload.item, Located) and workload.item.template),
+                summary=why,
+                impact="server-side apply refuses that",
+                advice="keep only the last one",
+                is_note=not (isinstance(workload.item, Located) and workload.item.template),
                 field=field,
-                unknown="your tool uses it, as Helm 4 does",
+                unknown_whether="your tool uses it, as Helm 4 does",
             )
 
 
@@ -86,8 +88,8 @@ def defined_twice(inventory: Inventory) -> Iterator[Problem]:
         for earlier in item.replaces:
             yield Problem(
                 item,
-                what=f"this {item['kind']} differs from the one at {earlier.place()}",
-                hurts="the earlier definition is neither examined nor installed",
-                hazard="examine one environment at a time, or remove one definition",
+                summary=f"this {item['kind']} differs from the one at {earlier.place()}",
+                impact="the earlier definition is neither examined nor installed",
+                advice="examine one environment at a time, or remove one definition",
                 field=("metadata", "name"),
             )

@@ -1,15 +1,14 @@
 """Rules about workloads whose pods all run on one node or in one zone.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
-`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
-`guess` speaks against it, the user must confirm it with `--allow`.
+cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
+unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
+holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
-A "place" is a node or a zone, and `key` is the node label that identifies it: `HOST` or `ZONE`. A
-"team" is all workloads behind one Service; it `is_shared` if there are several. A problem of a team
-is reported once, for the member that `speaks_for_team`. `workload.fewest` is the number of
-replicas, or the minimum of the workload's autoscaler.
+A "place" is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or
+`ZONE_LABEL`. A "team" is all workloads behind one Service; it `is_shared` if there are several. A
+problem of a team is reported once, for the member that represents it. `workload.fewest` is the
+number of replicas, or the minimum of the workload's autoscaler.
 """
 
 from __future__ import annotations
@@ -19,13 +18,13 @@ from collections.abc import Iterator
 from kubedrill.application.metadata import labels_of
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import placement, state
-from kubedrill.checkup.declaration import ANY_PROGRAM, POD_SPEC, Problem, rule
+from kubedrill.checkup.declaration import ALWAYS_SAFE, POD_SPEC_PATH, Problem, rule
 from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.fixes import hazards
 from kubedrill.checkup.fixes.changes import change_pods
-from kubedrill.checkup.placement import HOST, PLACE, ZONE
-from kubedrill.checkup.rules.updates import add_template_hazards, template_hazard
-from kubedrill.checkup.teams import Team, speaks_for_team, team_of, with_clients
+from kubedrill.checkup.placement import HOST_LABEL, PLACE_NAMES, ZONE_LABEL
+from kubedrill.checkup.rules.updates import add_template_hazards, find_template_hazard
+from kubedrill.checkup.teams import Team, find_team, list_workloads_with_clients, represents_team
 from kubedrill.kube.objects import Object
 
 
@@ -40,11 +39,11 @@ from kubedrill.kube.objects import Object
 )
 def one_node(inventory: Inventory) -> Iterator[Problem]:
     """Find Services whose pods all run on one node, although there are more."""
-    for workload in with_clients(inventory):
+    for workload in list_workloads_with_clients(inventory):
         if inventory.of_files:
-            yield from _may_share_place(workload, inventory, HOST)
+            yield from _check_pod_template(workload, inventory, HOST_LABEL)
         else:
-            yield from _shares_node(workload, inventory)
+            yield from _check_running_nodes(workload, inventory)
 
 
 @rule(
@@ -58,70 +57,72 @@ def one_node(inventory: Inventory) -> Iterator[Problem]:
 )
 def one_zone(inventory: Inventory) -> Iterator[Problem]:
     """Find Services whose pods all run in one zone, although there are more."""
-    for workload in with_clients(inventory):
+    for workload in list_workloads_with_clients(inventory):
         if inventory.of_files:
-            yield from _may_share_place(workload, inventory, ZONE)
+            yield from _check_pod_template(workload, inventory, ZONE_LABEL)
         else:
-            yield from _shares_zone(workload, inventory)
+            yield from _check_running_zones(workload, inventory)
 
 
-def _shares_node(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
-    node = _only_place(_nodes_of(team_of(workload, inventory)))
-    if not node or not speaks_for_team(workload, inventory):
+def _check_running_nodes(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
+    node = _find_common_place(_list_pod_nodes(find_team(workload, inventory)))
+    if not node or not represents_team(workload, inventory):
         return
     if sum(map(placement.takes_pods, inventory.nodes)) > 1:
-        yield _shared_place(workload, inventory, HOST, f"on {node}")
+        yield _report_shared_place(workload, inventory, HOST_LABEL, f"on {node}")
 
 
-def _shares_zone(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
-    zone_of = {node["metadata"]["name"]: labels_of(node).get(ZONE) for node in inventory.nodes}
-    nodes = _nodes_of(team_of(workload, inventory))
-    zone = _only_place([zone_of.get(name) for name in nodes])
-    if not zone or not speaks_for_team(workload, inventory):
+def _check_running_zones(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
+    zone_by_node = {
+        node["metadata"]["name"]: labels_of(node).get(ZONE_LABEL) for node in inventory.nodes
+    }
+    nodes = _list_pod_nodes(find_team(workload, inventory))
+    zone = _find_common_place([zone_by_node.get(name) for name in nodes])
+    if not zone or not represents_team(workload, inventory):
         return
-    zones = len(placement.places(inventory.nodes, ZONE))
-    if zones > 1:
-        where = f"in zone {zone}, although the cluster has {zones} zones"
-        yield _shared_place(workload, inventory, ZONE, where)
+    zone_count = len(placement.list_places(inventory.nodes, ZONE_LABEL))
+    if zone_count > 1:
+        where = f"in zone {zone}, although the cluster has {zone_count} zones"
+        yield _report_shared_place(workload, inventory, ZONE_LABEL, where)
 
 
-def _nodes_of(team: Team) -> list[str | None]:
+def _list_pod_nodes(team: Team) -> list[str | None]:
     """Return the node of each ready pod."""
     return [pod["spec"].get("nodeName") for pod in team.ready_pods()]
 
 
-def _only_place(places: list[str | None]) -> str | None:
+def _find_common_place(places: list[str | None]) -> str | None:
     """Return the pods' common place, given each pod's; None if they differ, or there is one pod."""
     if len(places) > 1 and len(set(places)) == 1:
         return places[0]
     return None
 
 
-def _shared_place(workload: Workload, inventory: Inventory, key: str, where: str) -> Problem:
+def _report_shared_place(workload: Workload, inventory: Inventory, key: str, where: str) -> Problem:
     """Return the problem that all pods run `where`, with a patch that spreads them if possible."""
-    team = team_of(workload, inventory)
-    what = f"all of its pods are {where}"
+    team = find_team(workload, inventory)
+    summary = f"all of its pods are {where}"
     if team.is_shared:
-        what = f"all of the pods of the Service {team.service['metadata']['name']} are {where}"
-    reason = _why_no_spread(workload, inventory, key)
+        summary = f"all of the pods of the Service {team.service['metadata']['name']} are {where}"
+    reason = _explain_useless_spread(workload, inventory, key)
     if reason:
-        return Problem(workload, what, _impact(key), hazard=reason)
-    change = change_pods(workload, placement.spread_fields(workload, inventory, key))
-    problem = Problem(workload, what, _impact(key), [change], safe_if=ANY_PROGRAM)
+        return Problem(workload, summary, _describe_impact(key), advice=reason)
+    change = change_pods(workload, placement.build_spread_fields(workload, inventory, key))
+    problem = Problem(workload, summary, _describe_impact(key), [change], safe_if=ALWAYS_SAFE)
     return add_template_hazards(problem, inventory)
 
 
-def _why_no_spread(workload: Workload, inventory: Inventory, key: str) -> str:
+def _explain_useless_spread(workload: Workload, inventory: Inventory, key: str) -> str:
     """Return why a new spread constraint would not move the pods of a workload on a cluster."""
-    place = PLACE[key]
-    if team_of(workload, inventory).is_shared:
+    place = PLACE_NAMES[key]
+    if find_team(workload, inventory).is_shared:
         return f"let the workloads behind the Service run in another {place}"
     if workload.kind == "DaemonSet":
         return f"let the DaemonSet run in another {place}"
-    pinned = placement.why_pinned(workload, inventory, key)
+    pinned = placement.explain_pinning(workload, inventory, key)
     if pinned:
         return pinned
-    if placement.spreads(workload, key):
+    if placement.has_spread(workload, key):
         return (
             f"it has a spread constraint already, but no other {place} took its pods; "
             "a new pod may go elsewhere"
@@ -129,42 +130,50 @@ def _why_no_spread(workload: Workload, inventory: Inventory, key: str) -> str:
     return ""
 
 
-def _may_share_place(workload: Workload, inventory: Inventory, key: str) -> Iterator[Problem]:
-    """Judge by the pod template, since files do not say where the pods will run."""
+def _check_pod_template(workload: Workload, inventory: Inventory, key: str) -> Iterator[Problem]:
+    """Yield a problem if the template lets all pods share a place. Files show no running pods."""
     if workload.kind == "DaemonSet" or workload.fewest < 2:
         return
     # Skip a Service with several workloads. Also skip pods that share a ReadWriteOnce claim: no
     # spread would help them, and the rule `shared-volume` reports that.
-    if team_of(workload, inventory).is_shared or state.find_claim_for_one_node(workload, inventory):
+    if find_team(workload, inventory).is_shared or state.find_claim_for_one_node(
+        workload, inventory
+    ):
         return
-    pinned = placement.why_pinned(workload, inventory, key)
+    pinned = placement.explain_pinning(workload, inventory, key)
     if placement.is_confined(workload, key):
-        what = f"all of its pods must run in one {PLACE[key]}"
-        yield Problem(
-            workload, what, _impact(key), hazard=pinned, field=(*POD_SPEC, "nodeSelector")
-        )
-    elif key == HOST and not _keeps_pods_apart(workload):
+        summary = f"all of its pods must run in one {PLACE_NAMES[key]}"
         yield Problem(
             workload,
-            what="nothing keeps its pods from sharing one node",
-            hurts=_impact(key),
-            changes=[change_pods(workload, placement.spread_fields(workload, inventory, key))],
-            hazard=pinned or template_hazard(workload, inventory),
-            safe_if=ANY_PROGRAM,
-            field=(*POD_SPEC, "affinity"),
-            guess=hazards.guess_against_restart(workload, inventory),
+            summary,
+            _describe_impact(key),
+            advice=pinned,
+            field=(*POD_SPEC_PATH, "nodeSelector"),
+        )
+    elif key == HOST_LABEL and not _keeps_pods_apart(workload):
+        yield Problem(
+            workload,
+            summary="nothing keeps its pods from sharing one node",
+            impact=_describe_impact(key),
+            changes=[
+                change_pods(workload, placement.build_spread_fields(workload, inventory, key))
+            ],
+            advice=pinned or find_template_hazard(workload, inventory),
+            safe_if=ALWAYS_SAFE,
+            field=(*POD_SPEC_PATH, "affinity"),
+            suspected_risk=hazards.guess_restart_risk(workload, inventory),
         )
 
 
 def _keeps_pods_apart(workload: Workload) -> bool:
     # Any spread counts, except one over regions: a cluster usually has only one region.
-    spreads = any(not key.endswith("/region") for key in placement.spread_keys(workload))
+    spreads = any(not key.endswith("/region") for key in placement.list_spread_keys(workload))
     return spreads or bool(placement.find_host_port(workload))
 
 
-def _impact(key: str) -> str:
+def _describe_impact(key: str) -> str:
     return (
-        f"if that {PLACE[key]} fails, the Service is down until the pods run elsewhere, "
+        f"if that {PLACE_NAMES[key]} fails, the Service is down until the pods run elsewhere, "
         "which takes six minutes or more"
     )
 
@@ -180,25 +189,25 @@ def _impact(key: str) -> str:
 )
 def wrong_spread(inventory: Inventory) -> Iterator[Problem]:
     """Find spread constraints that miss their own pods, and anti-affinities that miss all pods."""
-    for workload in with_clients(inventory):
-        for index, constraint in enumerate(placement.constraints(workload)):
+    for workload in list_workloads_with_clients(inventory):
+        for index, constraint in enumerate(placement.list_spread_constraints(workload)):
             if not placement.selects_own_pods(constraint, workload):
                 yield Problem(
                     workload,
-                    what=f"its spread over {constraint['topologyKey']} selects none of its pods",
-                    hurts="it spreads nothing, and switches off the scheduler's default spread",
-                    hazard="give its labelSelector the labels of the pod template",
-                    field=(*POD_SPEC, "topologySpreadConstraints", index, "labelSelector"),
+                    summary=f"its spread over {constraint['topologyKey']} selects none of its pods",
+                    impact="it spreads nothing, and switches off the scheduler's default spread",
+                    advice="give its labelSelector the labels of the pod template",
+                    field=(*POD_SPEC_PATH, "topologySpreadConstraints", index, "labelSelector"),
                 )
-        for term in placement.anti_affinity_terms(workload):
+        for term in placement.list_anti_affinity_terms(workload):
             if _selects_no_pod(term, workload, inventory):
                 yield Problem(
                     workload,
-                    what=f"its anti-affinity for {term['topologyKey']} selects no examined pod",
-                    hurts="it does not keep the workload's pods apart",
-                    hazard="unless it means another application, correct its labelSelector",
-                    note=True,
-                    field=(*POD_SPEC, "affinity", "podAntiAffinity"),
+                    summary=f"its anti-affinity for {term['topologyKey']} selects no examined pod",
+                    impact="it does not keep the workload's pods apart",
+                    advice="unless it means another application, correct its labelSelector",
+                    is_note=True,
+                    field=(*POD_SPEC_PATH, "affinity", "podAntiAffinity"),
                 )
 
 

@@ -1,11 +1,9 @@
 """Rules about the pods behind a Service: whether they are ready, and whether there are enough.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
-`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
-`guess` speaks against it, the user must confirm it with `--allow`. `note` marks a case as merely
-informational.
+cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
+unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
+holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
 A "team" is all workloads behind one Service. A workload "has clients" unless its Services are only
 for metrics or are placeholders. `workload.fewest` is the number of replicas, or the minimum of the
@@ -23,13 +21,18 @@ from kubedrill.application import autoscalers, ports
 from kubedrill.application.metadata import named
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import placement, state
-from kubedrill.checkup.declaration import ASK_NAMESPACE, POD_SPEC, Problem, rule
+from kubedrill.checkup.declaration import NAMESPACE_ADVICE, POD_SPEC_PATH, Problem, rule
 from kubedrill.checkup.findings import Culprit, Disruption
 from kubedrill.checkup.fixes import hazards
 from kubedrill.checkup.fixes.changes import change_spec, in_template
-from kubedrill.checkup.placement import HOST
-from kubedrill.checkup.rules.updates import template_hazard
-from kubedrill.checkup.teams import has_clients, is_single, team_of, with_clients
+from kubedrill.checkup.placement import HOST_LABEL
+from kubedrill.checkup.rules.updates import find_template_hazard
+from kubedrill.checkup.teams import (
+    find_team,
+    has_clients,
+    is_only_pod_of_service,
+    list_workloads_with_clients,
+)
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 
@@ -37,7 +40,7 @@ from kubedrill.kube.objects import Object
 _STARTUP_SECONDS = 60
 # The type and status of conditions with which a controller reports that it cannot get its pods.
 _FAILURE_CONDITIONS = (("Progressing", "False"), ("ReplicaFailure", "True"))
-_REPLICAS = ("spec", "replicas")
+_REPLICAS_PATH = ("spec", "replicas")
 
 
 @rule(
@@ -54,10 +57,10 @@ def not_ready(inventory: Inventory) -> Iterator[Problem]:
     for workload in inventory.serving:
         if inventory.of_files:
             yield from _find_impossible_probes(workload)
-        elif not workload.ready() or _stuck_pods(workload) or _list_failure_messages(workload):
-            yield _missing_pods(workload, inventory)
+        elif not workload.ready() or _list_stuck_pods(workload) or _list_failure_messages(workload):
+            yield _report_missing_pods(workload, inventory)
         elif workload.item["spec"].get("paused") and _count_outdated_pods(workload) > 0:
-            yield _paused_rollout(workload)
+            yield _report_paused_rollout(workload)
 
 
 def _find_impossible_probes(workload: Workload) -> Iterator[Problem]:
@@ -69,20 +72,20 @@ def _find_impossible_probes(workload: Workload) -> Iterator[Problem]:
             if isinstance(port, str) and not port.isdecimal() and port not in declared:
                 yield Problem(
                     workload,
-                    what=f"its {probe} names the port {port}, which that container does not have",
-                    hurts="no new pod ever gets ready",
-                    hazard="correct the name, or write the port's number",
-                    field=(*POD_SPEC, "containers", index, probe),
+                    summary=f"its {probe} names the port {port}, which that container does not have",
+                    impact="no new pod ever gets ready",
+                    advice="correct the name, or write the port's number",
+                    field=(*POD_SPEC_PATH, "containers", index, probe),
                 )
 
 
-def _unready_pods(workload: Workload) -> list[Object]:
+def _list_unready_pods(workload: Workload) -> list[Object]:
     staying = [pod for pod in workload.pods if "deletionTimestamp" not in pod["metadata"]]
     return [pod for pod in staying if not objects.is_ready(pod)]
 
 
-def _stuck_pods(workload: Workload) -> list[Object]:
-    return [pod for pod in _unready_pods(workload) if _seconds_unready(pod) > _STARTUP_SECONDS]
+def _list_stuck_pods(workload: Workload) -> list[Object]:
+    return [pod for pod in _list_unready_pods(workload) if _seconds_unready(pod) > _STARTUP_SECONDS]
 
 
 def _seconds_unready(pod: Object) -> float:
@@ -104,30 +107,30 @@ def _count_outdated_pods(workload: Workload) -> int:
     return workload.replicas - updated
 
 
-def _missing_pods(workload: Workload, inventory: Inventory) -> Problem:
-    stuck = _stuck_pods(workload)
+def _report_missing_pods(workload: Workload, inventory: Inventory) -> Problem:
+    stuck = _list_stuck_pods(workload)
     if not workload.ready():
-        what = "it has no ready pod"
+        summary = "it has no ready pod"
     elif stuck:
-        what = f"its pod {stuck[0]['metadata']['name']} is not ready"
+        summary = f"its pod {stuck[0]['metadata']['name']} is not ready"
     else:
-        what = "it cannot get all of its pods"
-    hurts = "the Service is down now"
-    if team_of(workload, inventory).ready_pods():
-        hurts = "a rollout may hang, and fewer pods serve than should"
-    causes = [objects.why_waiting(pod) for pod in stuck or _unready_pods(workload)]
+        summary = "it cannot get all of its pods"
+    impact = "the Service is down now"
+    if find_team(workload, inventory).ready_pods():
+        impact = "a rollout may hang, and fewer pods serve than should"
+    causes = [objects.why_waiting(pod) for pod in stuck or _list_unready_pods(workload)]
     causes += _list_failure_messages(workload)
     cause = next(filter(None, causes), "see the events and logs of its pods")
-    return Problem(workload, what, hurts, hazard=cause)
+    return Problem(workload, summary, impact, advice=cause)
 
 
-def _paused_rollout(workload: Workload) -> Problem:
+def _report_paused_rollout(workload: Workload) -> Problem:
     outdated = _count_outdated_pods(workload)
     return Problem(
         workload,
-        what=f"its rollout is paused, and {outdated} of its pods have an older template",
-        hurts="the other rules have examined its pod template, but these pods serve",
-        hazard="resume the rollout, or undo it",
+        summary=f"its rollout is paused, and {outdated} of its pods have an older template",
+        impact="the other rules have examined its pod template, but these pods serve",
+        advice="resume the rollout, or undo it",
     )
 
 
@@ -142,20 +145,19 @@ def _paused_rollout(workload: Workload) -> Problem:
 )
 def split_store(inventory: Inventory) -> Iterator[Problem]:
     """Find Deployments with several pods of a database that do not know of each other."""
-    for workload in with_clients(inventory):
+    for workload in list_workloads_with_clients(inventory):
         count = max(workload.replicas, workload.fewest)
         if workload.kind != "Deployment" or count < 2:
             continue
-        # The name of the database, if the pods run one without any sign of replication.
-        database = state.unreplicated(workload)
+        database = state.find_unreplicated_database(workload)
         if database:
             pods = f"its {count} pods each run {database}"
             yield Problem(
                 workload,
-                what=f"{pods}, and nothing shows that they replicate",
-                hurts="a client may write to one pod and read from another",
-                field=_REPLICAS,
-                hazard=(
+                summary=f"{pods}, and nothing shows that they replicate",
+                impact="a client may write to one pod and read from another",
+                field=_REPLICAS_PATH,
+                advice=(
                     "removing a pod loses its data; move the data to one pod, or set up replication"
                 ),
             )
@@ -179,37 +181,39 @@ def split_store(inventory: Inventory) -> Iterator[Problem]:
 def one_replica(inventory: Inventory) -> Iterator[Problem]:
     """Find Services that depend on a single pod."""
     for workload in inventory.serving:
-        if not is_single(workload, inventory):
+        if not is_only_pod_of_service(workload, inventory):
             continue
         if has_clients(workload):
-            yield _single_server(workload, inventory)
+            yield _report_single_server(workload, inventory)
         else:
-            yield _single_worker(workload, inventory)
+            yield _report_single_worker(workload, inventory)
 
 
 def gets_second_pod(workload: Workload, inventory: Inventory) -> bool:
     """Return whether the patch of `one-replica` will add a second pod. Other rules depend on it."""
-    if not has_clients(workload) or not is_single(workload, inventory):
+    if not has_clients(workload) or not is_only_pod_of_service(workload, inventory):
         return False
     if one_replica.is_accepted_for(workload) or not one_replica.is_allowed_for(workload.item):
         return False
-    return bool(_single_server(workload, inventory).changes)
+    return bool(_report_single_server(workload, inventory).changes)
 
 
-def _single_server(workload: Workload, inventory: Inventory) -> Problem:
+def _report_single_server(workload: Workload, inventory: Inventory) -> Problem:
     """Return the problem of a single pod that clients use, with a patch if a second pod is safe."""
-    what = _describe_single_pod(workload)
-    hurts = "the Service is down at each drain or crash, until the pod runs on another node"
-    hazard = hazards.second_pod(workload, inventory) or _find_stray_autoscaler(workload, inventory)
-    guess = hazards.guess_against_second_pod(workload, inventory)
+    summary = _describe_single_pod(workload)
+    impact = "the Service is down at each drain or crash, until the pod runs on another node"
+    hazard = hazards.find_second_pod_hazard(workload, inventory) or _find_stray_autoscaler(
+        workload, inventory
+    )
+    suspected_risk = hazards.guess_second_pod_risk(workload, inventory)
     culprit = _find_replica_field(workload)
-    problem = Problem(workload, what, hurts, field=_REPLICAS, culprit=culprit)
-    if hazard or (guess and not one_replica.is_allowed_for(workload.item)):
-        return replace(problem, hazard=hazard, guess=guess)
+    problem = Problem(workload, summary, impact, field=_REPLICAS_PATH, field_to_edit=culprit)
+    if hazard or (suspected_risk and not one_replica.is_allowed_for(workload.item)):
+        return replace(problem, advice=hazard, suspected_risk=suspected_risk)
     return replace(
         problem,
         changes=_add_second_pod(workload, inventory),
-        touches=workload.autoscaler or workload.rollout,
+        also_changes=workload.autoscaler or workload.rollout,
         safe_if="it keeps no data in memory and needs no leader",
         # A workload that can run two pods gets through a rollout: the new pod starts first.
         harmless_if_patchable={Disruption.ROLLOUT},
@@ -221,20 +225,20 @@ def _find_replica_field(workload: Workload) -> Culprit:
     if workload.autoscaler:
         minimum_field, _ = autoscalers.FIELDS[workload.autoscaler["kind"]]
         return workload.autoscaler, ("spec", minimum_field)
-    return workload.scaled, _REPLICAS
+    return workload.scaled, _REPLICAS_PATH
 
 
-def _single_worker(workload: Workload, inventory: Inventory) -> Problem:
+def _report_single_worker(workload: Workload, inventory: Inventory) -> Problem:
     """Return the note for a single pod that no client uses."""
-    twice = "two pods of a controller or worker may do the same work twice"
-    hazard = hazards.second_pod(workload, inventory)
+    duplicate_work_risk = "two pods of a controller or worker may do the same work twice"
+    hazard = hazards.find_second_pod_hazard(workload, inventory)
     return Problem(
         workload,
-        what=_describe_single_pod(workload),
-        hurts="its Services are for metrics or are placeholders, so no client notices a move",
-        hazard=hazard or hazards.guess_against_second_pod(workload, inventory) or twice,
-        note=True,
-        field=_REPLICAS,
+        summary=_describe_single_pod(workload),
+        impact="its Services are for metrics or are placeholders, so no client notices a move",
+        advice=hazard or hazards.guess_second_pod_risk(workload, inventory) or duplicate_work_risk,
+        is_note=True,
+        field=_REPLICAS_PATH,
     )
 
 
@@ -244,7 +248,7 @@ def _find_stray_autoscaler(workload: Workload, inventory: Inventory) -> str:
     for namespace in inventory.other_homes(workload.item):
         autoscaler = inventory.autoscalers_by_target.get((workload.kind, namespace, workload.name))
         if autoscaler:
-            return f"the autoscaler {named(autoscaler)} may be meant for it; {ASK_NAMESPACE}"
+            return f"the autoscaler {named(autoscaler)} may be meant for it; {NAMESPACE_ADVICE}"
     return ""
 
 
@@ -259,8 +263,10 @@ def _describe_single_pod(workload: Workload) -> str:
 def _add_second_pod(workload: Workload, inventory: Inventory) -> list[Object]:
     """Return the changes for two pods, spread over nodes if a new pod template is safe."""
     spread: Object = {}
-    if not placement.spreads(workload, HOST) and not template_hazard(workload, inventory):
-        spread = in_template(placement.spread_fields(workload, inventory, HOST))
+    if not placement.has_spread(workload, HOST_LABEL) and not find_template_hazard(
+        workload, inventory
+    ):
+        spread = in_template(placement.build_spread_fields(workload, inventory, HOST_LABEL))
     autoscaler = workload.autoscaler
     if autoscaler:
         minimum_field, maximum_field = autoscalers.FIELDS[autoscaler["kind"]]

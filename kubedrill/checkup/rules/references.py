@@ -1,9 +1,7 @@
 """Rules about references between objects: from routes, autoscalers and StatefulSets.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
-automatic fix. `note` marks a case as merely informational.
+cluster. It yields a `Problem` for each case that it finds.
 
 A "route" is an Ingress or an HTTPRoute. An object's key is its kind, namespace and name.
 `inventory.other_homes` lists the namespaces that may turn out to be the same as an object's,
@@ -26,7 +24,7 @@ from kubedrill.application.workloads import (
     Workload,
     target_key,
 )
-from kubedrill.checkup.declaration import ASK_NAMESPACE, Problem, rule
+from kubedrill.checkup.declaration import NAMESPACE_ADVICE, Problem, rule
 from kubedrill.kube.objects import Object
 
 
@@ -41,33 +39,33 @@ from kubedrill.kube.objects import Object
 )
 def no_target(inventory: Inventory) -> Iterator[Problem]:
     """Find routes, autoscalers and StatefulSets that name a missing object or port."""
-    yield from _missing_backends(inventory)
-    yield from _missing_scale_targets(inventory)
-    yield from _missing_headless_services(inventory)
+    yield from _find_missing_backends(inventory)
+    yield from _find_missing_scale_targets(inventory)
+    yield from _find_missing_headless_services(inventory)
 
 
-def _missing_backends(inventory: Inventory) -> Iterator[Problem]:
+def _find_missing_backends(inventory: Inventory) -> Iterator[Problem]:
     for route in inventory.routes:
         # Several paths may lead to the same backend. Report each message once.
         problems: dict[str, Problem] = {}
         for backend in routes.find_backends(route):
             problem = _check_backend(route, backend, inventory)
             if problem:
-                problems.setdefault(problem.what, problem)
+                problems.setdefault(problem.summary, problem)
         yield from problems.values()
 
 
 def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory) -> Problem | None:
     """Return the problem if a route's Service, ReferenceGrant or port is missing; else None."""
-    hurts = "each request for that path fails"
+    impact = "each request for that path fails"
     key = ("Service", backend.namespace, backend.name)
     service = inventory.by_key.get(key)
     if service is None:
-        return _missing_object(route, key, backend.field, hurts, inventory)
+        return _report_missing_object(route, key, backend.field, impact, inventory)
     if inventory.of_files and not routes.is_granted(route, backend, inventory.unexamined):
-        what = f"these files have no ReferenceGrant that lets it use {named(service)}"
+        summary = f"these files have no ReferenceGrant that lets it use {named(service)}"
         advice = f"add one to the namespace {backend.namespace}"
-        return Problem(route, what, f"without it, {hurts}", hazard=advice, field=backend.field)
+        return Problem(route, summary, f"without it, {impact}", advice=advice, field=backend.field)
     if service["spec"].get("type") == "ExternalName":
         return None
     offered = service["spec"].get("ports", ())
@@ -75,53 +73,59 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
         return None
     wanted = f"port {backend.port}" if backend.port else "no port"
     numbers = ", ".join(str(port["port"]) for port in offered) or "none"
-    what = f"this {route['kind']} names {wanted} of the Service {backend.name}, which has {numbers}"
+    summary = (
+        f"this {route['kind']} names {wanted} of the Service {backend.name}, which has {numbers}"
+    )
     advice = "name a port of the Service, not one of its pods"
-    return Problem(route, what, hurts, hazard=advice, field=(*backend.field, "port"))
+    return Problem(route, summary, impact, advice=advice, field=(*backend.field, "port"))
 
 
-def _missing_scale_targets(inventory: Inventory) -> Iterator[Problem]:
+def _find_missing_scale_targets(inventory: Inventory) -> Iterator[Problem]:
     examined_kinds = (*CONTROLLERS, *CUSTOM_CONTROLLERS) if inventory.of_files else CONTROLLERS
     field = ("spec", "scaleTargetRef")
     for autoscaler in inventory.autoscalers:
         key = target_key(autoscaler, "scaleTargetRef")
         target_kind, _, _ = key
         if target_kind in examined_kinds and key not in inventory.by_key:
-            yield _missing_object(autoscaler, key, field, "nothing is scaled under load", inventory)
+            yield _report_missing_object(
+                autoscaler, key, field, "nothing is scaled under load", inventory
+            )
 
 
-def _missing_headless_services(inventory: Inventory) -> Iterator[Problem]:
-    hurts = "its pods may have no names in DNS"
+def _find_missing_headless_services(inventory: Inventory) -> Iterator[Problem]:
+    impact = "its pods may have no names in DNS"
     field = ("spec", "serviceName")
     for workload in inventory.workloads:
         name = workload.item["spec"].get("serviceName")
         key = ("Service", workload.namespace, name)
         service = inventory.by_key.get(key)
         if name and service is None:
-            yield replace(_missing_object(workload.item, key, field, hurts, inventory), note=True)
+            yield replace(
+                _report_missing_object(workload.item, key, field, impact, inventory), is_note=True
+            )
         elif service and not ports.is_headless(service):
-            what = f"its serviceName {name} is a Service that is not headless"
+            summary = f"its serviceName {name} is a Service that is not headless"
             advice = "that matters only if the pods are addressed one by one"
-            yield Problem(workload.item, what, hurts, hazard=advice, note=True, field=field)
+            yield Problem(workload.item, summary, impact, advice=advice, is_note=True, field=field)
 
 
-def _missing_object(
+def _report_missing_object(
     item: Object,
     key: tuple[str, ...],
     field: FieldPath,
-    hurts: str,
+    impact: str,
     inventory: Inventory,
 ) -> Problem:
     """Return the problem that `item` refers, in `field`, to the missing object `key`."""
     kind, _, name = key
     where = " in these files" if inventory.of_files else ""
-    doubt = _why_it_may_exist(item, key, inventory)
+    may_exist_reason = _why_it_may_exist(item, key, inventory)
     return Problem(
         item,
-        what=f"this {item['kind']} names the {kind} {name}, which is missing{where}",
-        hurts=f"without it, {hurts}" if doubt else hurts,
-        hazard=doubt or "correct the name, or add it",
-        note=bool(doubt),
+        summary=f"this {item['kind']} names the {kind} {name}, which is missing{where}",
+        impact=f"without it, {impact}" if may_exist_reason else impact,
+        advice=may_exist_reason or "correct the name, or add it",
+        is_note=bool(may_exist_reason),
         field=field,
     )
 
@@ -133,7 +137,7 @@ def _why_it_may_exist(item: Object, key: tuple[str, ...], inventory: Inventory) 
         return f"it may belong to another application, in the namespace {namespace}"
     for other_namespace in inventory.other_homes(item):
         if (kind, other_namespace, name) in inventory.by_key:
-            return f"there is {other_namespace}/{name}; {ASK_NAMESPACE}"
+            return f"there is {other_namespace}/{name}; {NAMESPACE_ADVICE}"
     if inventory.custom:
         return "an operator may create it for one of the custom objects"
     return ""
@@ -154,10 +158,10 @@ def fixed_replicas(inventory: Inventory) -> Iterator[Problem]:
         if workload.autoscaler and _manifest_sets_replicas(workload, inventory):
             yield Problem(
                 workload,
-                what="its manifest sets replicas, although it has an autoscaler",
-                hurts="each apply ends the pods that the autoscaler has added",
+                summary="its manifest sets replicas, although it has an autoscaler",
+                impact="each apply ends the pods that the autoscaler has added",
                 field=("spec", "replicas"),
-                hazard=(
+                advice=(
                     "removing the field scales to one pod, unless you first run: "
                     "kubectl apply edit-last-applied"
                 ),
@@ -166,14 +170,14 @@ def fixed_replicas(inventory: Inventory) -> Iterator[Problem]:
 
 def _manifest_sets_replicas(workload: Workload, inventory: Inventory) -> bool:
     # A live object always has `replicas`, so look at the manifest that was last applied.
-    manifest = workload.scaled if inventory.of_files else _last_applied(workload.item)
+    manifest = workload.scaled if inventory.of_files else _read_last_applied(workload.item)
     match manifest:
         case {"spec": {"replicas": replicas}}:
             return replicas is not None
     return False
 
 
-def _last_applied(item: Object) -> object:
+def _read_last_applied(item: Object) -> object:
     """Return the manifest that `kubectl apply` has recorded in an object; None if there is none."""
     try:
         return json.loads(annotations_of(item)[APPLIED])

@@ -1,10 +1,8 @@
 """Rules about the upgrade (the "release") from an old version of the manifests to the new one.
 
 Each function with `@rule` is one check of `checkup --from`. `inventory` holds the new version, and
-`inventory.previous` the old one. The check yields a `Problem` for each case: `what` is wrong, how
-that `hurts` clients, and the advice in `hazard`. `field` points into the new version, and `before`
-into the old one. `note` marks a case as merely informational. `unknown` names a fact that the
-manifests do not show, and lowers an error to a warning.
+`inventory.previous` the old one. The check yields a `Problem` for each case that it finds. The
+problem's `field` points into the new version, and its `old_field` into the old one.
 
 A `Located` is a Kubernetes object that knows its file and line. Its `template` is the Helm template
 that rendered it, and `is_never_upgraded` means that it is from a chart's crds/ directory. `key_of`
@@ -32,21 +30,21 @@ from kubedrill.terminal.console import several
 
 _MAX_QUOTED_LENGTH = 80
 _STILL_CALLED = "old pods or other clients still call it"
-_REPLICAS = ("spec", "replicas")
+_REPLICAS_PATH = ("spec", "replicas")
 
 
 def _index_persistent(inventory: Inventory | None) -> Mapping[tuple[str, ...], Located]:
     """Return the objects that persist between releases, by key: no hooks or generated names."""
     if inventory is None:
         return {}
-    lasting = {}
+    persistent = {}
     for item in inventory.everything:
         if not isinstance(item, Located) or item.is_derived:
             continue
         is_hook = any(key.endswith("/hook") for key in annotations_of(item))
         if not is_hook and not item.has_generated_name:
-            lasting[key_of(item)] = item
-    return lasting
+            persistent[key_of(item)] = item
+    return persistent
 
 
 def _pair_objects(inventory: Inventory) -> Iterator[tuple[Located, Located]]:
@@ -70,7 +68,7 @@ def _list_removed(inventory: Inventory) -> list[Located]:
 
 
 def _unknown_if_pruned(inventory: Inventory) -> str:
-    """Return the `unknown` for a problem that arises only if a removed object is deleted.
+    """Return the `unknown_whether` of a problem that arises only if a removed object is deleted.
 
     Helm always deletes such objects, so nothing is unknown. kubectl does so only with --prune.
     """
@@ -98,8 +96,7 @@ def _pair_workloads(inventory: Inventory) -> Iterator[tuple[Workload, Workload]]
 def immutable_field(inventory: Inventory) -> Iterator[Problem]:
     """Find changes of selectors, volume templates and other fields that must stay as they are."""
     for old, new in _pair_objects(inventory):
-        # `is_replaced`: Argo CD or Flux is told to delete and recreate the object.
-        if new.is_never_upgraded or immutable.is_replaced(new):
+        if new.is_never_upgraded or immutable.is_recreated_by_gitops(new):
             continue
         for field in immutable.find_refused_changes(old, new):
             advice = "keep the old value, or create the object anew in a planned step"
@@ -107,21 +104,22 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
                 advice = "make the Job a hook, or give it a new name in each release"
             yield Problem(
                 new,
-                what=_describe_change(old, new, field),
-                hurts="the API refuses that, so the release stops halfway",
-                hazard=advice,
+                summary=_describe_change(old, new, field),
+                impact="the API refuses that, so the release stops halfway",
+                advice=advice,
                 field=field,
-                before=(old, field),
+                old_field=(old, field),
             )
-        if field := immutable.find_leftover(old, new):
+        field = immutable.find_conflicting_strategy(old, new)
+        if field:
             yield Problem(
                 new,
-                what=f"the new {dotted(field)} contradicts the rollingUpdate that the API added",
-                hurts="if that default stays, the API refuses the release",
-                hazard="take two releases: first write out all of rollingUpdate, then replace it",
+                summary=f"the new {dotted(field)} contradicts the rollingUpdate that the API added",
+                impact="if that default stays, the API refuses the release",
+                advice="take two releases: first write out all of rollingUpdate, then replace it",
                 field=field,
-                before=(old, field),
-                unknown="your tool removes it; server-side apply, as in Helm 4, does not",
+                old_field=(old, field),
+                unknown_whether="your tool removes it; server-side apply, as in Helm 4, does not",
             )
 
 
@@ -129,8 +127,8 @@ def _find_changed_parts(old: object, new: object) -> Iterator[FieldPath]:
     """Yield the paths that differ. Added or removed labels and annotations are yielded singly."""
     for part in find_differences(old, new):
         if part[-1:] in (("labels",), ("annotations",)):
-            before = immutable.read(old, part) or {}
-            after = immutable.read(new, part) or {}
+            before = immutable.read_field(old, part) or {}
+            after = immutable.read_field(new, part) or {}
             yield from find_differences(before, after, part)
         else:
             yield part
@@ -144,14 +142,14 @@ def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
     parts = [] if field == ("data",) else list(_find_changed_parts(old_value, new_value))
     # An object exported with `kubectl get` has defaults that the new manifest merely omits.
     if field == ("spec", "template") and exports.is_exported(old):
-        parts = [part for part in parts if immutable.read(new_value, part) is not None]
+        parts = [part for part in parts if immutable.read_field(new_value, part) is not None]
     if not parts:
         return f"{dotted(field)} of this {new['kind']} changes"
 
     first_part, *other_parts = parts
     text = f"{dotted((*field, *first_part))} of this {new['kind']} changes"
-    before = _quote(immutable.read(old_value, first_part))
-    after = _quote(immutable.read(new_value, first_part))
+    before = _quote(immutable.read_field(old_value, first_part))
+    after = _quote(immutable.read_field(new_value, first_part))
     are_short = max(len(before), len(after)) <= _MAX_QUOTED_LENGTH
     if are_short and not _may_be_secret(first_part):
         text += f" from {before} to {after}"
@@ -165,6 +163,7 @@ def _quote(value: object) -> str:
 
 
 def _may_be_secret(path: FieldPath) -> bool:
+    """Return whether a field is in, or holds, a container's variables or command line."""
     if path[-1:] == ("image",):
         return False
     return any(key in ("env", "args", "command", "containers") for key in path[-3:])
@@ -192,31 +191,41 @@ def lost_data(inventory: Inventory) -> Iterator[Problem]:
         if not fate or (not is_deleted and key_of(old) in used):
             continue
         unknown = _unknown_if_pruned(inventory) if is_deleted else "the data is still needed"
-        if moved := _index_persistent(inventory).get(key_of(old)):
-            what = f"this {old['kind']} moves from templates to crds, so Helm deletes it"
+        moved = _index_persistent(inventory).get(key_of(old))
+        if moved:
+            summary = f"this {old['kind']} moves from templates to crds, so Helm deletes it"
             advice = "first release it with the annotation helm.sh/resource-policy: keep"
-            yield Problem(moved, what, fate, hazard=advice, before=(old, ()))
+            yield Problem(moved, summary, fate, advice=advice, old_field=(old, ()))
             continue
-        # The added objects of the same kind and namespace. A single one is probably a rename.
-        successors = [item for item in added if key_of(item)[:2] == key_of(old)[:2]]
-        if len(successors) == 1 and old["kind"] != "CustomResourceDefinition":
-            yield Problem(
-                successors[0],
-                what=f"this {old['kind']} replaces {old.name}, and starts without its data",
-                hurts=fate,
-                hazard="keep the old name, or move the data first",
-                field=("metadata", "name"),
-                before=(old, ("metadata", "name")),
-                unknown=unknown,
-            )
-        else:
-            yield Problem(
-                old,
-                what=f"the new version lacks this {old['kind']}",
-                hurts=fate,
-                hazard="keep it, or accept this finding if its data is no longer needed",
-                unknown=unknown,
-            )
+        yield _report_removal(old, added, fate, unknown)
+
+
+def _report_removal(old: Located, added: list[Located], fate: str, unknown: str) -> Problem:
+    """Return the problem that an object with data is renamed or removed."""
+    # The added objects of the same kind and namespace. A single one is probably a rename.
+    old_kind, old_namespace, _ = key_of(old)
+    successors = []
+    for item in added:
+        kind, namespace, _ = key_of(item)
+        if (kind, namespace) == (old_kind, old_namespace):
+            successors.append(item)
+    if len(successors) == 1 and old["kind"] != "CustomResourceDefinition":
+        return Problem(
+            successors[0],
+            summary=f"this {old['kind']} replaces {old.name}, and starts without its data",
+            impact=fate,
+            advice="keep the old name, or move the data first",
+            field=("metadata", "name"),
+            old_field=(old, ("metadata", "name")),
+            unknown_whether=unknown,
+        )
+    return Problem(
+        old,
+        summary=f"the new version lacks this {old['kind']}",
+        impact=fate,
+        advice="keep it, or accept this finding if its data is no longer needed",
+        unknown_whether=unknown,
+    )
 
 
 def _describe_fate(old: Located) -> tuple[str, bool]:
@@ -229,7 +238,7 @@ def _describe_fate(old: Located) -> tuple[str, bool]:
         case "PersistentVolumeClaim":
             return "the old claim is deleted, and usually its volume with it", True
         case "StatefulSet" if old["spec"].get("volumeClaimTemplates"):
-            if immutable.read(old, retention) == "Delete":
+            if immutable.read_field(old, retention) == "Delete":
                 return "the old claims are deleted with their StatefulSet", True
             return "the old claims stay behind with the data, and no pod uses them", False
         case "CustomResourceDefinition" if not is_kept and not old.is_never_upgraded:
@@ -256,7 +265,8 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
     # The old versions of the workloads that the new version still has.
     staying = [old for old, _ in _pair_workloads(inventory) if old.replicas]
     for old, new in _pair_objects(inventory):
-        if new["kind"] == "Service" and (serving := _list_serving(old, previous)):
+        serving = _list_serving(old, previous) if new["kind"] == "Service" else []
+        if serving:
             yield from _find_service_changes(old, new, serving, staying, inventory)
         elif new["kind"] in routes.KINDS:
             yield from _find_route_changes(old, new, inventory, previous)
@@ -266,10 +276,10 @@ def early_switch(inventory: Inventory) -> Iterator[Problem]:
             remark = ", but still has its pods" if has_pods else ""
             yield Problem(
                 old,
-                what=f"the new version lacks this Service{remark}",
-                hurts="its name is gone at once",
-                unknown=_STILL_CALLED,
-                hazard="keep it for one release, until its clients have moved",
+                summary=f"the new version lacks this Service{remark}",
+                impact="its name is gone at once",
+                unknown_whether=_STILL_CALLED,
+                advice="keep it for one release, until its clients have moved",
             )
 
 
@@ -305,18 +315,20 @@ def _find_service_changes(
     if not still_selected and not any(sends_to(old, workload.serving_pod) for workload in staying):
         yield Problem(
             new,
-            what=f"its {serving[0].kind} {serving[0].name} is removed or renamed",
-            hurts=until_ready,
-            hazard="keep the old workload beside the new one for one release",
+            summary=f"its {serving[0].kind} {serving[0].name} is removed or renamed",
+            impact=until_ready,
+            advice="keep the old workload beside the new one for one release",
             field=selector,
-            before=(serving[0].item, ("metadata", "name")),
-            unknown=_unknown_if_pruned(inventory),
+            old_field=(serving[0].item, ("metadata", "name")),
+            unknown_whether=_unknown_if_pruned(inventory),
         )
         return
     if not still_selected:
         old_labels = labels_of(serving[0].serving_pod)
-        what, advice = _describe_selector(new["spec"]["selector"], old_labels)
-        yield Problem(new, what, until_ready, hazard=advice, field=selector, before=(old, selector))
+        summary, advice = _describe_selector(new["spec"]["selector"], old_labels)
+        yield Problem(
+            new, summary, until_ready, advice=advice, field=selector, old_field=(old, selector)
+        )
         return
     yield from _find_port_changes(old, new, still_selected[0].template)
 
@@ -334,12 +346,12 @@ def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Prob
         if name not in entries:
             yield Problem(
                 new,
-                what=f"its {name} is removed or renumbered",
-                hurts="that port is gone at once",
-                hazard="keep it for one release, until its clients have moved",
+                summary=f"its {name} is removed or renumbered",
+                impact="that port is gone at once",
+                advice="keep it for one release, until its clients have moved",
                 field=("spec", "ports"),
-                before=before,
-                unknown=_STILL_CALLED,
+                old_field=before,
+                unknown_whether=_STILL_CALLED,
             )
             continue
         changed = Port(new, entries[name], pod)
@@ -347,12 +359,14 @@ def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Prob
         if changed.target not in port.names and not changed.container:
             yield Problem(
                 new,
-                what=f"its {name} leads to {changed.target}, which the old pods lack",
-                hurts="requests to old pods fail until the last one has ended",
-                hazard="name the port alike in both versions, and use that name as targetPort",
+                summary=f"its {name} leads to {changed.target}, which the old pods lack",
+                impact="requests to old pods fail until the last one has ended",
+                advice="name the port alike in both versions, and use that name as targetPort",
                 field=("spec", "ports", new["spec"]["ports"].index(changed.port)),
-                unknown="" if isinstance(changed.target, str) else "they listen there anyway",
-                before=before,
+                unknown_whether=""
+                if isinstance(changed.target, str)
+                else "they listen there anyway",
+                old_field=before,
             )
 
 
@@ -363,13 +377,16 @@ def _name_port(entry: Object) -> str:
 def _describe_selector(selector: Mapping[str, str], labels: Mapping[str, str]) -> tuple[str, str]:
     """Return why a new selector misses the labels of the old pods, and what to do."""
     keys = [key for key in selector if labels.get(key) != selector[key]]
-    what = f"this Service's new selector misses the old pods, by {', '.join(keys)}"
+    summary = f"this Service's new selector misses the old pods, by {', '.join(keys)}"
     if all(key not in labels for key in keys):
-        return what, "take two releases: first give the pods the new labels, then select them"
+        return summary, "take two releases: first give the pods the new labels, then select them"
     # The labels that differ hold version numbers.
     if len(keys) < len(selector) and all(re.search(r"\d\.\d", selector[key]) for key in keys):
-        return what, f"remove {', '.join(keys)} from the selector: each release has other versions"
-    return what, "select labels that the old and the new pods share, and no other pod has"
+        return (
+            summary,
+            f"remove {', '.join(keys)} from the selector: each release has other versions",
+        )
+    return summary, "select labels that the old and the new pods share, and no other pod has"
 
 
 def _find_route_changes(
@@ -395,11 +412,11 @@ def _find_route_changes(
             reported.add(backend)
             yield Problem(
                 new,
-                what=f"{url} moves to {named(service)}, which has only new pods",
-                hurts="requests fail until the first new pod is ready",
-                hazard="take two releases: first the new pods and their Service, then the route",
+                summary=f"{url} moves to {named(service)}, which has only new pods",
+                impact="requests fail until the first new pod is ready",
+                advice="take two releases: first the new pods and their Service, then the route",
                 field=backend.field,
-                before=(old, before.field),
+                old_field=(old, before.field),
             )
 
 
@@ -418,18 +435,18 @@ def fewer_pods(inventory: Inventory) -> Iterator[Problem]:
         old_count = old.item["spec"].get("replicas")
         new_count = new.item["spec"].get("replicas")
         if new_count is None and old_count and old_count > 1:
-            what = f"replicas: {old_count} is removed, so the API sets it to 1"
+            summary = f"replicas: {old_count} is removed, so the API sets it to 1"
             advice = "keep the field"
             if new.autoscaler:
                 advice = "first take it out of the last release: kubectl apply edit-last-applied"
         elif new_count is not None and _overrides_autoscaler(old, new_count):
-            what = f"replicas: {new_count} replaces the number that its autoscaler has chosen"
+            summary = f"replicas: {new_count} replaces the number that its autoscaler has chosen"
             advice = "leave the field out"
         else:
             continue
-        hurts = "pods end at once, and the others take all requests"
-        before = (old.item, _REPLICAS)
-        yield Problem(new, what, hurts, hazard=advice, field=_REPLICAS, before=before)
+        impact = "pods end at once, and the others take all requests"
+        before = (old.item, _REPLICAS_PATH)
+        yield Problem(new, summary, impact, advice=advice, field=_REPLICAS_PATH, old_field=before)
 
 
 def _overrides_autoscaler(old: Workload, new_count: int) -> bool:
@@ -469,12 +486,12 @@ def lost_config(inventory: Inventory) -> Iterator[Problem]:
             if removals:
                 yield Problem(
                     workload,
-                    what=f"the release removes {removals[0]}, which its pods still need",
-                    hurts="no new pod can start without it",
-                    unknown="" if reference in new else "something else provides it",
-                    hazard="keep it until no pod names it",
-                    note=reference not in new and _may_create(inventory, name),
-                    before=(before, ()),
+                    summary=f"the release removes {removals[0]}, which its pods still need",
+                    impact="no new pod can start without it",
+                    unknown_whether="" if reference in new else "something else provides it",
+                    advice="keep it until no pod names it",
+                    is_note=reference not in new and _may_create(inventory, name),
+                    old_field=(before, ()),
                 )
                 break
 
@@ -514,10 +531,12 @@ def stale_config(inventory: Inventory) -> Iterator[Problem]:
             continue
         for (kind, name), keys in references.list_uses(workload.template).items():
             if (kind, workload.namespace, name) in changed:
-                yield from _find_stale(workload, *changed[kind, workload.namespace, name], keys)
+                yield from _report_stale_config(
+                    workload, *changed[kind, workload.namespace, name], keys
+                )
 
 
-def _find_stale(
+def _report_stale_config(
     workload: Workload, old: Located, new: Located, uses: Mapping[str, bool]
 ) -> Iterator[Problem]:
     """Yield a problem if a workload uses a changed key of a ConfigMap or Secret.
@@ -532,19 +551,19 @@ def _find_stale(
     are_fixed = [is_fixed for key, is_fixed in uses.items() if key in ("", *keys)]
     if not are_fixed:
         return
-    hurts = "running pods keep the old values, and get the new ones at some later restart"
+    impact = "running pods keep the old values, and get the new ones at some later restart"
     if not any(are_fixed):
-        hurts = "the files in running pods change, but the program has to read them again"
+        impact = "the files in running pods change, but the program has to read them again"
     yield Problem(
         workload,
-        what=f"its {new['kind']} {new.name} changes, but its pods do not restart",
-        hurts=hurts,
-        hazard="put a checksum of the content into an annotation of the pod template",
+        summary=f"its {new['kind']} {new.name} changes, but its pods do not restart",
+        impact=impact,
+        advice="put a checksum of the content into an annotation of the pod template",
         # A chart's Secret may differ only because Helm, without a cluster, made up a password.
-        note=not any(are_fixed) or (new["kind"] == "Secret" and bool(new.template)),
+        is_note=not any(are_fixed) or (new["kind"] == "Secret" and bool(new.template)),
         field=("spec", "template"),
-        culprit=(new, ("data",)),
-        before=(old, ("data",)),
+        field_to_edit=(new, ("data",)),
+        old_field=(old, ("data",)),
     )
 
 

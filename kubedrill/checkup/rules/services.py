@@ -1,9 +1,7 @@
 """Rules about Services whose selector or ports lead nowhere.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
-automatic fix. `note` marks a case as merely informational.
+cluster. It yields a `Problem` for each case that it finds.
 
 A `Port` links one port of a Service to the pods: `target` is its targetPort, `container` the
 container that declares that port, and `probed` tells whether a kubelet probe uses it. A "stray" is
@@ -22,12 +20,12 @@ from kubedrill.application.label_index import selector_of
 from kubedrill.application.metadata import annotations_of, labels_of
 from kubedrill.application.ports import Port, protocol_of
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup.declaration import ASK_NAMESPACE, Problem, rule
+from kubedrill.checkup.declaration import NAMESPACE_ADVICE, Problem, rule
 from kubedrill.kube.objects import Object
 
 # The controller of StatefulSets adds these labels to each pod.
-_POD_NAME = "statefulset.kubernetes.io/pod-name"
-_POD_INDEX = "apps.kubernetes.io/pod-index"
+_POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
+_POD_INDEX_LABEL = "apps.kubernetes.io/pod-index"
 _REQUESTS_FAIL = "each request to it fails"
 _COMPARE_ADVICE = "compare it with the pods that you mean"
 
@@ -43,15 +41,15 @@ _COMPARE_ADVICE = "compare it with the pods that you mean"
 )
 def no_endpoints(inventory: Inventory) -> Iterator[Problem]:
     """Find Services whose selector matches no pod, and named ports that no container has."""
-    for service in _list_selecting(inventory):
+    for service in _list_services_to_check(inventory):
         workloads = _find_workloads(service, inventory)
         if workloads:
             yield from _find_unknown_port_names(service, workloads)
         else:
-            yield _no_pods(service, inventory)
+            yield _report_no_pods(service, inventory)
 
 
-def _list_selecting(inventory: Inventory) -> Iterator[Object]:
+def _list_services_to_check(inventory: Inventory) -> Iterator[Object]:
     """Yield the Services with a selector, except those that select only stray pods."""
     for service in inventory.services:
         if not selector_of(service) or service["spec"].get("type") == "ExternalName":
@@ -62,42 +60,45 @@ def _list_selecting(inventory: Inventory) -> Iterator[Object]:
 
 def _find_workloads(service: Object, inventory: Inventory) -> list[Workload]:
     """Return the workloads that a Service selects, from the first lookup that finds any."""
-    # In order: workloads with replicas, workloads scaled to zero, workloads whose running pods have
-    # the labels although their template does not, and single pods of a StatefulSet.
-    return (
-        inventory.behind(service)
-        or inventory.workload_index.selected_by(service)
-        or inventory.owner_index.selected_by(service)
-        or _find_by_pod_ordinal(service, inventory)
-    )
+    with_replicas = inventory.behind(service)
+    if with_replicas:
+        return with_replicas
+    scaled_to_zero = inventory.workload_index.selected_by(service)
+    if scaled_to_zero:
+        return scaled_to_zero
+    # The running pods of these workloads have the labels, although their template does not.
+    owners_of_selected_pods = inventory.owner_index.selected_by(service)
+    if owners_of_selected_pods:
+        return owners_of_selected_pods
+    return _find_by_pod_ordinal(service, inventory)
 
 
 def _find_by_pod_ordinal(service: Object, inventory: Inventory) -> list[Workload]:
     """Return the StatefulSets in files that have the one pod which a Service selects."""
     labels = dict(service["spec"]["selector"])
-    name, _, number = labels.pop(_POD_NAME, "").rpartition("-")
-    number = labels.pop(_POD_INDEX, number)
+    name, _, number = labels.pop(_POD_NAME_LABEL, "").rpartition("-")
+    number = labels.pop(_POD_INDEX_LABEL, number)
     if not inventory.of_files or not number.isdecimal():
         return []
-    workloads = _select(labels, service["metadata"]["namespace"], inventory)
-    named = [workload for workload in workloads if name in ("", workload.name)]
-    return [workload for workload in named if int(number) in workload.ordinals]
+    workloads = _select_workloads(labels, service["metadata"]["namespace"], inventory)
+    with_name = [workload for workload in workloads if name in ("", workload.name)]
+    return [workload for workload in with_name if int(number) in workload.ordinals]
 
 
-def _select(labels: Object, namespace: str, inventory: Inventory) -> list[Workload]:
+def _select_workloads(labels: Object, namespace: str, inventory: Inventory) -> list[Workload]:
     return inventory.workload_index.select(namespace, {"matchLabels": labels})
 
 
-def _no_pods(service: Object, inventory: Inventory) -> Problem:
+def _report_no_pods(service: Object, inventory: Inventory) -> Problem:
     labels = ",".join(f"{key}={value}" for key, value in service["spec"]["selector"].items())
     where = " in these files" if inventory.of_files else ""
-    doubt = _why_pods_may_come(service, inventory) if inventory.of_files else ""
+    may_come_reason = _why_pods_may_come(service, inventory) if inventory.of_files else ""
     return Problem(
         service,
-        what=f"this Service selects no pod{where}: {labels}",
-        hurts=f"without such pods, {_REQUESTS_FAIL}" if doubt else _REQUESTS_FAIL,
-        hazard=doubt or _COMPARE_ADVICE,
-        note=bool(doubt),
+        summary=f"this Service selects no pod{where}: {labels}",
+        impact=f"without such pods, {_REQUESTS_FAIL}" if may_come_reason else _REQUESTS_FAIL,
+        advice=may_come_reason or _COMPARE_ADVICE,
+        is_note=bool(may_come_reason),
         field=("spec", "selector"),
     )
 
@@ -106,15 +107,15 @@ def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
     """Return why a cluster may have pods for a Service although the files have none."""
     selector = service["spec"]["selector"]
     for namespace in inventory.other_homes(service):
-        for workload in _select(selector, namespace, inventory):
-            return f"it would select the pods of {workload}; {ASK_NAMESPACE}"
+        for workload in _select_workloads(selector, namespace, inventory):
+            return f"it would select the pods of {workload}; {NAMESPACE_ADVICE}"
     # If all labels but one match, the program may set that label at run time, as a database does
     # for its primary. A similar label in the template suggests a typo instead.
     for key in selector:
         other_labels = {name: value for name, value in selector.items() if name != key}
-        if key in (_POD_NAME, _POD_INDEX):
+        if key in (_POD_NAME_LABEL, _POD_INDEX_LABEL):
             continue
-        workloads = _select(other_labels, service["metadata"]["namespace"], inventory)
+        workloads = _select_workloads(other_labels, service["metadata"]["namespace"], inventory)
         if any(_has_label_like(workload, key, selector) for workload in workloads):
             continue
         for workload in workloads:
@@ -146,11 +147,11 @@ def _find_unknown_port_names(service: Object, workloads: Sequence[Workload]) -> 
         is_injected = any(_may_get_sidecar(workload) for workload in workloads)
         yield Problem(
             service,
-            what=f"no container behind this Service has a {missing}",
-            hurts=f"each request to its port {entry['port']} fails",
-            hazard="an injected sidecar may have it" if is_injected else _COMPARE_ADVICE,
+            summary=f"no container behind this Service has a {missing}",
+            impact=f"each request to its port {entry['port']} fails",
+            advice="an injected sidecar may have it" if is_injected else _COMPARE_ADVICE,
             # Clients of a headless Service choose the port themselves.
-            note=is_injected or port.for_metrics or ports.is_headless(service),
+            is_note=is_injected or port.for_metrics or ports.is_headless(service),
             field=("spec", "ports", index, "targetPort"),
         )
 
@@ -193,19 +194,19 @@ def wrong_port(inventory: Inventory) -> Iterator[Problem]:
             if port.container or isinstance(port.target, str) or not port.for_clients:
                 continue
             unused = _find_unused_port(workloads[0])
-            if unused and not any(_mentions(member, port, inventory) for member in workloads):
-                yield _missed_port(port, unused, index)
+            if unused and not any(_mentions_port(member, port, inventory) for member in workloads):
+                yield _report_missed_port(port, unused, index)
 
 
-def _missed_port(port: Port, unused: Port, index: int) -> Problem:
+def _report_missed_port(port: Port, unused: Port, index: int) -> Problem:
     target = port.target
     return Problem(
         port.service,
-        what=f"this Service leads to port {target}, but its pods declare {unused.target}",
-        hurts=f"each request fails, unless the program listens on {target} too",
-        hazard="correct targetPort, or declare that port in the container",
+        summary=f"this Service leads to port {target}, but its pods declare {unused.target}",
+        impact=f"each request fails, unless the program listens on {target} too",
+        advice="correct targetPort, or declare that port in the container",
         # Clients of a headless Service choose the port themselves.
-        note=ports.is_headless(port.service) or not unused.probed,
+        is_note=ports.is_headless(port.service) or not unused.probed,
         field=("spec", "ports", index, "targetPort"),
     )
 
@@ -224,7 +225,7 @@ def _find_unused_port(workload: Workload) -> Port | None:
     return None
 
 
-def _mentions(workload: Workload, port: Port, inventory: Inventory) -> bool:
+def _mentions_port(workload: Workload, port: Port, inventory: Inventory) -> bool:
     """Return whether a targetPort's number occurs in the pods' ports, probes, settings or files."""
     workload_port = Port(port.service, port.port, workload.template)
     texts = [str(declared["containerPort"]) for declared in _list_ports(workload)]

@@ -1,10 +1,9 @@
 """Rules about how pods are replaced: the update strategy, and how a pod starts and stops.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `changes` is the proposed patch. It is withheld if there is a
-`hazard`, which holds the reason or the advice. If it is only `safe_if` some condition holds, or a
-`guess` speaks against it, the user must confirm it with `--allow`.
+cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
+unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
+holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
 `workload.fewest` is the number of replicas, or the minimum of the workload's autoscaler.
 `workload.ports[0]` is the Service port that clients most likely use: its `container` declares the
@@ -23,11 +22,11 @@ from kubedrill.application import pods, ports, settings
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import capacity, placement, state
-from kubedrill.checkup.declaration import ANY_PROGRAM, POD_SPEC, Problem, rule
+from kubedrill.checkup.declaration import ALWAYS_SAFE, POD_SPEC_PATH, Problem, rule
 from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.fixes import hazards
 from kubedrill.checkup.fixes.changes import change_pods, change_spec
-from kubedrill.checkup.teams import is_single, team_of, with_clients
+from kubedrill.checkup.teams import find_team, is_only_pod_of_service, list_workloads_with_clients
 from kubedrill.kube.objects import Object
 
 # Seconds for which a terminating pod should go on serving. By then, every node has removed it from
@@ -58,25 +57,29 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
         if claim and workload.fewest > 1 and not _stays_on_one_node(workload):
             yield Problem(
                 workload,
-                what=f"its {workload.fewest} pods share {claim}",
-                hurts="a pod on another node than the first one waits for the volume for ever",
-                hazard="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
+                summary=f"its {workload.fewest} pods share {claim}",
+                impact="a pod on another node than the first one waits for the volume for ever",
+                advice="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
                 field=("spec", "replicas"),
             )
         # Second case: a rolling update of a single pod runs two pods on the same persistent volume.
-        if workload.kind != "Deployment" or workload.fewest != 1 or hazards.never_two(workload):
+        if (
+            workload.kind != "Deployment"
+            or workload.fewest != 1
+            or hazards.find_single_pod_setting(workload)
+        ):
             continue
-        sign = state.kept(workload)
+        sign = state.find_persistent_data(workload)
         if sign and workload.replicas and (workload.services or claim):
             yield Problem(
                 workload,
-                what=f"an update starts a second pod on the same volume: {sign}",
-                hurts=(
+                summary=f"an update starts a second pod on the same volume: {sign}",
+                impact=(
                     "both pods write the same files, or the new one waits for the volume for ever"
                 ),
                 changes=[change_spec(workload.item, recreate)],
                 field=("spec", "strategy"),
-                hazard=(
+                advice=(
                     "with Recreate, the Service is down during an update; "
                     "only you know whether two pods may write"
                 ),
@@ -86,8 +89,8 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
 def _stays_on_one_node(workload: Workload) -> bool:
     affinity = workload.template.get("affinity", {}).get("podAffinity", {})
     terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ())
-    has_host_affinity = any(term.get("topologyKey") == placement.HOST for term in terms)
-    return has_host_affinity or placement.is_confined(workload, placement.HOST)
+    has_host_affinity = any(term.get("topologyKey") == placement.HOST_LABEL for term in terms)
+    return has_host_affinity or placement.is_confined(workload, placement.HOST_LABEL)
 
 
 @rule(
@@ -101,68 +104,70 @@ def _stays_on_one_node(workload: Workload) -> bool:
 )
 def all_at_once(inventory: Inventory) -> Iterator[Problem]:
     """Find workloads whose update may end all pods before new ones serve."""
-    for workload in with_clients(inventory):
-        problem = _strategy_problem(workload, inventory)
+    for workload in list_workloads_with_clients(inventory):
+        problem = _find_strategy_problem(workload, inventory)
         if problem:
             yield problem
 
 
-def _strategy_problem(workload: Workload, inventory: Inventory) -> Problem | None:
+def _find_strategy_problem(workload: Workload, inventory: Inventory) -> Problem | None:
     """Return the problem if an update may stop all pods together; otherwise None."""
     # Argo Rollouts and Flagger (`has_custom_updates`) have strategies of their own.
     if workload.kind == "StatefulSet" or workload.has_custom_updates:
         return None
-    if not hazards.all_at_once(workload):
+    if not hazards.may_end_all_pods(workload):
         return None
     # The Service's other workloads go on serving.
-    if team_of(workload, inventory).is_shared:
+    if find_team(workload, inventory).is_shared:
         return None
     if workload.kind == "DaemonSet":
         # A DaemonSet with one pod is down during an update only because there is one node. A
         # percentage is reported, since it may affect all pods on a larger cluster, too.
         if workload.fewest == 1 and "%" not in str(workload.item["spec"].get("updateStrategy")):
             return None
-        return _ends_all_pods(workload, {"updateStrategy": _rolling(unavailable=1, surge=0)})
-    sign = hazards.never_two(workload) or state.is_stateful(workload)
+        return _report_all_pods_ending(
+            workload, {"updateStrategy": _build_rolling_strategy(unavailable=1, surge=0)}
+        )
+    sign = hazards.find_single_pod_setting(workload) or state.find_declared_state(workload)
     no_room_reason = capacity.why_no_room(workload, inventory)
     if workload.fewest == 1 and (sign or no_room_reason):
         return None  # the rule `one-replica` reports this
     # Start the new pod first, unless the cluster has no room for it.
-    strategy = (
-        _rolling(unavailable=1, surge=0) if no_room_reason else _rolling(unavailable=0, surge=1)
-    )
+    strategy = _build_rolling_strategy(unavailable=0, surge=1)
+    if no_room_reason:
+        strategy = _build_rolling_strategy(unavailable=1, surge=0)
     conclusion = "so perhaps an old and a new pod must never run together"
     hazard = f"{sign}, {conclusion}" if sign else ""
-    problem = _ends_all_pods(workload, {"strategy": strategy}, hazard)
-    data_sign = state.holds(workload)
-    guess = f"{data_sign}, {conclusion}" if data_sign else ""
-    return replace(problem, guess=guess)
+    problem = _report_all_pods_ending(workload, {"strategy": strategy}, hazard)
+    data_sign = state.find_data_sign(workload)
+    suspected_risk = f"{data_sign}, {conclusion}" if data_sign else ""
+    return replace(problem, suspected_risk=suspected_risk)
 
 
-def _ends_all_pods(workload: Workload, fix: Object, hazard: str = "") -> Problem:
+def _report_all_pods_ending(workload: Workload, fix: Object, hazard: str = "") -> Problem:
     return Problem(
         workload,
-        what="an update may end all of its pods before new ones serve",
-        hurts="the Service is down during each update, until the first new pod is ready",
+        summary="an update may end all of its pods before new ones serve",
+        impact="the Service is down during each update, until the first new pod is ready",
         changes=[change_spec(workload.item, fix)],
-        hazard=hazard,
+        advice=hazard,
         safe_if="a new pod gets ready while an old one runs, and both may serve",
         field=("spec", *fix),
     )
 
 
-def _rolling(*, unavailable: int, surge: int) -> Object:
+def _build_rolling_strategy(*, unavailable: int, surge: int) -> Object:
     limits = {"maxUnavailable": unavailable, "maxSurge": surge}
     return {"type": "RollingUpdate", "rollingUpdate": limits}
 
 
-def template_hazard(workload: Workload, inventory: Inventory) -> str:
+def find_template_hazard(workload: Workload, inventory: Inventory) -> str:
     """Return why a new pod template might do harm, allowing for the patch of `all-at-once`."""
-    problem = _strategy_problem(workload, inventory)
+    problem = _find_strategy_problem(workload, inventory)
     is_allowed = all_at_once.is_allowed_for(workload.item)
     is_fix_wanted = is_allowed and not all_at_once.is_accepted_for(workload)
-    is_fixed = is_fix_wanted and problem is not None and not problem.hazard
-    return hazards.new_template(workload, inventory, strategy_is_fixed=is_fixed)
+    is_fixed = is_fix_wanted and problem is not None and not problem.advice
+    return hazards.find_new_template_hazard(workload, inventory, strategy_is_fixed=is_fixed)
 
 
 @rule(
@@ -176,11 +181,11 @@ def template_hazard(workload: Workload, inventory: Inventory) -> str:
 )
 def no_readiness(inventory: Inventory) -> Iterator[Problem]:
     """Find workloads in which nothing tells Kubernetes when the serving container listens."""
-    for workload in with_clients(inventory):
+    for workload in list_workloads_with_clients(inventory):
         specs = [service["spec"] for service in workload.services]
         ignores_readiness = all(spec.get("publishNotReadyAddresses") for spec in specs)
         if not ignores_readiness and not _is_probed(workload):
-            yield _missing_probe(workload, inventory)
+            yield _report_missing_probe(workload, inventory)
 
 
 def _is_probed(workload: Workload) -> bool:
@@ -196,25 +201,35 @@ def _is_probed(workload: Workload) -> bool:
     return any("exec" in container.get("readinessProbe", {}) for container in containers)
 
 
-def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
+def _report_missing_probe(workload: Workload, inventory: Inventory) -> Problem:
     """Return the problem of a missing readiness probe, with a TCP probe as patch if possible."""
     port = workload.ports[0]
     containers = [*workload.template["containers"], port.container]
     if any("readinessProbe" in container for container in containers):
-        what = "its serving container has no readiness probe"
+        summary = "its serving container has no readiness probe"
     else:
-        what = "its pods have no readiness probe"
-    hurts = "a new pod gets requests before it listens, so some fail at each update, drain or crash"
+        summary = "its pods have no readiness probe"
+    impact = (
+        "a new pod gets requests before it listens, so some fail at each update, drain or crash"
+    )
     field = _path_in_container(workload, port.server, "readinessProbe")
     doubt = ports.why_not_probed(workload.ports)
     is_undeclared = not port.container and isinstance(port.target, int)
     # Offer no patch if the serving container is unknown, or if another container has the port.
     if not port.server or not (is_undeclared or port.container == port.server):
         hazard = f"{doubt}; a wrong probe would hang the rollout"
-        return Problem(workload, what, hurts, hazard=hazard, field=field)
+        return Problem(workload, summary, impact, advice=hazard, field=field)
     probe = {"tcpSocket": {"port": port.target}, "periodSeconds": 1}
     server = {"name": port.server["name"], "readinessProbe": probe}
     change = change_pods(workload, {"containers": [server]})
+    safe_if = _find_probe_condition(workload, inventory, doubt)
+    problem = Problem(workload, summary, impact, [change], safe_if=safe_if, field=field)
+    return add_template_hazards(problem, inventory)
+
+
+def _find_probe_condition(workload: Workload, inventory: Inventory, doubt: str) -> str:
+    """Return what must be true of the program for a TCP readiness probe to be safe."""
+    port = workload.ports[0]
     safe_if = f"it listens on port {port.target} as soon as it has started"
     # The patch needs no confirmation if a probe already uses the port, or if it is declared. But
     # pods behind a headless Service may open it only once they have found each other.
@@ -224,17 +239,18 @@ def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
     if doubt:
         safe_if += f" ({doubt})"
     elif port.probed or (port.container and not has_peers):
-        safe_if = ANY_PROGRAM
-    problem = Problem(workload, what, hurts, [change], safe_if=safe_if, field=field)
-    return add_template_hazards(problem, inventory)
+        safe_if = ALWAYS_SAFE
+    return safe_if
 
 
 def add_template_hazards(problem: Problem, inventory: Inventory) -> Problem:
-    """Return the problem with the hazard and the guess that speak against restarting its pods."""
+    """Return the problem with the certain and the suspected risks of restarting its pods."""
     workload = problem.subject
     assert isinstance(workload, Workload), "only a workload has a pod template"
-    guess = hazards.guess_against_restart(workload, inventory)
-    return replace(problem, hazard=template_hazard(workload, inventory), guess=guess)
+    suspected_risk = hazards.guess_restart_risk(workload, inventory)
+    return replace(
+        problem, advice=find_template_hazard(workload, inventory), suspected_risk=suspected_risk
+    )
 
 
 def _find_loopback(workload: Workload, inventory: Inventory) -> str:
@@ -250,8 +266,8 @@ def _find_loopback(workload: Workload, inventory: Inventory) -> str:
 def _path_in_container(workload: Workload, container: Object, key: str) -> FieldPath:
     """Return the path of a container's field; of all containers if that one is unknown."""
     if not container:
-        return (*POD_SPEC, "containers")
-    return (*POD_SPEC, "containers", workload.template["containers"].index(container), key)
+        return (*POD_SPEC_PATH, "containers")
+    return (*POD_SPEC_PATH, "containers", workload.template["containers"].index(container), key)
 
 
 @rule(
@@ -265,11 +281,11 @@ def _path_in_container(workload: Workload, container: Object, key: str) -> Field
 )
 def abrupt_end(inventory: Inventory) -> Iterator[Problem]:
     """Find pods that stop serving before all nodes have removed them from Services."""
-    for workload in with_clients(inventory):
-        if _delays_own_shutdown(workload, inventory) or _stays_alone(workload, inventory):
+    for workload in list_workloads_with_clients(inventory):
+        if _delays_own_shutdown(workload, inventory) or _is_always_single(workload, inventory):
             continue
         if not _has_pre_stop(workload) or pods.grace_period(workload.template) <= _PRE_STOP_SECONDS:
-            yield _early_end(workload, inventory)
+            yield _report_early_end(workload, inventory)
 
 
 def _delays_own_shutdown(workload: Workload, inventory: Inventory) -> bool:
@@ -279,10 +295,12 @@ def _delays_own_shutdown(workload: Workload, inventory: Inventory) -> bool:
     return workload.is_dns or (has_time and any(_SHUTDOWN_DELAY.search(text) for text in texts))
 
 
-def _stays_alone(workload: Workload, inventory: Inventory) -> bool:
+def _is_always_single(workload: Workload, inventory: Inventory) -> bool:
     """Return whether no second pod will ever take over the requests of one that ends."""
-    must_be_single = hazards.never_two(workload) or state.is_stateful(workload)
-    return bool(must_be_single) and is_single(workload, inventory)
+    must_be_single = hazards.find_single_pod_setting(workload) or state.find_declared_state(
+        workload
+    )
+    return bool(must_be_single) and is_only_pod_of_service(workload, inventory)
 
 
 def _has_pre_stop(workload: Workload) -> bool:
@@ -291,18 +309,18 @@ def _has_pre_stop(workload: Workload) -> bool:
     return any("preStop" in container.get("lifecycle", {}) for container in containers)
 
 
-def _early_end(workload: Workload, inventory: Inventory) -> Problem:
+def _report_early_end(workload: Workload, inventory: Inventory) -> Problem:
     """Return the problem of pods that stop too early, with a preStop sleep as its patch."""
     grace = pods.grace_period(workload.template)
-    what = "its pods have no preStop hook"
+    summary = "its pods have no preStop hook"
     server = workload.ports[0].server
     if server and len(workload.template["containers"]) > 1:
-        what = f"its container {server['name']} has no preStop hook"
+        summary = f"its container {server['name']} has no preStop hook"
     field = _path_in_container(workload, server, "lifecycle")
     if grace <= _PRE_STOP_SECONDS:
-        field = (*POD_SPEC, "terminationGracePeriodSeconds")
-        what = f"its pods have {grace} s to end"
-    hurts = (
+        field = (*POD_SPEC_PATH, "terminationGracePeriodSeconds")
+        summary = f"its pods have {grace} s to end"
+    impact = (
         "requests still arrive for a moment after SIGTERM; "
         "they fail unless the server keeps accepting them"
     )
@@ -311,14 +329,14 @@ def _early_end(workload: Workload, inventory: Inventory) -> Problem:
     if not _has_pre_stop(workload):
         if not server:
             hazard = ports.why_not_probed(workload.ports)
-            return Problem(workload, what, hurts, hazard=hazard, field=field)
+            return Problem(workload, summary, impact, advice=hazard, field=field)
         hook = {"preStop": {"sleep": {"seconds": _PRE_STOP_SECONDS}}}
         fields["containers"] = [{"name": server["name"], "lifecycle": hook}]
     change = change_pods(workload, fields)
-    safe_if = ANY_PROGRAM
-    if workload.fewest == 1 and hazards.why_no_leader(workload, inventory):
+    safe_if = ALWAYS_SAFE
+    if workload.fewest == 1 and hazards.find_missing_leader_election(workload, inventory):
         safe_if = "an old pod may act beside a new one for 5 s longer"
-    problem = Problem(workload, what, hurts, [change], safe_if=safe_if, field=field)
+    problem = Problem(workload, summary, impact, [change], safe_if=safe_if, field=field)
     return add_template_hazards(problem, inventory)
 
 
@@ -333,18 +351,18 @@ def _early_end(workload: Workload, inventory: Inventory) -> Problem:
 )
 def same_probes(inventory: Inventory) -> Iterator[Problem]:
     """Find containers that are restarted when they should only get no requests."""
-    for workload in with_clients(inventory):
+    for workload in list_workloads_with_clients(inventory):
         container = next(filter(_has_same_probes, workload.template["containers"]), None)
         if container:
             yield Problem(
                 workload,
-                what="its liveness and readiness probes are the same",
+                summary="its liveness and readiness probes are the same",
                 field=_path_in_container(workload, container, "livenessProbe"),
-                hurts=(
+                impact=(
                     "if the check fails under load or with a dependency, "
                     "all pods are restarted at once"
                 ),
-                hazard=(
+                advice=(
                     "only you know what the check does; "
                     "the liveness probe should test the process alone"
                 ),

@@ -1,10 +1,7 @@
 """The rule about admission webhooks that can block their own recovery.
 
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster (`inventory.of_files` tells which). The check yields a `Problem` for each case: `what` is
-wrong, and how that `hurts` clients. `hazard` holds the advice, or the reason why there is no
-automatic fix. `unknown` names a fact that the manifests do not show, and lowers an error to a
-warning.
+cluster. It yields a `Problem` for each case that it finds.
 
 A webhook with `failurePolicy: Fail` rejects requests while its pods are down. If those requests
 include the creation of its own pods, it never comes back: a deadlock.
@@ -33,9 +30,9 @@ def webhook_deadlock(inventory: Inventory) -> Iterator[Problem]:
         for deadlock in webhook.find_deadlocks():
             yield Problem(
                 webhook.configuration,
-                what=deadlock.what,
-                hurts="if all its pods are lost, none may return, and what it guards is refused",
-                hazard=deadlock.fix,
+                summary=deadlock.what,
+                impact="if all its pods are lost, none may return, and what it guards is refused",
+                advice=deadlock.fix,
                 field=("webhooks", webhook.index),
-                unknown=deadlock.unknown,
+                unknown_whether=deadlock.unknown,
             )

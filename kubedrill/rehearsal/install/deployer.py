@@ -231,8 +231,11 @@ def _is_namespace(item: Located) -> bool:
 
 def _belongs_to_chart(item: Located) -> bool:
     """Return whether Helm creates an object when it gets the chart."""
-    # FILE_OF_NEW marks objects that the `checkup` fixes add, through Helm's post-renderer.
-    return (item.is_of_chart or item.file == component.FILE_OF_NEW) and not item.is_derived
+    # FILE_OF_ADDED_OBJECTS marks objects that the `checkup` fixes add, through Helm's
+    # post-renderer.
+    return (
+        item.is_of_chart or item.file == component.FILE_OF_ADDED_OBJECTS
+    ) and not item.is_derived
 
 
 def _is_short_lived(item: Located) -> bool:

@@ -161,7 +161,7 @@ def _list_missing_workers(workload: Workload, workers: int) -> Iterator[str]:
     """Yield a line if a workload needs one node for each pod, and there are too few workers."""
     affinity = workload.template.get("affinity", {}).get("podAntiAffinity", {})
     for term in affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ()):
-        is_per_node = term.get("topologyKey") == placement.HOST
+        is_per_node = term.get("topologyKey") == placement.HOST_LABEL
         separates_own_pods = is_per_node and placement.selects_own_pods(term, workload)
         # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
         if separates_own_pods and workload.fewest > workers:

@@ -135,7 +135,9 @@ class Manifests:
     def fixed(self) -> Manifests:
         """Return the manifests with the patches of all findings applied."""
         objects = component.apply(self.objects, self.findings, self.inventory)
-        return replace(self, objects=objects, fixes=component.files(self.findings, self.inventory))
+        return replace(
+            self, objects=objects, fixes=component.render_files(self.findings, self.inventory)
+        )
 
     def to_apply(self, loaded: Collection[str]) -> list[Located]:
         """Return copies to install. `loaded` has the full names of the images on the nodes."""

@@ -41,7 +41,7 @@ def list_advice(inventory: Inventory) -> Iterator[Advice]:
 
 def _list_weaknesses(workload: Workload) -> Iterator[_Weakness]:
     condition = "but only if two pods may work at the same time"
-    if workload.kind == "Deployment" and hazards.all_at_once(workload):
+    if workload.kind == "Deployment" and hazards.may_end_all_pods(workload):
         strategy = workload.item["spec"].get("strategy", {}).get("type", "RollingUpdate")
         problem = f"its strategy {strategy} ends all pods before new ones work"
         yield _Weakness(

@@ -134,7 +134,7 @@ def finish_report(
     manifests = plan.manifests
     run = _add_fix_results(run, plan, fixed)
     if manifests.has_fixes and run.cells:
-        files = component.files(manifests.findings, manifests.inventory)
+        files = component.render_files(manifests.findings, manifests.inventory)
         component.write(result.directory / FIXES_DIRECTORY, files)
     result = write(replace(result, run=run))
     # Update the page that lists all runs.
