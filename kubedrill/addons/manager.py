@@ -3,7 +3,7 @@
 The manager is a static pod on each control plane node that keeps CoreDNS, kube-proxy and
 metrics-server as its manifests describe them. Failure scenarios install it temporarily, so the
 change is modeled as a "fault", whose `Plan` has actions to `inject` it, actions to `undo` it, and
-checks that it is `healed`. `install` runs only the first, and `remove` the other two.
+checks that it is `healed`. `install` runs the inject actions, and `remove` the rest.
 """
 
 from __future__ import annotations
@@ -56,11 +56,16 @@ def install(cluster: Cluster, say: Say) -> None:
     with dry_run.preparing():
         bring_image(cluster, say)
     dry_run.stop_before_change()
-    for action in _plan(cluster, fault).inject:
+    for action in _build_plan(cluster, fault).inject:
         perform(cluster, action)
     file_names = ", ".join(name for name, _ in fault.files)
     say(f"wrote {file_names} to {manifests.DIRECTORY} on {fault.subject}")
-    # Wait until metrics-server serves metrics. `ask` runs kubectl.
+    _await_metrics(cluster)
+    say("kubectl top works")
+
+
+def _await_metrics(cluster: Cluster) -> None:
+    """Wait until metrics-server serves metrics, so that `kubectl top nodes` succeeds."""
     until(
         lambda: ask(cluster, "top", "nodes", check=False),
         lambda result: (result.status == 0, result.output.strip()[-200:]),
@@ -69,7 +74,6 @@ def install(cluster: Cluster, say: Say) -> None:
         every=1,
         transient=(CommandFailed,),
     )
-    say("kubectl top works")
 
 
 def remove(cluster: Cluster, say: Say) -> None:
@@ -77,7 +81,7 @@ def remove(cluster: Cluster, say: Say) -> None:
 
     CoreDNS and kube-proxy stay, with the changes that users made in them.
     """
-    plan = _plan(cluster, change(cluster))
+    plan = _build_plan(cluster, change(cluster))
     dry_run.stop_before_change()
     # `mend` repeats an action until it succeeds.
     for action in plan.undo:
@@ -90,7 +94,8 @@ def remove(cluster: Cluster, say: Say) -> None:
     )
 
 
-def _plan(cluster: Cluster, fault: ManageAddOns) -> Plan:
+def _build_plan(cluster: Cluster, fault: ManageAddOns) -> Plan:
+    """Return the first of the fault's plans."""
     return fault.plans(cluster, "")[0]
 
 

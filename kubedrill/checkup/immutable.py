@@ -189,7 +189,7 @@ def read_field(item: object, path: FieldPath) -> Any:
 
 
 def read_compared(item: Located, path: FieldPath) -> Any:
-    """Return a field as `read_field` does, but with volumeClaimTemplates normalized as by the API."""
+    """Return a field as `read_field` does, but normalize volumeClaimTemplates as the API does."""
     if path != ("spec", "volumeClaimTemplates"):
         return read_field(item, path)
     templates = []

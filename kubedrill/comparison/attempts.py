@@ -23,12 +23,28 @@ from kubedrill.results.run import ProbeFigures, Run, Window
 
 
 def list_figures(run: Run) -> dict[Quantity, Measurement]:
-    """Return the figures of a run: those of the drill's own table, or else those of its probes.
+    """Return the figures of a run: those that the drill has recorded, or else those of its probes.
 
     The probes of the user's own services are always included.
     """
+    table = _list_drill_figures(run)
+    has_drill_figures = bool(table)
+    for figures in run.figures:
+        # Skip the probes of single API servers ('cp-'): they only show which node the drill has
+        # hit.
+        is_shown = not has_drill_figures and not figures.lane.startswith("cp-")
+        if figures.samples and (is_shown or words.is_users(run, figures.lane)):
+            for name, figure in _measure_probe(figures):
+                table[Quantity(f"{words.subject(run, figures.lane)}: {name}")] = figure
+    # The run was aborted, so the worst may have been still to come: there is no upper bound.
+    if run.ended:
+        return {quantity: replace(figure, at_most=math.inf) for quantity, figure in table.items()}
+    return table
+
+
+def _list_drill_figures(run: Run) -> dict[Quantity, Measurement]:
+    """Return the figures that the drill has recorded itself: its readings and failovers."""
     table = {}
-    # Values that the drill has measured itself.
     for reading in run.readings:
         quantity = Quantity(f"{reading.fault}: {reading.name}", reading.unit)
         table[quantity] = Measurement.exact(reading.value)
@@ -38,17 +54,6 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
         title = f"{title}, undone" if failover.is_return else failover.title
         for probe, figure in failovers.read_recoveries(failover).items():
             table[Quantity(f"{title}: {probe}")] = figure
-    has_table = bool(table)
-    for figures in run.figures:
-        # Skip the probes of single API servers ('cp-'): they only show which node the drill has
-        # hit.
-        is_shown = not has_table and not figures.lane.startswith("cp-")
-        if figures.samples and (is_shown or words.is_users(run, figures.lane)):
-            for name, figure in _measure_probe(figures):
-                table[Quantity(f"{words.subject(run, figures.lane)}: {name}")] = figure
-    # The run was aborted, so the worst may have been still to come: there is no upper bound.
-    if run.ended:
-        return {quantity: replace(figure, at_most=math.inf) for quantity, figure in table.items()}
     return table
 
 

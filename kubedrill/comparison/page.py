@@ -35,17 +35,24 @@ _NEVER_POSITION = 97
 def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> None:
     """Write both files into `directory`, which must be beside the directories of the runs."""
 
+    _write_page(drill, series, ranking, directory / PAGE)
+    content = {
+        "schema": SCHEMA,
+        "drill": drill,
+        "key": series.key,
+        "repeat": series.repeat,
+        **_as_data(ranking),
+    }
+    paths.write_whole(directory / JSON, json.dumps(content, indent=1, allow_nan=False) + "\n")
+
+
+def _write_page(drill: str, series: RunSeries, ranking: Ranking, file: Path) -> None:
     def place(quantity: Quantity, value: float) -> float:
         """Return the position of a value on its strip, in percent."""
         figures = [run.figures[quantity] for run in ranking.attempts if quantity in run.figures]
         largest = max([1, *(figure.value for figure in figures if math.isfinite(figure.value))])
-        return round(
-            min(
-                _ZERO_POSITION + (_LARGEST_POSITION - _ZERO_POSITION) * value / largest,
-                _NEVER_POSITION,
-            ),
-            1,
-        )
+        position = _ZERO_POSITION + (_LARGEST_POSITION - _ZERO_POSITION) * value / largest
+        return round(min(position, _NEVER_POSITION), 1)
 
     values = {
         "drill": drill,
@@ -58,15 +65,7 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
     style = Markup(asset("style.css"))
     # `policy` is the page's Content-Security-Policy, here without any script.
     html = template("comparison.html").render(values, style=style, policy=policy([]))
-    paths.write_whole(directory / PAGE, html.encode("ascii", "xmlcharrefreplace").decode())
-    content = {
-        "schema": SCHEMA,
-        "drill": drill,
-        "key": series.key,
-        "repeat": series.repeat,
-        **_as_data(ranking),
-    }
-    paths.write_whole(directory / JSON, json.dumps(content, indent=1, allow_nan=False) + "\n")
+    paths.write_whole(file, html.encode("ascii", "xmlcharrefreplace").decode())
 
 
 def _as_data(ranking: Ranking) -> dict[str, Any]:

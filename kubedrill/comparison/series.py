@@ -18,8 +18,8 @@ from kubedrill.scenario import settings as cluster_settings
 # The key of `--compare` that varies the API endpoint.
 ENDPOINT = "endpoint"
 DEFAULT_RUNS = 5
-MOST_RUNS = 100
-MOST_VARIANTS = 6
+MAX_RUNS = 100
+MAX_VARIANTS = 6
 
 
 @dataclass(frozen=True)
@@ -78,23 +78,32 @@ def plan(
 ) -> RunSeries:
     """Return the series for the values of these four flags, or raise InvalidSpec."""
     runs = str(DEFAULT_RUNS) if repeat is None else repeat
-    if runs not in map(str, range(1, MOST_RUNS + 1)):
-        raise InvalidSpec(f"--repeat takes a number from 1 to {MOST_RUNS}, not '{runs}'")
+    valid_counts = [str(count) for count in range(1, MAX_RUNS + 1)]
+    if runs not in valid_counts:
+        raise InvalidSpec(f"--repeat takes a number from 1 to {MAX_RUNS}, not '{runs}'")
     if compare is None:
         only_variant = Variant("all runs", tuple(settings), endpoint)
         return RunSeries("", (only_variant,), int(runs))
     key, _, listed = (part.strip() for part in compare.partition("="))
     values = [value.strip() for value in listed.split(",")]
-    if not all(values) or not 2 <= len(values) <= MOST_VARIANTS:
+    if not all(values) or not 2 <= len(values) <= MAX_VARIANTS:
         example = "for example: --compare endpoint=kubeadm,keepalived"
         raise InvalidSpec(
-            f"--compare takes a key and 2 to {MOST_VARIANTS} values, not '{compare}'",
+            f"--compare takes a key and 2 to {MAX_VARIANTS} values, not '{compare}'",
             todo=[example],
         )
     # The settings that `--setting` has fixed cannot be compared, too.
     fixed = [cluster_settings.path_of(pair) for pair in settings]
     if (key == ENDPOINT and endpoint) or cluster_settings.path_of(key) in fixed:
         raise InvalidSpec(f"{key} is both set and compared", todo=["name it only in --compare"])
+    variants = _build_variants(key, values, settings, endpoint)
+    return RunSeries(key, tuple(variants), int(runs))
+
+
+def _build_variants(
+    key: str, values: Sequence[str], settings: Sequence[str], endpoint: str
+) -> list[Variant]:
+    """Return a variant for each value of `key`. `settings` and `endpoint` apply to all of them."""
     variants = []
     for number, value in enumerate(values, 1):
         # A value may be listed twice, to compare it with itself. Number it then.
@@ -104,4 +113,4 @@ def plan(
         else:
             cluster_settings.parse([*settings, f"{key}={value}"])  # raises if it is invalid
             variants.append(Variant(name, (*settings, f"{key}={value}"), endpoint))
-    return RunSeries(key, tuple(variants), int(runs))
+    return variants

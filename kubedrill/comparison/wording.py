@@ -123,12 +123,7 @@ def _explain_no_winner(ranking: Ranking) -> str:
         return f"some runs lack figures; {needed} complete runs of each can tell"
     if all(len(row) == 1 for row in ranking.figures.values()):
         return "the variants have no figure in common"
-    # For each figure in which one variant's range lies entirely below another's, the distance.
-    distances = {}
-    for quantity, row in ranking.figures.items():
-        for better, worse in permutations(row, 2):
-            if row[better].high < row[worse].low:
-                distances[Lead(quantity, better, worse)] = row[worse].low - row[better].high
+    distances = _measure_distances(ranking)
     if not distances:
         return "in each figure that the variants share, their ranges overlap"
     if max(distances.values()) < STEP:
@@ -144,6 +139,16 @@ def _explain_no_winner(ranking: Ranking) -> str:
     return f"{observation}, but their bounds are not {STEP:g} s apart"
 
 
+def _measure_distances(ranking: Ranking) -> dict[Lead, float]:
+    """Return the distance for each figure in which one variant's range lies below another's."""
+    distances = {}
+    for quantity, row in ranking.figures.items():
+        for better, worse in permutations(row, 2):
+            if row[better].high < row[worse].low:
+                distances[Lead(quantity, better, worse)] = row[worse].low - row[better].high
+    return distances
+
+
 def _compare_placements(ranking: Ranking) -> list[str]:
     """Return a sentence for each Service whose pods were not spread alike before each run."""
     # By Service: for each distribution of its pods, such as (1, 2), the first run that had it.
@@ -157,11 +162,15 @@ def _compare_placements(ranking: Ranking) -> list[str]:
     for service, runs in first_runs.items():
         parts = []
         for pods_per_node, number in runs.items():
-            split = f" ({'+'.join(map(str, pods_per_node))})" if len(pods_per_node) > 1 else ""
-            placed = (
-                f"{count(sum(pods_per_node), 'pod')} on {count(len(pods_per_node), 'node')}{split}"
-            )
-            parts.append(f"{placed} before run {number}")
+            parts.append(f"{_describe_placement(pods_per_node)} before run {number}")
         if len(parts) > 1:
             lines.append(f"the runs did not begin alike: {service} had {', and '.join(parts)}")
     return lines
+
+
+def _describe_placement(pods_per_node: tuple[int, ...]) -> str:
+    """Return, for example, '3 pods on 2 nodes (1+2)'."""
+    text = f"{count(sum(pods_per_node), 'pod')} on {count(len(pods_per_node), 'node')}"
+    if len(pods_per_node) > 1:
+        text += f" ({'+'.join(map(str, pods_per_node))})"
+    return text

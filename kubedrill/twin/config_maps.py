@@ -21,17 +21,17 @@ from kubedrill.config.value_types import as_arguments, as_text
 from kubedrill.kube.settings import node_agents
 from kubedrill.twin.survey import SourceSurvey
 
-_HEADER = """\
+_FILE_COMMENT = """\
 # The ConfigMaps kubeadm-config, kubelet-config and kube-proxy, without defaults, addresses and
 # secrets. To try an upgrade with a hand edit moved into a ConfigMap, add the setting here.
 """
 _KUBEADM_API = "kubeadm.k8s.io/v1beta4"
-_KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"}
-_PROXY = {"apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration"}
+_KUBELET_HEADER = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"}
+_PROXY_HEADER = {"apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration"}
 # The fields of a ClusterConfiguration that are copied unchanged.
 _COPIED_FIELDS = ("networking", "extraVolumes")
 # The sections that are cleaned recursively, each with the component that gets its extraArgs.
-_SECTIONS = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns": ""}
+_COMPONENTS_BY_SECTION = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns": ""}
 
 
 def render(survey: SourceSurvey) -> str:
@@ -46,11 +46,13 @@ def render(survey: SourceSurvey) -> str:
         if name != "proxy":  # twin.yaml says whether the cluster has kube-proxy
             cluster.setdefault(name, value)
     documents = [cluster]
-    if kubelet := _clean_fields(survey.kubelet, "kubeletConfig", node_agents.KUBELET):
-        documents.append(_KUBELET | kubelet)
-    if proxy := _clean_fields(survey.proxy, "kubeProxy", node_agents.KUBE_PROXY):
-        documents.append(_PROXY | proxy)
-    return _HEADER + yaml.safe_dump_all(documents, sort_keys=False, width=200)
+    kubelet = _clean_fields(survey.kubelet, "kubeletConfig", node_agents.KUBELET)
+    if kubelet:
+        documents.append(_KUBELET_HEADER | kubelet)
+    proxy = _clean_fields(survey.proxy, "kubeProxy", node_agents.KUBE_PROXY)
+    if proxy:
+        documents.append(_PROXY_HEADER | proxy)
+    return _FILE_COMMENT + yaml.safe_dump_all(documents, sort_keys=False, width=200)
 
 
 def _clean_section(section: Mapping[str, Any], component: str) -> dict[str, Any]:
@@ -68,8 +70,8 @@ def _clean_section(section: Mapping[str, Any], component: str) -> dict[str, Any]
             cleaned[name] = value
         elif name == "extraArgs":
             cleaned[name] = _clean_flags(value, component)
-        elif name in _SECTIONS and isinstance(value, dict):
-            cleaned[name] = _clean_section(value, _SECTIONS[name])
+        elif name in _COMPONENTS_BY_SECTION and isinstance(value, dict):
+            cleaned[name] = _clean_section(value, _COMPONENTS_BY_SECTION[name])
         else:
             cleaned[name] = production.WITHHELD
     return {name: value for name, value in cleaned.items() if value}

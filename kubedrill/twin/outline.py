@@ -38,13 +38,13 @@ class Outline:
     """A twin, and the source's names and addresses, which must not be saved with it.
 
     Args:
-        models: for each node of the twin, the names of the source's nodes that it stands for.
+        source_names: for each node of the twin, the names of the source's nodes that it stands for.
         addresses: a placeholder, such as API_ENDPOINT, for each address of the source's control
             plane and for its pod subnets.
     """
 
     twin: Twin
-    models: dict[str, list[str]]
+    source_names: dict[str, list[str]]
     addresses: dict[str, str]
 
 
@@ -56,7 +56,7 @@ class _WorkerKind:
     names: list[str]
 
 
-def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Outline:
+def design_twin(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Outline:
     """Return the twin of a cluster.
 
     Args:
@@ -82,18 +82,26 @@ def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Out
             "plugin": plugins.name_known(survey.daemon_sets or ()),
             "kubeProxy": _has_kube_proxy(survey),
             "endpoint": _find_endpoint(survey, control_planes),
-            "unread": [*survey.unread, *_list_unread(survey, control_planes)],
-            "changes": [*_list_changes(survey, nodes, kinds[MOST_WORKER_KINDS:]), *changes],
+            "unread": [*survey.unread, *_describe_unread_components(survey, control_planes)],
+            "changes": [*_describe_differences(survey, nodes, kinds[MOST_WORKER_KINDS:]), *changes],
             "controlPlanes": twin_control_planes or [usual_control_plane],
             "workers": twin_workers,
         }
     )
-    models = {}
+    source_names = _map_to_source_nodes(control_planes, chosen_kinds)
+    return Outline(twin, source_names, _list_addresses(survey, control_planes))
+
+
+def _map_to_source_nodes(
+    control_planes: Sequence[SourceNode], chosen_kinds: Sequence[_WorkerKind]
+) -> dict[str, list[str]]:
+    """Return for each node of the twin the names of the source's nodes that it stands for."""
+    source_names = {}
     for number, node in enumerate(control_planes, 1):
-        models[f"control-plane-{number}"] = [node.name]
+        source_names[f"control-plane-{number}"] = [node.name]
     for number, kind in enumerate(chosen_kinds, 1):
-        models[f"worker-{number}"] = kind.names
-    return Outline(twin, models, _list_addresses(survey, control_planes))
+        source_names[f"worker-{number}"] = kind.names
+    return source_names
 
 
 def _list_nodes(survey: SourceSurvey) -> Sequence[SourceNode]:
@@ -146,7 +154,9 @@ def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
     if node.name in survey.kubelets:
         configured = None if survey.kubelet is None else comparison.read_kubelet(survey.kubelet)
         edits += _list_edits(KUBELET, survey.kubelets[node.name], configured)
-    return TwinNode(zone=node.zone, taints=node.taints, edits=tuple(map(_withhold, edits)))
+    return TwinNode(
+        zone=node.zone, taints=node.taints, edits=tuple(map(_withhold_private_value, edits))
+    )
 
 
 def _list_edits(component: str, live: Settings, configured: Settings | None) -> list[Edit]:
@@ -160,7 +170,7 @@ def _list_edits(component: str, live: Settings, configured: Settings | None) -> 
     return [edit.model_copy(update={"survives": True}) for edit in with_values]
 
 
-def _withhold(edit: Edit) -> Edit:
+def _withhold_private_value(edit: Edit) -> Edit:
     """Return the edit, with a marker in place of a value that must not be copied."""
     if edit.value is None or not edit.why_left_out():
         return edit
@@ -181,6 +191,7 @@ def _read_section(survey: SourceSurvey, name: str) -> Mapping[str, Any]:
 
 def _read_endpoint_host(survey: SourceSurvey) -> str:
     endpoint = str((survey.cluster or {}).get("controlPlaneEndpoint") or "")
+    # Remove the port, and the brackets around an IPv6 address.
     return re.sub(r":\d+$", "", endpoint).strip("[]")
 
 
@@ -190,7 +201,8 @@ def _list_addresses(survey: SourceSurvey, control_planes: Sequence[SourceNode]) 
     for subnet in filter(None, pod_subnets.split(",")):
         addresses[subnet] = "POD_SUBNET"
     # Skip the endpoint if the nodes are unknown: it might be the address of a control plane node.
-    if survey.nodes is not None and (host := _read_endpoint_host(survey)):
+    host = _read_endpoint_host(survey)
+    if survey.nodes is not None and host:
         addresses[host] = "API_ENDPOINT"
     for number, node in enumerate(control_planes, 1):
         addresses |= dict.fromkeys((node.name, *node.addresses), f"CONTROL_PLANE_{number}")
@@ -208,7 +220,9 @@ def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -
     return "control-plane" if is_one_node or not host else "load-balancer"
 
 
-def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> Iterator[str]:
+def _describe_unread_components(
+    survey: SourceSurvey, control_planes: Sequence[SourceNode]
+) -> Iterator[str]:
     """Yield a note for each control plane component whose settings the API does not show."""
     has_external_etcd = bool(_read_section(survey, "etcd").get("external"))
     if has_external_etcd:
@@ -222,7 +236,7 @@ def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> 
                 yield f"{component} of control-plane-{number}, which has no mirror pod"
 
 
-def _list_changes(
+def _describe_differences(
     survey: SourceSurvey,
     nodes: Sequence[SourceNode],
     further_kinds: Sequence[_WorkerKind],
@@ -233,16 +247,17 @@ def _list_changes(
     if further_kinds:
         workers = several(sum(len(kind.names) for kind in further_kinds), "worker")
         yield f"left out {workers}: a twin has at most {MOST_WORKER_KINDS} kinds of workers"
-    if count := sum(not node.is_linux for node in nodes):
-        yield f"left out {several(count, 'node')} that do not run Linux"
+    non_linux_count = sum(not node.is_linux for node in nodes)
+    if non_linux_count:
+        yield f"left out {several(non_linux_count, 'node')} that do not run Linux"
     versions = collections.Counter(node.version for node in nodes if node.name in survey.kubelets)
     for version, count in sorted(versions.items()):
         if version != survey.version:
             yield f"all kubelets of the twin have one version; yours: {count} with {version}"
-    yield from dict.fromkeys(_list_unread_parts_of_pods(survey))
+    yield from dict.fromkeys(_describe_uncopied_pod_parts(survey))
 
 
-def _list_unread_parts_of_pods(survey: SourceSurvey) -> Iterator[str]:
+def _describe_uncopied_pod_parts(survey: SourceSurvey) -> Iterator[str]:
     for pods in (survey.mirror_pods or {}).values():
         for component, pod in sorted(pods.items()):
             container = static_pods.find_container(component, pod)

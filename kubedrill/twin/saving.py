@@ -29,16 +29,16 @@ _MAX_NAMES_SHOWN = 3
 @contextlib.contextmanager
 def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]:
     """Read the cluster of a kubeconfig context, and yield a temporary directory with its twin."""
-    source = _read(context)
+    source = _read_source(context)
     texts, twin_outline = render(source, context)
     say(f"read {context}: Kubernetes {printable(source.version)}")
     # Show which source nodes each twin node stands for. Node names often contain addresses, so this
     # is only printed, and not saved.
-    for twin_node, names in twin_outline.models.items():
-        others = (
-            f" and {len(names) - _MAX_NAMES_SHOWN} more" if len(names) > _MAX_NAMES_SHOWN else ""
-        )
-        say(f"{twin_node} stands for {printable(', '.join(names[:_MAX_NAMES_SHOWN]))}{others}")
+    for twin_node, names in twin_outline.source_names.items():
+        shown_names = printable(", ".join(names[:_MAX_NAMES_SHOWN]))
+        hidden_count = len(names) - _MAX_NAMES_SHOWN
+        others = f" and {hidden_count} more" if hidden_count > 0 else ""
+        say(f"{twin_node} stands for {shown_names}{others}")
     with tempfile.TemporaryDirectory(prefix="kubedrill-twin-") as directory:
         # Only this temporary directory gets the source's addresses. A twin that is saved has none.
         texts[twin_directory.ADDRESSES] = json.dumps(twin_outline.addresses)
@@ -48,15 +48,9 @@ def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]
 
 def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]:
     """Return the texts of a twin's files by name, and the outline that they were made from."""
+    clean_corefile, corefile_changes = _clean_corefile(source)
     try:
-        clean_corefile, corefile_changes = (
-            corefile.clean(source.corefile) if source.corefile else ("", [])
-        )
-    except InvalidSpec as error:
-        clean_corefile = ""
-        corefile_changes = [f"left out the Corefile: {error.what}"]
-    try:
-        twin_outline = outline.make(source, context, corefile_changes)
+        twin_outline = outline.design_twin(source, context, corefile_changes)
         kubeadm_file = config_maps.render(source)
     except (ValueError, LookupError, TypeError, AttributeError):
         # Hide the original error, because its text could quote a secret value.
@@ -73,7 +67,17 @@ def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]
     return texts, twin_outline
 
 
-def _read(context: str) -> SourceSurvey:
+def _clean_corefile(source: SourceSurvey) -> tuple[str, list[str]]:
+    """Return the twin's Corefile ('' for none), and notes on what was left out of it."""
+    if not source.corefile:
+        return "", []
+    try:
+        return corefile.clean(source.corefile)
+    except InvalidSpec as error:
+        return "", [f"left out the Corefile: {error.what}"]
+
+
+def _read_source(context: str) -> SourceSurvey:
     if not context:
         raise InvalidSpec("--like is empty", todo=["give it a context of your kubeconfig"])
     try:

@@ -49,11 +49,11 @@ class SourceNode:
 
 def from_items(items: Iterable[Mapping[str, Any]]) -> list[SourceNode]:
     """Convert Node objects from the API. Control plane nodes come first, then sort by name."""
-    nodes = [_from_item(item) for item in items]
+    nodes = [_convert_node(item) for item in items]
     return sorted(nodes, key=lambda node: (not node.is_control_plane, node.name))
 
 
-def _from_item(item: Mapping[str, Any]) -> SourceNode:
+def _convert_node(item: Mapping[str, Any]) -> SourceNode:
     labels = item["metadata"].get("labels") or {}
     status = item.get("status") or {}
     conditions = {
@@ -67,12 +67,12 @@ def _from_item(item: Mapping[str, Any]) -> SourceNode:
         is_ready=conditions.get("Ready") == "True",
         is_linux=labels.get("kubernetes.io/os", "linux") == "linux",
         zone=labels.get(ZONE, ""),
-        taints=tuple(sorted(map(_write_taint, lasting_taints))),
+        taints=tuple(sorted(map(_format_taint, lasting_taints))),
         version=(status.get("nodeInfo") or {}).get("kubeletVersion", ""),
         addresses=tuple(address["address"] for address in status.get("addresses") or ()),
     )
 
 
-def _write_taint(taint: Mapping[str, str]) -> str:
+def _format_taint(taint: Mapping[str, str]) -> str:
     value = f"={taint['value']}" if taint.get("value") else ""
     return f"{taint['key']}{value}:{taint['effect']}"

@@ -37,8 +37,8 @@ _ALL_KUBELETS_SECONDS = 4
 _PARALLEL_REQUESTS = 16
 _TRIES = 2
 # The factor by which the timeout of all other requests exceeds KUBELET_SECONDS.
-_PATIENCE = 10
-_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
+_TIMEOUT_FACTOR = 10
+_CONFIG_MAPS_PATH = "/api/v1/namespaces/kube-system/configmaps"
 
 
 @dataclass
@@ -76,52 +76,70 @@ def read(api: Kube, context: str) -> SourceSurvey:
         ApiUnavailable: the API does not respond.
         KubedrillError: kubeadm did not make the cluster.
     """
-    version = (api.read("/version", patience=_PATIENCE) or {}).get("gitVersion", "")
+    version = (api.read("/version", patience=_TIMEOUT_FACTOR) or {}).get("gitVersion", "")
     survey = SourceSurvey(str(version))
 
-    def attempt(part: str, permission: str, request: Callable[[], T]) -> T | None:
-        """Return the result of a request. If it is forbidden, record that, and return None."""
-        try:
-            return request()
-        except ApiForbidden:
-            survey.unread.append(f"{part}, for lack of the permission to {permission}")
-            return None
-
-    def read_text(name: str, key: str) -> str | None:
-        def request() -> str:
-            config_map = api.read(f"{_CONFIG_MAPS}/{name}", patience=_PATIENCE) or {}
-            return str((config_map.get("data") or {}).get(key, ""))
-
-        return attempt(f"the ConfigMap {name}", "get it", request)
-
-    survey.cluster = _parse(read_text("kubeadm-config", "ClusterConfiguration"), "kubeadm-config")
-    survey.mirror_pods = attempt(
+    survey.cluster = _read_yaml(api, survey, "kubeadm-config", "ClusterConfiguration")
+    survey.mirror_pods = _read_if_permitted(
+        survey,
         "hand edits of the static pods",
         "list pods in kube-system",
-        lambda: live.read_mirror_pods(api, patience=_PATIENCE),
+        lambda: live.read_mirror_pods(api, patience=_TIMEOUT_FACTOR),
     )
     _require_kubeadm(survey, context)
     if survey.mirror_pods:
         survey.has_kube_vip = _has_kube_vip(api, next(iter(survey.mirror_pods)))
-    survey.kubelet = _parse(read_text("kubelet-config", "kubelet"), "kubelet-config")
-    survey.proxy = _parse(read_text("kube-proxy", "config.conf"), "kube-proxy")
-    survey.corefile = read_text("coredns", "Corefile")
-    survey.daemon_sets = attempt(
-        "the network plugin", "list daemonsets", lambda: _list_daemon_sets(api)
+    survey.kubelet = _read_yaml(api, survey, "kubelet-config", "kubelet")
+    survey.proxy = _read_yaml(api, survey, "kube-proxy", "config.conf")
+    survey.corefile = _read_config_map_key(api, survey, "coredns", "Corefile")
+    survey.daemon_sets = _read_if_permitted(
+        survey, "the network plugin", "list daemonsets", lambda: _list_daemon_sets(api)
     )
-    survey.nodes = attempt(
+    survey.nodes = _read_if_permitted(
+        survey,
         "the workers, zones, taints and hand edits of kubelets",
         "list nodes",
-        lambda: source_nodes.from_items(api.items("/api/v1/nodes", patience=_PATIENCE)),
+        lambda: source_nodes.from_items(api.items("/api/v1/nodes", patience=_TIMEOUT_FACTOR)),
     )
     if survey.nodes:
-        attempt(
-            "hand edits of the kubelets", "get nodes/proxy", lambda: _read_kubelets(api, survey)
+        _read_if_permitted(
+            survey,
+            "hand edits of the kubelets",
+            "get nodes/proxy",
+            lambda: _read_kubelets(api, survey),
         )
     return survey
 
 
-def _parse(text: str | None, name: str) -> Mapping[str, Any] | None:
+def _read_if_permitted(
+    survey: SourceSurvey, part: str, permission: str, request: Callable[[], T]
+) -> T | None:
+    """Return the result of a request. If it is forbidden, record that, and return None.
+
+    Args:
+        part: what the request reads, in words.
+        permission: the permission that it needs, in words.
+    """
+    try:
+        return request()
+    except ApiForbidden:
+        survey.unread.append(f"{part}, for lack of the permission to {permission}")
+        return None
+
+
+def _read_config_map_key(api: Kube, survey: SourceSurvey, name: str, key: str) -> str | None:
+    """Return one key of a ConfigMap in kube-system; '' if it is missing, None if forbidden."""
+
+    def request() -> str:
+        config_map = api.read(f"{_CONFIG_MAPS_PATH}/{name}", patience=_TIMEOUT_FACTOR) or {}
+        return str((config_map.get("data") or {}).get(key, ""))
+
+    return _read_if_permitted(survey, f"the ConfigMap {name}", "get it", request)
+
+
+def _read_yaml(api: Kube, survey: SourceSurvey, name: str, key: str) -> Mapping[str, Any] | None:
+    """Return the parsed YAML in one key of a ConfigMap; None if reading it is forbidden."""
+    text = _read_config_map_key(api, survey, name, key)
     if text is None:
         return None
     try:
@@ -165,28 +183,19 @@ def _has_pod_of_kubeadm(mirror_pods: live.MirrorPods | None) -> bool:
 
 def _has_kube_vip(api: Kube, control_plane: str) -> bool:
     selector = f"spec.nodeName={control_plane}"
-    pods = api.items(live.SYSTEM_PODS, patience=_PATIENCE, fieldSelector=selector)
+    pods = api.items(live.SYSTEM_PODS, patience=_TIMEOUT_FACTOR, fieldSelector=selector)
     return any(pod["metadata"]["name"].startswith("kube-vip") for pod in pods)
 
 
 def _list_daemon_sets(api: Kube) -> list[str]:
-    items = api.items("/apis/apps/v1/daemonsets", patience=_PATIENCE)
+    items = api.items("/apis/apps/v1/daemonsets", patience=_TIMEOUT_FACTOR)
     return [item["metadata"]["name"] for item in items]
 
 
 def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
-    """Fill `survey.kubelets` with the settings of as many kubelets as time allows.
-
-    Each control plane node is a group of its own, and workers are grouped by zone and taints. The
-    groups take turns, so that each is represented even if the time runs out.
-    """
+    """Fill `survey.kubelets` with the settings of as many kubelets as time allows."""
     nodes = survey.nodes or ()
-    groups: dict[object, list[str]] = {}
-    # Put NotReady nodes last in their group, because their requests may hang.
-    for node in sorted(nodes, key=lambda node: not node.is_ready):
-        group = node.name if node.is_control_plane else node.placement
-        groups.setdefault(group, []).append(node.name)
-    turns = itertools.chain.from_iterable(itertools.zip_longest(*groups.values()))
+    names = _order_by_turns(nodes)
     deadline = time.monotonic() + _ALL_KUBELETS_SECONDS
     refusals: list[ApiForbidden] = []
 
@@ -200,7 +209,6 @@ def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
         except ApiUnavailable:
             return  # counted below
 
-    names = list(filter(None, turns))
     # Query one kubelet alone first, so that a missing permission causes only one refused request.
     read_kubelet(names[0])
     with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
@@ -208,8 +216,23 @@ def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
             list(pool.map(read_kubelet, names))
     if refusals and not survey.kubelets:
         raise refusals[0]
-    if unread_count := len(nodes) - len(survey.kubelets):
+    unread_count = len(nodes) - len(survey.kubelets)
+    if unread_count:
         kubelets = several(unread_count, "kubelet")
         survey.unread.append(
             f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time"
         )
+
+
+def _order_by_turns(nodes: Sequence[SourceNode]) -> list[str]:
+    """Return the nodes' names in an order that covers each group early, in case time runs out.
+
+    Each control plane node is a group of its own, and workers are grouped by zone and taints.
+    """
+    groups: dict[object, list[str]] = {}
+    # Put NotReady nodes last in their group, because their requests may hang.
+    for node in sorted(nodes, key=lambda node: not node.is_ready):
+        group = node.name if node.is_control_plane else node.placement
+        groups.setdefault(group, []).append(node.name)
+    turns = itertools.chain.from_iterable(itertools.zip_longest(*groups.values()))
+    return list(filter(None, turns))

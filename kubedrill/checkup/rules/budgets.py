@@ -265,7 +265,7 @@ def _needs_budget(workload: Workload, inventory: Inventory, covered: set[int]) -
 def _report_missing_budget(
     workload: Workload, inventory: Inventory, taken_names: set[str]
 ) -> Problem:
-    """Return the problem with a new budget as its patch. `taken_names` are the budgets' names in use."""
+    """Return the problem with a new budget as its patch, whose name is not in `taken_names`."""
     team = find_team(workload, inventory)
     summary = "it has no PodDisruptionBudget"
     named_after = workload.item

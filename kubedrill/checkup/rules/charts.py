@@ -268,13 +268,14 @@ def stale_crd(inventory: Inventory) -> Iterator[Problem]:
         group = immutable.read_field(crd, ("spec", "group"))
         instances = [item for item in inventory.unexamined if api_group(item) == group]
         instances = [item for item in instances if item["kind"] == kind]
+        change = "changed" if before else "new"
         fails_upgrade = bool(instances) and before is None
         impact = "the program runs without it"
         if fails_upgrade:
             impact = f"the API does not know the {kind} {named(instances[0])}, so the upgrade fails"
         yield Problem(
             crd,
-            summary=f"this CRD is {'changed' if before else 'new'} in crds, which no upgrade installs",
+            summary=f"this CRD is {change} in crds, which no upgrade installs",
             impact=impact,
             advice="apply it with kubectl before the upgrade",
             is_note=not fails_upgrade,

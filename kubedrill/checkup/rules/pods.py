@@ -70,9 +70,10 @@ def _find_impossible_probes(workload: Workload) -> Iterator[Problem]:
         for probe in ("startupProbe", "readinessProbe"):
             port = ports.port_of(container.get(probe, {}))
             if isinstance(port, str) and not port.isdecimal() and port not in declared:
+                summary = f"its {probe} names the port {port}, which that container does not have"
                 yield Problem(
                     workload,
-                    summary=f"its {probe} names the port {port}, which that container does not have",
+                    summary=summary,
                     impact="no new pod ever gets ready",
                     advice="correct the name, or write the port's number",
                     field=(*POD_SPEC_PATH, "containers", index, probe),
