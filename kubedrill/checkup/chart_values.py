@@ -91,7 +91,7 @@ def can_fix(finding: Finding) -> bool:
     return is_of_chart and is_safe and finding.rule in ("one-replica", *_KNOWN_VALUES)
 
 
-def find(
+def find_value_fixes(
     wanted: Sequence[Finding],
     present: Sequence[Finding],
     values: object,

@@ -21,8 +21,8 @@ from kubedrill.application.metadata import named
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import (
-    ACCEPT,
-    ALLOW,
+    ACCEPT_ANNOTATION,
+    ALLOW_ANNOTATION,
     SEVERITIES,
     Culprit,
     Disruption,
@@ -124,11 +124,11 @@ class CheckupRule:
 
     def is_accepted_for(self, workload: Workload) -> bool:
         """Return whether the user accepts this rule's findings for a workload."""
-        return self.name in list_annotated_rules(workload.item, ACCEPT)
+        return self.name in list_annotated_rules(workload.item, ACCEPT_ANNOTATION)
 
     def is_allowed_for(self, item: Object) -> bool:
         """Return whether the user has confirmed that this rule's patch is safe for an object."""
-        return self.name in list_annotated_rules(item, ALLOW)
+        return self.name in list_annotated_rules(item, ALLOW_ANNOTATION)
 
     def _build_finding(self, problem: Problem) -> Finding:
         """Return the finding for a problem, with a patch only if its changes are safe."""

@@ -20,9 +20,9 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 
 # An annotation that lists the rules whose findings the user accepts (silences) for the object.
-ACCEPT = "kubedrill.io/accept"
+ACCEPT_ANNOTATION = "kubedrill.io/accept"
 # An annotation that lists the rules whose conditional patch the user has confirmed as safe.
-ALLOW = "kubedrill.io/allow"
+ALLOW_ANNOTATION = "kubedrill.io/allow"
 
 # The names are those of SARIF. An error means an outage, lost data or a blocked drain during
 # routine operations. A warning means that some requests fail, or that an outage needs bad luck. A
@@ -110,7 +110,7 @@ class Finding:
     @property
     def accepted(self) -> bool:
         """Whether the user has accepted the finding, by an annotation of its subject."""
-        return self.rule in list_annotated_rules(self.subject, ACCEPT)
+        return self.rule in list_annotated_rules(self.subject, ACCEPT_ANNOTATION)
 
     @property
     def remedy(self) -> str:
@@ -144,7 +144,7 @@ class Finding:
 
 
 def list_annotated_rules(item: Object, annotation: str) -> list[str]:
-    """Return the names of the rules in an object's annotation ACCEPT or ALLOW."""
+    """Return the names of the rules that an annotation lists, separated by commas or spaces."""
     return re.findall(r"[^\s,]+", annotations_of(item).get(annotation, ""))
 
 

@@ -38,7 +38,7 @@ _NO_WRAP_WIDTH = 1 << 20
 
 
 @dataclass(frozen=True)
-class Checked:
+class CheckupResult:
     """The result of a check-up.
 
     Args:
@@ -119,21 +119,21 @@ class Checked:
         ]
 
 
-def writer(name: str) -> Callable[[Checked], str]:
+def choose_formatter(name: str) -> Callable[[CheckupResult], str]:
     """Return the function that writes a format. Raise InvalidSpec if there is none."""
-    writers = {
+    formatters = {
         "text": _format_text,
         "json": _format_json,
         "sarif": _format_sarif,
         "markdown": _format_markdown,
     }
-    if name not in writers:
-        todo = [f"write one of: {', '.join(writers)}"]
+    if name not in formatters:
+        todo = [f"write one of: {', '.join(formatters)}"]
         raise InvalidSpec(f"there is no format '{name}'", todo=todo)
-    return writers[name]
+    return formatters[name]
 
 
-def _format_text(result: Checked) -> str:
+def _format_text(result: CheckupResult) -> str:
     lines = _list_notes(result.shown) if result.is_harmless_release else _list_findings(result)
     lines += [result.describe_counts(), *result.advice, *result.describe_scope()]
     return "".join(f"{printable(line)}\n" for line in lines)
@@ -153,7 +153,7 @@ def _list_notes(notes: Sequence[Finding]) -> list[str]:
     return lines
 
 
-def _list_findings(result: Checked) -> list[str]:
+def _list_findings(result: CheckupResult) -> list[str]:
     legend = _Legend(result.shown)
     lines = []
     for name, findings in result.group_by_workload().items():
@@ -227,7 +227,7 @@ def _format_flow_yaml(fields: Object) -> str:
     return yaml.safe_dump(without_aliases, default_flow_style=True, width=_NO_WRAP_WIDTH).strip()
 
 
-def _format_json(result: Checked) -> str:
+def _format_json(result: CheckupResult) -> str:
     inventory = result.inventory
     content = {
         "findings": [_as_data(finding, inventory) for finding in result.findings],
@@ -283,11 +283,11 @@ def _place_as_data(item: Object, path: FieldPath = ()) -> dict[str, Any]:
     return {"file": file, "line": line, "template": item.template or None}
 
 
-def _format_sarif(result: Checked) -> str:
+def _format_sarif(result: CheckupResult) -> str:
     return json.dumps(sarif.build_log(result.findings), indent=1) + "\n"
 
 
-def _format_markdown(result: Checked) -> str:
+def _format_markdown(result: CheckupResult) -> str:
     lines = [f"### kubedrill checkup: {result.describe_counts()}", ""]
     if result.shown:
         lines.append("| workload | severity | rule | finding | fix | file |")

@@ -14,7 +14,13 @@ from dataclasses import dataclass
 
 from kubedrill.application.metadata import annotations_of, named
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup.findings import ACCEPT, ALLOW, SEVERITIES, Finding, list_annotated_rules
+from kubedrill.checkup.findings import (
+    ACCEPT_ANNOTATION,
+    ALLOW_ANNOTATION,
+    SEVERITIES,
+    Finding,
+    list_annotated_rules,
+)
 from kubedrill.checkup.rules import RULES
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
@@ -71,7 +77,7 @@ class CheckupGate:
         """
         for text in self.allowed:
             rule, _, name = text.partition(":")
-            _add_rule(_find_workload(name, inventory), ALLOW, rule)
+            _add_rule(_find_workload(name, inventory), ALLOW_ANNOTATION, rule)
         unknown = []
         items = [*inventory.everything, *inventory.later_hooks]
         if inventory.previous:  # a finding about a removed object belongs to the old version
@@ -80,7 +86,7 @@ class CheckupGate:
             rule, colon, name = text.partition(":")
             matching = [item for item in items if not colon or _has_name(item, name)]
             for item in matching:
-                _add_rule(item, ACCEPT, rule)
+                _add_rule(item, ACCEPT_ANNOTATION, rule)
             if not matching and inventory.items:
                 unknown.append(_describe_unknown("--accept", name, inventory.items))
         return unknown
@@ -111,7 +117,7 @@ def _find_workload(name: str, inventory: Inventory) -> Object:
         raise InvalidSpec(
             f"--allow: several workloads have the name '{name}'",
             evidence=[f"{item['kind']} {named(item)}" for item in matching],
-            todo=[_SYNTAX_HINT, f"or annotate the one that you mean: {ALLOW}=RULE"],
+            todo=[_SYNTAX_HINT, f"or annotate the one that you mean: {ALLOW_ANNOTATION}=RULE"],
         )
     return matching[0]
 

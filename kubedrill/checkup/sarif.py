@@ -18,9 +18,9 @@ import kubedrill
 from kubedrill.application.objects import Located
 from kubedrill.application.sources.files import STDIN
 from kubedrill.checkup.declaration import CheckupRule
-from kubedrill.checkup.findings import ACCEPT, Finding
+from kubedrill.checkup.findings import ACCEPT_ANNOTATION, Finding
 from kubedrill.checkup.rules import RULES
-from kubedrill.checkup.templates import Charts
+from kubedrill.checkup.templates import ChartIndex
 from kubedrill.kube.objects import Object
 
 _SARIF_SPEC_URL = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os"
@@ -32,7 +32,7 @@ def build_log(findings: Sequence[Finding]) -> Object:
     """Return the content of a SARIF file."""
     rules = [_describe_rule(rule) for rule in RULES.values()]
     driver = {"name": "kubedrill", "version": kubedrill.__version__, "rules": rules}
-    charts = Charts()
+    charts = ChartIndex()
     results = [_build_result(finding, charts) for finding in findings]
     return {
         "$schema": f"{_SARIF_SPEC_URL}/schemas/sarif-schema-2.1.0.json",
@@ -45,15 +45,16 @@ def _describe_rule(rule: CheckupRule) -> Object:
     """Return a rule's entry in the log. GitHub requires all three texts."""
     summary = (rule.check.__doc__ or rule.about).splitlines()[0]
     fix = f"The fix is {rule.fix}. " if rule.fix else ""
+    accept_hint = f"To accept a finding, annotate its object: {ACCEPT_ANNOTATION}={rule.name}"
     return {
         "id": rule.name,
         "shortDescription": {"text": rule.about},
         "fullDescription": {"text": summary},
-        "help": {"text": f"{fix}To accept a finding, annotate its object: {ACCEPT}={rule.name}"},
+        "help": {"text": f"{fix}{accept_hint}"},
     }
 
 
-def _build_result(finding: Finding, charts: Charts) -> Object:
+def _build_result(finding: Finding, charts: ChartIndex) -> Object:
     remedy = f"fix: {finding.remedy}" if finding.patch else finding.remedy
     advice = remedy[0].upper() + remedy[1:]
     message = f"{finding.workload}: {finding.what}; {finding.hurts}. {advice}"
@@ -78,7 +79,7 @@ def _build_result(finding: Finding, charts: Charts) -> Object:
     }
 
 
-def _build_location(finding: Finding, charts: Charts) -> Object:
+def _build_location(finding: Finding, charts: ChartIndex) -> Object:
     """Return the SARIF location of the field to edit."""
     item, field = finding.culprit or (finding.subject, finding.path)
     logical = {"logicalLocations": [{"fullyQualifiedName": finding.workload, "kind": "resource"}]}

@@ -2,8 +2,8 @@
 
 The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
 reports each problem as a finding. These lines keep a report without findings from promising too
-much. They also warn of the annotations `ACCEPT` (silence a rule) and `ALLOW` (confirm a patch)
-where those have no effect.
+much. They also warn of the annotations `ACCEPT_ANNOTATION` (silence a rule) and `ALLOW_ANNOTATION`
+(confirm a patch) where those have no effect.
 
 An inventory is the application's Kubernetes objects, with each workload linked to its pods,
 Services and PodDisruptionBudgets. With `--from`, `inventory.previous` is the old version. This
@@ -20,7 +20,12 @@ from kubedrill.application.metadata import key_of, named
 from kubedrill.application.omissions import Omission, join_some
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import NAMESPACE_ADVICE
-from kubedrill.checkup.findings import ACCEPT, ALLOW, Finding, list_annotated_rules
+from kubedrill.checkup.findings import (
+    ACCEPT_ANNOTATION,
+    ALLOW_ANNOTATION,
+    Finding,
+    list_annotated_rules,
+)
 from kubedrill.checkup.rules import RULES
 from kubedrill.config.spec import nearest
 from kubedrill.kube.objects import Object
@@ -126,7 +131,9 @@ def _leads_elsewhere(service: Object, inventory: Inventory) -> bool:
 
 
 def _find_unknown_rules(inventory: Inventory) -> Iterator[str]:
-    for item, annotation in itertools.product(inventory.items, (ACCEPT, ALLOW)):
+    for item, annotation in itertools.product(
+        inventory.items, (ACCEPT_ANNOTATION, ALLOW_ANNOTATION)
+    ):
         for name in list_annotated_rules(item, annotation):
             if name not in RULES:
                 guess = nearest(name, list(RULES))
@@ -134,7 +141,7 @@ def _find_unknown_rules(inventory: Inventory) -> Iterator[str]:
 
 
 def _find_misplaced_allow_annotations(inventory: Inventory) -> Iterator[str]:
-    """Yield a warning for each `ALLOW` annotation that is not on a workload itself."""
+    """Yield a warning for each `ALLOW_ANNOTATION` annotation that is not on a workload itself."""
     places = []
     for item in inventory.items:
         if "template" not in item["spec"]:
@@ -142,5 +149,5 @@ def _find_misplaced_allow_annotations(inventory: Inventory) -> Iterator[str]:
     for workload in inventory.workloads:
         places.append((workload.item["spec"]["template"], f"the pod template of {workload}"))
     for item, place in places:
-        if list_annotated_rules(item, ALLOW):
-            yield f"{ALLOW} has no effect on {place}; annotate the workload itself"
+        if list_annotated_rules(item, ALLOW_ANNOTATION):
+            yield f"{ALLOW_ANNOTATION} has no effect on {place}; annotate the workload itself"

@@ -20,7 +20,7 @@ _CHART_NAME = re.compile(r"""^name:\s*["']?([\w.-]+)""", re.MULTILINE)
 _MAX_DEPTH = 5
 
 
-class Charts:
+class ChartIndex:
     """The charts in and below the current directory."""
 
     def locate(self, item: Located, field: FieldPath) -> tuple[Path, int]:

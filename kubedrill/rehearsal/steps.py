@@ -95,13 +95,18 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         is_shared = _can_share_installation(site, remaining_drills)
         # Skip the removal of the application if the cluster is our own, and no later run reinstalls
         # it.
-        stays = is_last and not site.borrowed and (is_shared or is_last_run)
+        leave_in_place = is_last and not site.is_borrowed and (is_shared or is_last_run)
         result, installed = _install_play_and_judge(
-            run_plan, site, drill, kept_installation, stays=stays, is_last=is_last_run
+            run_plan,
+            site,
+            drill,
+            kept_installation,
+            leave_in_place=leave_in_place,
+            is_last=is_last_run,
         )
         kept_installation = None
-        if stays and installed:
-            kept_installation = installation.keep(installed, result.run)
+        if leave_in_place and installed:
+            kept_installation = installation.keep_for_next_run(installed, result.run)
         # If the old version does not start, only note that, unless the user has chosen the events.
         # A pull request that repairs a broken application must be able to pass.
         if result.old_version_failed and not plan.settings.event:
@@ -109,7 +114,7 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
             continue
         results.append(result)
         is_main_run = run_plan is plan and drill is None
-        if (is_main_run and not result.run.cells) or (stays and not kept_installation):
+        if (is_main_run and not result.run.cells) or (leave_in_place and not kept_installation):
             break  # the application does not even start
     return _merge_results(results, remarks)
 
@@ -139,14 +144,14 @@ def _install_play_and_judge(
     drill: Scenario | None,
     kept: installation.Installed | None,
     *,
-    stays: bool,
+    leave_in_place: bool,
     is_last: bool,
 ) -> tuple[RehearsalResult, installation.Installed | None]:
     """Install the application, play the events or one drill, and judge and save the result.
 
     Args:
         kept: the installation from the previous run, to use instead of a new one.
-        stays: whether to leave the application installed.
+        leave_in_place: whether to leave the application installed.
         is_last: whether this is the plan's last run.
 
     Returns:
@@ -161,19 +166,23 @@ def _install_play_and_judge(
         nonlocal plan, installed, played, more_samples, old_version_failed
         try:
             with (
-                player.prepare_drill(lab, plan, drill, borrowed=site.borrowed),
-                installation.install(lab, plan, site, kept, stays=stays) as installed,  # 2. install
+                player.prepare_drill(lab, plan, drill, is_borrowed=site.is_borrowed),
+                installation.install(
+                    lab, plan, site, kept, leave_in_place=leave_in_place
+                ) as installed,  # 2. install
             ):
                 plan = installed.plan
                 played, more_samples = player.play(lab, installed, drill)  # 3. play
-                if drill is None and not stays:
+                if drill is None and not leave_in_place:
                     adjustments.begin_clean_up(lab)
         except OldVersionFailed:
             old_version_failed = True
             raise
 
-    scenario = player.as_drill(body, drill)
-    parts = player.runner_parts(drill, deletes_cluster=stays and is_last and not site.kept)
+    scenario = player.wrap_as_scenario(body, drill)
+    parts = player.choose_runner_parts(
+        drill, deletes_cluster=leave_in_place and is_last and not site.kept
+    )
     # `measure` calls `body`, which fills in the variables above. It records an error of `body` in
     # `measured.ending`.
     with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:

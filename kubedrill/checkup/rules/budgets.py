@@ -276,9 +276,7 @@ def _report_missing_budget(
         selector = {"matchLabels": team.service["spec"]["selector"]}
     elif workload.canary:
         summary = "the pods that Flagger runs for it have no PodDisruptionBudget"
-        labels = labels_of(workload.serving_pod)
-        keys = labels.keys() & selector.get("matchLabels", labels)
-        selector = {"matchLabels": {key: labels[key] for key in sorted(keys)}}
+        selector = _build_flagger_selector(workload, selector)
     problem = Problem(workload, summary, _ALL_EVICTED_IMPACT, field=("spec", "replicas"))
     namespaces = (workload.namespace, *inventory.other_homes(workload.item))
     for namespace in namespaces:
@@ -298,6 +296,13 @@ def _report_missing_budget(
         advice=owners.describe_first_owner(sources),
         safe_if=ALWAYS_SAFE,
     )
+
+
+def _build_flagger_selector(workload: Workload, selector: Object) -> Object:
+    """Return a selector with the same keys, and the values of the pods that Flagger runs."""
+    labels = labels_of(workload.serving_pod)
+    keys = labels.keys() & selector.get("matchLabels", labels)
+    return {"matchLabels": {key: labels[key] for key in sorted(keys)}}
 
 
 def _find_other_match(namespace: str, selector: Object, team: Team, inventory: Inventory) -> str:

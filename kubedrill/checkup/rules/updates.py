@@ -51,7 +51,6 @@ _SHUTDOWN_DELAY = re.compile(
 )
 def shared_volume(inventory: Inventory) -> Iterator[Problem]:
     """Find pods that share a claim for one node, and updates that start a second writer."""
-    recreate = {"strategy": {"type": "Recreate", "rollingUpdate": None}}
     for workload in inventory.workloads:
         claim = state.find_claim_for_one_node(workload, inventory)
         if claim and workload.fewest > 1 and not _stays_on_one_node(workload):
@@ -62,28 +61,31 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
                 advice="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
                 field=("spec", "replicas"),
             )
-        # Second case: a rolling update of a single pod runs two pods on the same persistent volume.
-        if (
-            workload.kind != "Deployment"
-            or workload.fewest != 1
-            or hazards.find_single_pod_setting(workload)
-        ):
-            continue
-        sign = state.find_persistent_data(workload)
-        if sign and workload.replicas and (workload.services or claim):
-            yield Problem(
-                workload,
-                summary=f"an update starts a second pod on the same volume: {sign}",
-                impact=(
-                    "both pods write the same files, or the new one waits for the volume for ever"
-                ),
-                changes=[change_spec(workload.item, recreate)],
-                field=("spec", "strategy"),
-                advice=(
-                    "with Recreate, the Service is down during an update; "
-                    "only you know whether two pods may write"
-                ),
-            )
+        yield from _find_second_writer(workload, claim)
+
+
+def _find_second_writer(workload: Workload, claim: str) -> Iterator[Problem]:
+    """Yield a problem if a rolling update of a single pod runs two pods on the same volume."""
+    recreate = {"strategy": {"type": "Recreate", "rollingUpdate": None}}
+    if (
+        workload.kind != "Deployment"
+        or workload.fewest != 1
+        or hazards.find_single_pod_setting(workload)
+    ):
+        return
+    sign = state.find_persistent_data(workload)
+    if sign and workload.replicas and (workload.services or claim):
+        yield Problem(
+            workload,
+            summary=f"an update starts a second pod on the same volume: {sign}",
+            impact=("both pods write the same files, or the new one waits for the volume for ever"),
+            changes=[change_spec(workload.item, recreate)],
+            field=("spec", "strategy"),
+            advice=(
+                "with Recreate, the Service is down during an update; "
+                "only you know whether two pods may write"
+            ),
+        )
 
 
 def _stays_on_one_node(workload: Workload) -> bool:

@@ -44,7 +44,7 @@ from kubedrill.probes.in_pod import ACCOUNT, ProbePodTuning
 from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, ClusterResources
 from kubedrill.rehearsal.install.guards import ObjectKey
-from kubedrill.rehearsal.plan.manifests import stub_of
+from kubedrill.rehearsal.plan.manifests import make_stub
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.user_services.diagnosis import PROBES, pods_of
 from kubedrill.system.wait import CheckResult
@@ -63,7 +63,7 @@ _WEBHOOK_CALLS_TEMPLATE = (
 )
 
 
-def journalled(lab: Lab, change: Fault) -> AbstractContextManager[object]:
+def apply_with_undo(lab: Lab, change: Fault) -> AbstractContextManager[object]:
     """Apply a change, and undo it when the `with` block ends. After `kill -9`, `heal` undoes it."""
     return inject(change, lab.cluster, Journal.of(lab.cluster.spec.name), note=lab.note)
 
@@ -100,7 +100,7 @@ def remove_afterwards(
         webhook_removal: the script from `build_webhook_removal`, which runs before and after the
             deletion.
     """
-    return journalled(lab, _Removal(as_yaml(stubs), webhook_removal))
+    return apply_with_undo(lab, _Removal(as_yaml(stubs), webhook_removal))
 
 
 def build_webhook_removal(lab: Lab, stubs: Sequence[Object]) -> str:
@@ -132,7 +132,7 @@ done"""
 @contextlib.contextmanager
 def add_objects(lab: Lab, console: Console, objects: Sequence[Object]) -> Iterator[None]:
     """Apply kubedrill's own helper objects, and delete them when the `with` block ends."""
-    with remove_afterwards(lab, [stub_of(item) for item in objects]):
+    with remove_afterwards(lab, [make_stub(item) for item in objects]):
         # Keep the command out of the run's log, because an object may be a Secret.
         with console.keeping_no_commands():
             lab.kubectl_retrying("apply", "--filename=-", stdin=as_yaml(objects))
@@ -253,15 +253,15 @@ def read_cluster_resources(lab: Lab) -> ClusterResources:
 
 
 @contextlib.contextmanager
-def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
-    """Add labels to all workers, and remove them when the `with` block ends unless `stays`.
+def label_workers(lab: Lab, labels: Labels, *, leave_in_place: bool) -> Iterator[None]:
+    """Add labels to all workers for a `with` block, or for good if `leave_in_place`.
 
     No node may have these labels yet.
     """
     command = ["kubectl", "label", "nodes", "--", *names(lab.workers())]
     add = [*command, *(f"{key}={value}" for key, value in labels.items())]
     node = lab.control_planes()[0]
-    if stays:
+    if leave_in_place:
         node.run(add)
         yield
         return
@@ -271,7 +271,7 @@ def label_workers(lab: Lab, labels: Labels, *, stays: bool) -> Iterator[None]:
     for key, value in labels.items():
         selector = f"--selector={key}={value},{workers}"
         remove.append(shlex.join(["kubectl", "label", "nodes", selector, "--", f"{key}-"]))
-    with journalled(lab, Script(node.name, shlex.join(add), "\n".join(remove))):
+    with apply_with_undo(lab, Script(node.name, shlex.join(add), "\n".join(remove))):
         yield
 
 
@@ -289,7 +289,7 @@ def move_dns_to_control_plane(lab: Lab, *, move_back: bool) -> Iterator[None]:
             node = control_planes[0]
             if move_back:
                 undo.enter_context(
-                    journalled(
+                    apply_with_undo(
                         lab,
                         Script(node, _build_dns_patch_command(""), _build_dns_patch_command(None)),
                     )
@@ -368,7 +368,7 @@ def shorten_conntrack(lab: Lab) -> AbstractContextManager[object]:
     is_still_lowered = f'[ -s {_SYSCTL_BACKUP} ] && [ "$(cat {_SYN_SENT_SYSCTL})" = 3 ]'
     undo = f"if {is_still_lowered}; then cat {_SYSCTL_BACKUP} >{_SYN_SENT_SYSCTL}; fi"
     node = lab.control_planes()[0].name
-    return journalled(lab, Script(node, lower, f"{undo}; rm -f {_SYSCTL_BACKUP}"))
+    return apply_with_undo(lab, Script(node, lower, f"{undo}; rm -f {_SYSCTL_BACKUP}"))
 
 
 @contextlib.contextmanager
@@ -392,7 +392,7 @@ def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterat
         yield
         return
     lab.say(f"network policies admit the probe pod: {', '.join(key.name for key in admissions)}")
-    with journalled(lab, Objects(to_yaml(list(admissions.values())))):
+    with apply_with_undo(lab, Objects(to_yaml(list(admissions.values())))):
         yield
 
 

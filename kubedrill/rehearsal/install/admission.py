@@ -290,31 +290,31 @@ def _mark_as_adapted() -> list[Object]:
 
 
 @contextlib.contextmanager
-def adapting(
+def install_policies(
     lab: Lab,
     site: Site,
     mutations: Mapping[str, Sequence[Object]],
     scope: Scope,
     *,
-    stays: bool,
+    leave_in_place: bool,
 ) -> Iterator[None]:
-    """Install the admission policies, and remove them when the `with` block ends unless `stays`.
+    """Install the admission policies for a `with` block, or for good if `leave_in_place`.
 
     Args:
         lab: the current run's handle on the cluster.
-        site: the rehearsal's cluster. It is `borrowed` if it is an existing one of the user's.
+        site: the rehearsal's cluster. It is `is_borrowed` if it is an existing one of the user's.
     """
     version = admission_api.choose_version(lab.cluster.spec)
     with contextlib.ExitStack() as undo:
         resources = lab.kubectl_retrying("api-resources", f"--api-group={GROUP}").stdout
         if KIND not in resources.split():
-            _enable_policy_api(lab, undo if site.borrowed else None)
+            _enable_policy_api(lab, undo if site.is_borrowed else None)
         # Create the policy for pods last, even if it is empty. `_await_effect` tests only that
         # policy, which then shows that the earlier ones work, too.
         ordered = {key: mutations[key] for key in mutations if key != "pods"}
         ordered["pods"] = mutations.get("pods", ())
         policies = build_policies(version, ordered, scope)
-        if stays:
+        if leave_in_place:
             lab.kubectl_retrying("apply", "--filename=-", stdin=adjustments.as_yaml(policies))
         else:
             undo.enter_context(adjustments.add_objects(lab, site.console, policies))
@@ -333,7 +333,7 @@ def _enable_policy_api(lab: Lab, undo: contextlib.ExitStack | None) -> None:
     change = api_server.ApiServerFlags(nodes, "admission", flags)
     lab.say("restarting the API server with admission policies, which adapt the chart's pods")
     if undo is not None:
-        undo.enter_context(adjustments.journalled(lab, change))
+        undo.enter_context(adjustments.apply_with_undo(lab, change))
     else:
         # Carry out the change directly, without recording an undo.
         plan = change.plans(lab.cluster, "")[0]

@@ -35,7 +35,7 @@ from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.install.startup import Startup
-from kubedrill.rehearsal.plan.manifests import Manifests, stub_of
+from kubedrill.rehearsal.plan.manifests import Manifests, make_stub
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.play.application import Application
@@ -51,9 +51,9 @@ class Applier:
     """Installs sets of manifests one after another.
 
     Args:
-        site: the rehearsal's cluster. It is `borrowed` if it is an existing one of the user's.
+        site: the rehearsal's cluster. It is `is_borrowed` if it is an existing one of the user's.
         undo: gets the removal of everything that is installed or changed.
-        stays: whether to leave the application installed.
+        leave_in_place: whether to leave the application installed.
 
     Attributes:
         timeout: seconds in which the pods must get ready.
@@ -61,15 +61,21 @@ class Applier:
     """
 
     def __init__(
-        self, lab: Lab, site: Site, undo: contextlib.ExitStack, plan: RehearsalPlan, *, stays: bool
+        self,
+        lab: Lab,
+        site: Site,
+        undo: contextlib.ExitStack,
+        plan: RehearsalPlan,
+        *,
+        leave_in_place: bool,
     ) -> None:
         self._lab = lab
         self._site = site
         self._undo = undo
         self.timeout = duration(plan.settings.timeout)
         self.secrets = list_secrets(plan.settings)
-        self._moves_dns_back = site.borrowed or plan.tests_controllers
-        self._stays = stays
+        self._moves_dns_back = site.is_borrowed or plan.tests_controllers
+        self._stays = leave_in_place
         self._is_first_installation = True
         self._webhook_removal_script = ""
 
@@ -151,7 +157,9 @@ class Applier:
             own_namespaces = {item.name for item in everything if item["kind"] == "Namespace"}
             scope = admission.Scope(chart_objects, own_namespaces)
             self._undo.enter_context(
-                admission.adapting(self._lab, self._site, mutations, scope, stays=self._stays)
+                admission.install_policies(
+                    self._lab, self._site, mutations, scope, leave_in_place=self._stays
+                )
             )
 
     def _prepare_helm(self, versions: Sequence[FittedVersion], name: str) -> Helm | None:
@@ -170,7 +178,7 @@ class Applier:
 
     def select(self, manifests: Manifests) -> tuple[list[Located], list[Located]]:
         """Return the objects to apply, and the custom resources skipped for lack of a CRD."""
-        objects = manifests.to_apply(self._site.images)
+        objects = manifests.copy_for_install(self._site.images)
         left_out = guards.list_objects_without_crd(objects, self._list_api_groups())
         if left_out:
             self._lab.note(guards.describe_left_out(left_out))
@@ -200,10 +208,10 @@ class Applier:
             Inconclusive: the user's cluster already has one of the objects.
         """
         objects = guards.with_namespaces(objects, *([helm.namespace] if helm else []))
-        everything = [*guards.stubs_of(objects, self._list_api_groups()), *created]
+        everything = [*guards.list_stubs(objects, self._list_api_groups()), *created]
         stubs = list({ObjectKey.of(item): item for item in everything}.values())
         existing = _find_existing(self._lab, stubs)
-        if self._site.borrowed:
+        if self._site.is_borrowed:
             records = self._list_releases(helm) if helm else set()
             guards.require_no_conflict(existing | records, chart_objects)
             objects = [item for item in objects if not guards.exists(item, existing)]
@@ -231,7 +239,9 @@ class Applier:
         lab = self._lab
         if self._is_first_installation:
             self._is_first_installation = False
-            self._undo.enter_context(kube_proxy.request_cpu(lab, stays=not self._site.borrowed))
+            self._undo.enter_context(
+                kube_proxy.request_cpu(lab, leave_in_place=not self._site.is_borrowed)
+            )
             if not lab.controllers.is_audited:
                 self._undo.enter_context(
                     adjustments.move_dns_to_control_plane(lab, move_back=self._moves_dns_back)
@@ -243,7 +253,7 @@ class Applier:
             lab.note(note)
         if fitted.labels:
             self._undo.enter_context(
-                adjustments.label_workers(lab, fitted.labels, stays=self._stays)
+                adjustments.label_workers(lab, fitted.labels, leave_in_place=self._stays)
             )
 
     def apply(self, objects: Sequence[Located]) -> None:
@@ -264,7 +274,9 @@ def _list_chart_objects(with_chart: Sequence[Manifests]) -> list[Located]:
     """Return the objects that the charts of these versions render, including all hooks."""
     chart_objects: list[Located] = []
     for manifests in with_chart:
-        chart_objects += [item for item in manifests.with_later_hooks().placed if item.is_of_chart]
+        chart_objects += [
+            item for item in manifests.with_later_hooks().namespaced_objects if item.is_of_chart
+        ]
     return chart_objects
 
 
@@ -272,10 +284,12 @@ def _list_created_later(
     versions: Sequence[FittedVersion], chart_objects: Sequence[Located], helm: Helm | None
 ) -> list[Object]:
     """Return stubs of the objects that are not applied, but will appear and must be removed."""
-    created_later = [claim for version in versions for claim in version.manifests.claims()]
+    created_later = [
+        claim for version in versions for claim in version.manifests.list_claim_stubs()
+    ]
     created_later += helm.list_records() if helm else []
     # Fitting drops a chart's StorageClass that has a cloud's driver, but Helm still creates it.
-    created_later += [stub_of(item) for item in chart_objects if item["kind"] == "StorageClass"]
+    created_later += [make_stub(item) for item in chart_objects if item["kind"] == "StorageClass"]
     return created_later
 
 

@@ -23,7 +23,7 @@ from kubedrill.judge.verdict import Unmet
 from kubedrill.rehearsal.install import adjustments, refusals
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.startup import Startup
-from kubedrill.rehearsal.plan.manifests import Manifests, stub_of
+from kubedrill.rehearsal.plan.manifests import Manifests, make_stub
 from kubedrill.scenario.lab import Lab
 
 _CRD = "CustomResourceDefinition"
@@ -215,7 +215,7 @@ class Deployer:
 
     def _delete(self, items: Sequence[Located], *, wait: bool) -> None:
         if items:
-            stubs = [stub_of(item) for item in items]
+            stubs = [make_stub(item) for item in items]
             flags = ("--ignore-not-found", f"--wait={str(wait).lower()}", "--filename=-")
             self._lab.kubectl_retrying("delete", *flags, stdin=adjustments.as_yaml(stubs))
 

@@ -20,7 +20,7 @@ from kubedrill.application.pods import find_containers
 from kubedrill.application.sources.dry_api import name_resource
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.objects import Object
-from kubedrill.rehearsal.plan.manifests import stub, stub_of
+from kubedrill.rehearsal.plan.manifests import make_stub, stub
 
 _NEW_CLUSTER_HINT = "without --name, a rehearsal has a cluster of its own"
 _MAX_NAMES_SHOWN = 5
@@ -140,13 +140,13 @@ def with_namespaces(objects: Sequence[Located], *further: str) -> list[Located]:
     return [*missing.values(), *objects]
 
 
-def stubs_of(objects: Sequence[Located], served_groups: Collection[str]) -> list[Object]:
+def list_stubs(objects: Sequence[Located], served_groups: Collection[str]) -> list[Object]:
     """Return stubs of the objects whose API group the cluster already serves.
 
     The other objects belong to the application's own CRDs. They cannot exist yet, and they are
     deleted with their CRDs.
     """
-    return [stub_of(item) for item in objects if api_group(item) in served_groups]
+    return [make_stub(item) for item in objects if api_group(item) in served_groups]
 
 
 def exists(item: Object, existing: Collection[ObjectKey]) -> bool:

@@ -42,7 +42,7 @@ from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.install.startup import Startup
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.rows import Rows
-from kubedrill.rehearsal.plan.service_probes import service_of
+from kubedrill.rehearsal.plan.service_probes import get_service_name
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.results.run import Run
@@ -55,7 +55,7 @@ class Installed:
     """An application that is installed and ready.
 
     Args:
-        start: decides who is to blame if the application does not start or respond.
+        startup: decides who is to blame if the application does not start or respond.
         plan: the plan, updated with the rows that turned out to be measurable.
         is_on_existing_cluster: whether it runs in the user's existing cluster (`--name`).
         controllers_to_restart: the names of its Kubernetes controllers that may have stopped
@@ -63,13 +63,13 @@ class Installed:
     """
 
     application: Application
-    start: Startup
+    startup: Startup
     plan: RehearsalPlan
     is_on_existing_cluster: bool
     controllers_to_restart: frozenset[str] = frozenset()
 
 
-def keep(installed: Installed, run: Run) -> Installed:
+def keep_for_next_run(installed: Installed, run: Run) -> Installed:
     """Return the installation for reuse in the next drill.
 
     If a controller failed or was undecided in this run, mark the user's controllers for a restart,
@@ -98,19 +98,24 @@ def _resume(lab: Lab, kept: Installed) -> tuple[Application, Startup]:
         lab.kubectl_retrying("delete", "pods", *flags, "--", *pods)
     application = kept.application.reuse_in_run(lab)
     excuse = "an earlier drill has run on this application"
-    start = Startup(lab, application, applied=(), excuse=excuse)
-    start.await_workloads(needs_pods=True)
-    return application, start
+    startup = Startup(lab, application, applied=(), excuse=excuse)
+    startup.await_workloads(needs_pods=True)
+    return application, startup
 
 
 @contextlib.contextmanager
 def install(
-    lab: Lab, plan: RehearsalPlan, site: Site, kept: Installed | None = None, *, stays: bool
+    lab: Lab,
+    plan: RehearsalPlan,
+    site: Site,
+    kept: Installed | None = None,
+    *,
+    leave_in_place: bool,
 ) -> Iterator[Installed]:
-    """Yield the application once it is ready, and remove it afterwards unless it `stays`.
+    """Yield the application once it is ready, and remove it afterwards unless it `leave_in_place`.
 
     Args:
-        site: the cluster. It is `borrowed` if it is an existing one of the user's.
+        site: the cluster. It is `is_borrowed` if it is an existing one of the user's.
         kept: the application, if the previous run has left it installed.
 
     Raises:
@@ -121,33 +126,33 @@ def install(
         lab.note(note)
     if plan.routes.broken:
         raise Unmet("; ".join(plan.routes.broken))
-    if site.borrowed:
+    if site.is_borrowed:
         guards.require_no_data_loss(_list_data_lost_in_drain(lab))
     # `first_undo` unwinds before `undo`, which holds the slow removal of the application.
     with contextlib.ExitStack() as undo, contextlib.ExitStack() as first_undo:
-        first_undo.enter_context(_acknowledging_ctrl_c(lab, stays=stays))
+        first_undo.enter_context(_acknowledging_ctrl_c(lab, leave_in_place=leave_in_place))
         # This runs last of all, so that kube-proxy restarts while the application is removed.
-        if site.borrowed:
+        if site.is_borrowed:
             undo.callback(kube_proxy.await_restart, lab)
-        applier = Applier(lab, site, undo, plan, stays=stays)
+        applier = Applier(lab, site, undo, plan, leave_in_place=leave_in_place)
         first_undo.callback(applier.delete_webhooks)
         application, startup = _deploy(lab, plan, applier, kept)
         adjustments.await_system_pods(lab)
         try:
-            plan = plan.as_installed(application.inventory_with_services())
+            plan = plan.with_operator_services(application.inventory_with_services())
         except InvalidSpec as error:
             raise Inconclusive(f"with all that operators have created, {error.what}") from error
         with startup.assigning_blame():
             plan = _start_measuring(lab, plan, site, application, undo)
-        yield Installed(application, startup, plan, site.borrowed)
+        yield Installed(application, startup, plan, site.is_borrowed)
 
 
 def _deploy(
     lab: Lab, plan: RehearsalPlan, applier: Applier, kept: Installed | None
 ) -> tuple[Application, Startup]:
     """Install the prerequisites and the application, or reuse those of the previous run."""
-    if plan.needs.objects and not kept:
-        applier.install(plan.needs, is_judged=False)
+    if plan.prerequisites.objects and not kept:
+        applier.install(plan.prerequisites, is_judged=False)
     if kept:
         application, startup = _resume(lab, kept)
     # This run rehearses a release, so it begins with the old version.
@@ -161,12 +166,12 @@ def _deploy(
 
 
 @contextlib.contextmanager
-def _acknowledging_ctrl_c(lab: Lab, *, stays: bool) -> Iterator[None]:
+def _acknowledging_ctrl_c(lab: Lab, *, leave_in_place: bool) -> Iterator[None]:
     """Acknowledge Ctrl-C immediately, so that the user does not kill the slow clean-up."""
     try:
         yield
     except KeyboardInterrupt:
-        if not stays:
+        if not leave_in_place:
             lab.say("interrupted: removing what the rehearsal has installed")
         raise
 
@@ -177,7 +182,7 @@ def _start_measuring(
     """Start the probes and clients. Return the plan with the routes that work."""
     if plan.routes.broken:
         raise Unmet("; ".join(plan.routes.broken))
-    undo.enter_context(adjustments.admit_probes(lab, plan.called_ports()))
+    undo.enter_context(adjustments.admit_probes(lab, plan.list_called_ports()))
     opening = front_door.open_routes(
         lab, site, plan.routes.all, plan.settings, has_rules=plan.upgrade is not None
     )
@@ -211,14 +216,16 @@ def _start_other_sources(
     services = {named(service): service for service in inventory.services}
     workloads = {str(workload): workload for workload in inventory.workloads}
     sources_by_row = {}
-    clients_with_rows = zip(plan.settings.clients, plan.rows.of_kind(RowKind.CLIENT), strict=True)
+    clients_with_rows = zip(
+        plan.settings.clients, plan.rows.filter_by_kind(RowKind.CLIENT), strict=True
+    )
     for number, (client, row) in enumerate(clients_with_rows, 1):
         # This client measures a Service, not a workload.
-        if row.name not in plan.rows.clients:
+        if row.name not in plan.rows.workloads_by_client:
             lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
         running = clients.run(lab, site, client, row, number, application.secrets)
         sources_by_row[row.name] = undo.enter_context(running)
-    for row in plan.rows.of_kind(RowKind.PODS):
+    for row in plan.rows.filter_by_kind(RowKind.PODS):
         watching = sources.watch_ready_pods(lab, row, workloads[row.service])
         sources_by_row[row.name] = undo.enter_context(watching)
     return sources_by_row
@@ -230,12 +237,12 @@ def _add_probes(
     """Register the probes with the probe pod. Return the rows with their keep-alive probes."""
 
     def add_probe(probe: OwnService) -> str:
-        return lab.services.add(probe, services.get(service_of(probe)))
+        return lab.services.add(probe, services.get(get_service_name(probe)))
 
     for probe in rows.probe_pod_requests.values():
         add_probe(probe)
-    kept_probes = rows.list_kept_probes()
-    request_rows = [row for row in rows.of_kind(RowKind.REQUEST) if row.service in services]
+    kept_probes = rows.build_keep_alive_probes()
+    request_rows = [row for row in rows.filter_by_kind(RowKind.REQUEST) if row.service in services]
     # The keep-alive probes also hold a request open on each stopping pod, for which they must watch
     # the endpoints. Drills of controllers (`is_audited`) do without that.
     if request_rows and not lab.controllers.is_audited:
@@ -244,7 +251,7 @@ def _add_probes(
             service = services[row.service]
             kept_probes[row.name] = own_service.holding(kept_probes[row.name], service)
     probe_names = {row: add_probe(probe) for row, probe in kept_probes.items()}
-    return rows.with_kept_probes(probe_names)
+    return rows.with_keep_alive_probes(probe_names)
 
 
 def _list_data_lost_in_drain(lab: Lab) -> list[str]:

@@ -33,8 +33,8 @@ systemctl restart kubelet
 
 
 @contextlib.contextmanager
-def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
-    """Give kube-proxy a CPU request, and remove it when the `with` block ends unless `stays`.
+def request_cpu(lab: Lab, *, leave_in_place: bool) -> Iterator[None]:
+    """Give kube-proxy a CPU request for a `with` block, or for good if `leave_in_place`.
 
     Without a request, kube-proxy gets no CPU while the application's pods start. It then routes
     traffic to pods that ended seconds ago, and a correct application fails the rehearsal.
@@ -43,11 +43,11 @@ def request_cpu(lab: Lab, *, stays: bool) -> Iterator[None]:
         if _lacks_request(lab) and _has_spare_cpu(lab):
             node = lab.control_planes()[0]
             add = _build_set_requests_script(_REQUESTS)
-            if stays:
+            if leave_in_place:
                 node.run(["sh", "-ec", add])
             else:
                 remove = _build_remove_request_script()
-                undo.enter_context(adjustments.journalled(lab, Script(node.name, add, remove)))
+                undo.enter_context(adjustments.apply_with_undo(lab, Script(node.name, add, remove)))
                 # Wait before the application is installed. Its admission webhook could reject the
                 # new kube-proxy pods, without which the webhook itself is unreachable.
                 await_restart(lab)

@@ -36,7 +36,7 @@ def replace_rejected_requests(
     user_requests = {probe.text for probe in service_probes.parse_service_flags(plan.settings)}
     requests = {}
     for name, probe in plan.rows.probe_pod_requests.items():
-        service = services.get(service_probes.service_of(probe))
+        service = services.get(service_probes.get_service_name(probe))
         # Try only requests that were copied from a readinessProbe, not those of `--service`.
         if probe.as_kubelet and probe.text not in user_requests and service:
             requests[name] = _build_curl_config(own_service.located(probe, service), service)

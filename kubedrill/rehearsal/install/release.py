@@ -32,8 +32,8 @@ from kubedrill.rehearsal.install import (
 from kubedrill.rehearsal.install.applier import Applier
 from kubedrill.rehearsal.install.deployer import Deployer, FittedVersion
 from kubedrill.rehearsal.install.startup import Startup
-from kubedrill.rehearsal.plan.manifests import Manifests, stub, stub_of
-from kubedrill.rehearsal.plan.new_version import OLD_FAILED
+from kubedrill.rehearsal.plan.manifests import Manifests, make_stub, stub
+from kubedrill.rehearsal.plan.new_version import OLD_VERSION_FAILED_NOTE
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import NotRecovered
@@ -75,7 +75,9 @@ class Release:
         """Install the old version, and wait until it is ready. Raise Inconclusive if it is not."""
         old = self._old
         new = self._new
-        startup = Startup(self._lab, self._application, old.objects, OLD_FAILED, OldVersionFailed)
+        startup = Startup(
+            self._lab, self._application, old.objects, OLD_VERSION_FAILED_NOTE, OldVersionFailed
+        )
         old = old._replace(objects=[*old.objects, *self._copy_routes(is_old=True)])
         new = new._replace(objects=[*new.objects, *self._copy_routes(is_old=False)])
         with startup.assigning_blame():
@@ -184,7 +186,7 @@ class Release:
 
     def _read_routes(self, version: FittedVersion) -> str:
         """Return the specs of the user's routes in the cluster as text, to detect a change."""
-        stubs = [stub_of(route) for route in version.manifests.inventory.routes]
+        stubs = [make_stub(route) for route in version.manifests.inventory.routes]
         flags = ("--ignore-not-found", "--no-headers", "--output=custom-columns=:spec", "-f", "-")
         result = self._lab.kubectl("get", *flags, stdin=adjustments.as_yaml(stubs), check=False)
         return result.stdout

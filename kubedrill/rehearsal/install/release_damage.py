@@ -5,7 +5,7 @@ after each such step, and this module compares the two states. It reports delete
 data, and Secrets that changed while a running pod kept the old value.
 
 The user can accept either kind of damage by listing the `checkup` rule `lost-data` or
-`new-password` in the object's `ACCEPT` annotation.
+`new-password` in the object's `ACCEPT_ANNOTATION` annotation.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from kubedrill.application import references
 from kubedrill.application.metadata import is_deleting, is_owned_by, named
 from kubedrill.application.objects import list_hooks
-from kubedrill.checkup.findings import ACCEPT, list_annotated_rules
+from kubedrill.checkup.findings import ACCEPT_ANNOTATION, list_annotated_rules
 from kubedrill.kube.objects import Object
 from kubedrill.scenario.lab import Lab
 
@@ -95,7 +95,7 @@ def _list_losses(
     for (kind, name), item in before.data_objects.items():
         # Helm hooks and the claims of ephemeral volumes are meant to be deleted.
         is_temporary = list_hooks(item) or is_owned_by("Pod", item)
-        is_accepted = "lost-data" in list_annotated_rules(item, ACCEPT)
+        is_accepted = "lost-data" in list_annotated_rules(item, ACCEPT_ANNOTATION)
         if is_temporary or is_accepted or (kind, name) not in original.data_objects:
             continue
         current = after.data_objects.get((kind, name))
@@ -114,7 +114,7 @@ def _list_changed_secrets(before: StoredState, after: StoredState) -> Iterator[R
         old = old_data.get(named(secret), {})
         new = secret.get("data") or {}
         changed = [key for key in old if new.get(key) != old[key]]
-        if not changed or "new-password" in list_annotated_rules(secret, ACCEPT):
+        if not changed or "new-password" in list_annotated_rules(secret, ACCEPT_ANNOTATION):
             continue
         for pod in surviving_pods:
             uses = references.list_uses(pod["spec"]).get(("Secret", secret["metadata"]["name"]), {})

@@ -27,7 +27,7 @@ from kubedrill.faults.errors import Unsupported
 from kubedrill.images.formats import archives
 from kubedrill.providers.base import File, Node
 from kubedrill.rehearsal.install import adjustments, admission_api, kube_proxy
-from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
+from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers import audit_log
 from kubedrill.scenario.pool import Pool
@@ -41,7 +41,7 @@ _PARALLEL_IMAGES = 4
 # Settings that shorten a rehearsal's waits. A dead node is NotReady after 7 s. The kubelet renews
 # its lease every second (a quarter of the duration), so it may still stall for 6 s without harm. By
 # default, an autoscaler would need 15 s to scale a new workload to its minimum.
-TUNED = {
+SHORT_TIMINGS = {
     "controllerManager": {
         "node-monitor-grace-period": "7s",
         "node-monitor-period": "500ms",
@@ -58,8 +58,8 @@ TUNED = {
 # For a cluster that never gets a second control plane node. Leader election is useless there, and
 # would write four leases a second.
 _TUNED_WITHOUT_ELECTIONS = {
-    **TUNED,
-    "controllerManager": {**TUNED["controllerManager"], "leader-elect": "false"},
+    **SHORT_TIMINGS,
+    "controllerManager": {**SHORT_TIMINGS["controllerManager"], "leader-elect": "false"},
     "scheduler": {"leader-elect": "false"},
 }
 
@@ -70,7 +70,8 @@ class Site:
 
     Args:
         images: the full names of the images that the nodes were given.
-        borrowed: whether this is an existing cluster of the user's, in which nothing may be lost.
+        is_borrowed: whether this is an existing cluster of the user's, in which nothing may be
+            lost.
         kept: whether the new cluster stays after the rehearsal.
         adaptations: the notes on how the manifests were changed for this cluster.
         is_audited: whether it was created with the audit log for drills of controllers.
@@ -79,7 +80,7 @@ class Site:
     cluster: Cluster
     console: Console
     images: frozenset[str]
-    borrowed: bool
+    is_borrowed: bool
     kept: bool
     adaptations: set[str] = field(default_factory=set)
     is_audited: bool = False
@@ -93,15 +94,15 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         Unsupported: the kernel cannot play an event that the user has asked for.
         KubedrillError: an image is missing, or there is no usable cluster.
     """
-    borrowed = bool(name)
-    needs = cluster_needs(plan, borrowed=borrowed, kept=keep)
+    is_borrowed = bool(name)
+    needs = merge_cluster_needs(plan, is_borrowed=is_borrowed, kept=keep)
     # Build the programs that the drills use, before the cluster is created.
     for drill in plan.drills:
         runner.build(drill, console)
     # Enable the audit log from the start only if all drills test controllers, and the cluster is
     # disposable. Other drills, or the user of a kept cluster, may want their own audit settings.
     all_drills_test_controllers = {drill.controllers for drill in plan.drills} == {True}
-    is_audited = all_drills_test_controllers and not (borrowed or keep)
+    is_audited = all_drills_test_controllers and not (is_borrowed or keep)
     pool = _create_pool(plan, name, keep=keep, is_audited=is_audited)
     with (
         dry_run.explained_by(lambda: runner.describe_builds(plan.drills)),
@@ -109,10 +110,10 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         contextlib.ExitStack() as connections,
     ):
         cluster, images = _get_cluster_with_images(
-            plan, pool, needs, console, connections, borrowed=borrowed
+            plan, pool, needs, console, connections, is_borrowed=is_borrowed
         )
         yield Site(
-            cluster, console, _collect_image_names(images), borrowed, keep, is_audited=is_audited
+            cluster, console, _collect_image_names(images), is_borrowed, keep, is_audited=is_audited
         )
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
@@ -121,11 +122,11 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
 
 def _create_pool(plan: RehearsalPlan, name: str, *, keep: bool, is_audited: bool) -> Pool:
     """Return the pool that finds or creates the cluster, and deletes a new one when closed."""
-    borrowed = bool(name)
+    is_borrowed = bool(name)
     instead = "to rehearse on a new cluster, leave out --name"
     return Pool(
         name=name,
-        fresh=not borrowed,
+        fresh=not is_borrowed,
         keep=keep,
         merge=False,
         instead=instead,
@@ -141,7 +142,7 @@ def _get_cluster_with_images(
     console: Console,
     connections: contextlib.ExitStack,
     *,
-    borrowed: bool,
+    is_borrowed: bool,
 ) -> tuple[Cluster, list[load.Archive]]:
     """Get the cluster from the pool, and load the images into it. Return both.
 
@@ -172,7 +173,7 @@ def _get_cluster_with_images(
             exported = filter(None, (future.result() for future in as_completed(exports)))
             load_image = partial(_load_into_nodes, cluster, console)
             images = list(background.map(load_image, chain(images, exported)))
-            if borrowed and images:
+            if is_borrowed and images:
                 provider = local_platform(console).provider
                 loaded_images.remove_replaced(provider, cluster, console)
     return cluster, images
@@ -190,7 +191,7 @@ def _list_audit_files(spec: ClusterSpec) -> list[File]:
 
 def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
     """Return a cluster from the pool. If a kernel feature is missing, say which events need it."""
-    needs_by_event = plan.kernel_needs()
+    needs_by_event = plan.list_kernel_needs()
     kernel = tuple(dict.fromkeys(chain.from_iterable(needs_by_event.values())))
     try:
         return pool.cluster(replace(needs, kernel=kernel))
@@ -227,7 +228,7 @@ def _adjust_early(control_plane: Node, *, moves_dns: bool) -> None:
         adjustments.let_nodes_read_volumes(control_plane)
 
 
-def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenario:
+def merge_cluster_needs(plan: RehearsalPlan, *, is_borrowed: bool, kept: bool) -> Scenario:
     """Return the cluster requirements of all events and drills.
 
     They are wrapped in a `Scenario` with an empty body, because the pool takes that type.
@@ -236,18 +237,20 @@ def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenari
         InvalidSpec: a drill needs another cluster than the other events.
     """
     workers = int(plan.settings.workers)
-    arguments = TUNED if kept or plan.drills else _TUNED_WITHOUT_ELECTIONS
+    arguments = SHORT_TIMINGS if kept or plan.drills else _TUNED_WITHOUT_ELECTIONS
     # Keep the default timings. With the short ones, a node would be NotReady before its kubelet has
     # reconnected to the API server.
     if plan.tests_controllers:
         arguments = {}
     settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": arguments}
-    needs = Scenario(NAME, "", "", lambda _: None, {"workers": 2} if borrowed else settings)
+    needs = Scenario(
+        EVENTS_RUN_NAME, "", "", lambda _: None, {"workers": 2} if is_borrowed else settings
+    )
     # Merge in each drill's requirements. `lenient` keeps only those that it cannot do without.
     for drill in plan.drills:
-        wanted = drill.lenient() if borrowed or drill.controllers else drill
+        wanted = drill.lenient() if is_borrowed or drill.controllers else drill
         needs = replace(needs, needs=wanted.within(needs.needs).needs)
-    if borrowed:
+    if is_borrowed:
         return needs
     for drill in plan.drills:
         misfits = drill.lenient().misfits(needs.spec("rehearsal"))

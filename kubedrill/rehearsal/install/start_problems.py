@@ -1,7 +1,7 @@
 """Diagnose why an application does not start, and whether that is its own fault.
 
 While the `rehearse` command installs the user's application in a test cluster, `startup.py` polls
-the application's objects and passes them to `find` and `find_crashes`. Each problem has a
+the application's objects and passes them to `find_problems` and `find_crashes`. Each problem has a
 "patience": the seconds for which it may last before the rehearsal gives up.
 
 "The files" are the user's manifests or chart, and a "hook" is a Helm hook. A `Reference` is the
@@ -30,7 +30,7 @@ _LONG_PATIENCE = 60
 # Kubernetes' default for a Job.
 _DEFAULT_BACKOFF_LIMIT = 6
 # The hint for a missing prerequisite.
-NEEDS = "to install it first: --needs PATH"
+NEEDS_HINT = "to install it first: --needs PATH"
 # The hint for each thing that a pod can lack.
 _HINTS_BY_LACK = {
     "image": "load an image of your own with --image NAME",
@@ -99,7 +99,7 @@ def list_references(pod: Object) -> list[Reference]:
     return references.list_required(pod["spec"], pod["metadata"]["namespace"])
 
 
-def find(
+def find_problems(
     items: Sequence[Object],
     events: Sequence[Object],
     missing: Collection[Reference],
@@ -183,7 +183,7 @@ def _find_missing_prerequisite(
             yield from _blame_install_order(dependent, reference, outlook)
             return
         if reference in missing:
-            text = f"{prefix}: your files have no {kind} {name}; {NEEDS}"
+            text = f"{prefix}: your files have no {kind} {name}; {NEEDS_HINT}"
             yield StartProblem(f"{kind} {name}", text, outlook.patience)
             return
     obstacle = objects.find_obstacle(pod)
@@ -221,7 +221,7 @@ def _find_rejected_pods(
         for problem in _blame_install_order(item, lacking_object, outlook):
             yield replace(problem, patience=_MEDIUM_PATIENCE)
     elif lacks_object:
-        yield StartProblem(named(item), f"{text}; {NEEDS}", outlook.patience)
+        yield StartProblem(named(item), f"{text}; {NEEDS_HINT}", outlook.patience)
     else:
         yield StartProblem(named(item), text, _SHORT_PATIENCE, is_own_fault=True)
 

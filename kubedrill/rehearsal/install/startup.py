@@ -31,7 +31,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import EventFailure
 from kubedrill.rehearsal.install import start_problems
 from kubedrill.rehearsal.install.start_problems import StartOutlook
-from kubedrill.rehearsal.plan.manifests import stub_of
+from kubedrill.rehearsal.plan.manifests import make_stub
 from kubedrill.rehearsal.play import quotes, readiness
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import NotRecovered
@@ -223,7 +223,7 @@ class Startup:
         missing = self._find_missing(items)
         now = self._lab.now()
         current_problems = {}
-        for problem in start_problems.find(items, refusals, missing, self._outlook):
+        for problem in start_problems.find_problems(items, refusals, missing, self._outlook):
             since = self._problem_since.get(problem.subject, now)
             current_problems[problem.subject] = since
             # `limit` scales the seconds for slow nodes.
@@ -297,7 +297,7 @@ class Startup:
         return not unready, "; ".join(unready) or why
 
     def _find_unready_custom_objects(self) -> list[str]:
-        stubs = [stub_of(item) for item in self._operator_objects]
+        stubs = [make_stub(item) for item in self._operator_objects]
         arguments = ("get", "--output=json", "--filename=-")
         response = json.loads(self._lab.kubectl(*arguments, stdin=to_yaml(stubs)).stdout)
         unready = []
@@ -333,7 +333,7 @@ class Startup:
         return "; ".join(parts)
 
     def _quote(self, lines: Sequence[str]) -> str:
-        return quotes.one_line(lines, self._application.secrets)
+        return quotes.shorten_to_one_line(lines, self._application.secrets)
 
 
 def _shows_broken_server(failure: str) -> bool:

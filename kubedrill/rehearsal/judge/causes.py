@@ -36,7 +36,7 @@ from kubedrill.rehearsal.judge import containers
 from kubedrill.rehearsal.judge.measured_row import WATCH_LAG_SECONDS, MeasuredRow
 from kubedrill.results.run import Sample
 
-UNKNOWN = "no cause is known; the timeline shows what happened at the first failed request"
+UNKNOWN_CAUSE = "no cause is known; the timeline shows what happened at the first failed request"
 # Failed requests that are at most this many seconds apart belong to one burst, with one cause.
 _BURST_GAP_SECONDS = 1.5
 # Seconds for which a pod that got ready in an event may still be starting.
@@ -164,7 +164,7 @@ class FailedRequests:
         self._report_delay = CLIENT_TIMEOUT_SECONDS if self._is_client else 0
         self._bursts = list(self._find_bursts(failed))
 
-    def match_advice(self, advice: Sequence[Advice]) -> list[Advice]:
+    def find_matching_advice(self, advice: Sequence[Advice]) -> list[Advice]:
         """Return the findings of the check-up that can have caused some of the failures."""
         names = {self._row.service, self._row.controller}
         disruption = self._event.kind.disruption
@@ -184,7 +184,7 @@ class FailedRequests:
         """Return the sentences that explain the failures.
 
         Args:
-            advice: the result of `match_advice`.
+            advice: the result of `find_matching_advice`.
             needed: the Services that this row depends on, and whose requests failed, too.
         """
         causes = [f"it needs {service}, whose requests failed, too" for service in needed]
@@ -203,7 +203,7 @@ class FailedRequests:
             # The finding already names one of the two possible causes. Keep only the other.
             position = causes.index(_UNFINISHED_OR_TOO_EARLY)
             causes[position] = _OR_UNFINISHED.format(program="program")
-        return causes or [UNKNOWN]
+        return causes or [UNKNOWN_CAUSE]
 
     def _can_cause(self, advice: Advice) -> bool:
         if advice.rule == "no-readiness":

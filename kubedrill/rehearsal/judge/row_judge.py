@@ -40,7 +40,7 @@ from kubedrill.rehearsal.judge.measured_row import MeasuredRow, RequestSeries, c
 from kubedrill.results.run import Gap, Recovery, Requirement, Sample, Window
 
 # The key in `Requirement.rule` that ties a requirement to an event.
-EVENT = "event"
+EVENT_KEY = "event"
 
 
 class Claim(NamedTuple):
@@ -210,7 +210,7 @@ class RowJudge:
         """Put a result into words. If requests were sent late, record the reason."""
         event = self._event.kind.name
         when = f"while {span.part.situation}" if span.part else event
-        requirement = limit_words.as_requirement(result, series.probe, when, {EVENT: event})
+        requirement = limit_words.as_requirement(result, series.probe, when, {EVENT_KEY: event})
         if result.doubt is not Doubt.LATE:
             return requirement
         reason = self._conditions.unsampled.get(self.row.name)

@@ -37,11 +37,11 @@ from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
-from kubedrill.rehearsal.judge.row_judge import EVENT, Claim, RowJudge
+from kubedrill.rehearsal.judge.row_judge import EVENT_KEY, Claim, RowJudge
 from kubedrill.results.run import Cell, CellState, Requirement, Sample
 
 # The note for a row that cannot be measured in the `dependency` event.
-SHALLOW = (
+SHALLOW_REQUEST_NOTE = (
     "a connection or a health check shows no dependency; name a real request with "
     "--service NAMESPACE/NAME:PORT/PATH, or your own client in rehearse.yaml"
 )
@@ -69,7 +69,7 @@ def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[Jud
 
 def belongs_to_cell(requirement: Requirement) -> bool:
     """Return whether a requirement comes from a cell, and not from a drill's own checks."""
-    return EVENT in requirement.rule
+    return EVENT_KEY in requirement.rule
 
 
 def _decide_state(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
@@ -103,8 +103,7 @@ class _EventJudge:
         measured = judge.measured
         cell = Cell(row.name, self._kind.name, "ok", request=row.request, kind=row.kind.value)
         if self._event.parts is None:
-            reasons = (self._event.problem,) if self._event.problem else ()
-            return JudgedCell(replace(cell, state="not played", notes=reasons, causes=reasons))
+            return self._mark_not_played(cell)
         if row.kind is RowKind.SLOW and self._kind.nature is not EventCategory.PLANNED:
             return self._leave_unmeasured(cell, _ONLY_PLANNED_NOTE)
 
@@ -120,13 +119,13 @@ class _EventJudge:
             and not (failed or impacts)
             and (is_hit or self._has_several_services())
         ):
-            return self._leave_unmeasured(_add_warnings(cell, failed_containers), SHALLOW)
+            return self._leave_unmeasured(
+                _add_warnings(cell, failed_containers), SHALLOW_REQUEST_NOTE
+            )
 
         cell_limits = limits.list_effective_limits(self._limits, row, self._kind)
         claims = list(judge.check_limits(cell_limits))
-        kills_containers = self._kind.nature in (EventCategory.DRILL, EventCategory.OUTAGE)
-        # A PODS row is a workload without a Service. It is judged by how its containers end.
-        if row.kind is RowKind.PODS and not kills_containers:
+        if self._is_judged_by_containers(judge):
             cell_limits[CONTAINERS] = 0
             claims += self._check_containers(measured, failed_containers)
         if not (is_hit or failed or failed_containers):
@@ -142,11 +141,17 @@ class _EventJudge:
         )
         cell = self._add_causes(cell, measured, failed, impacts)
         cell = _add_notes(cell, judge, impacts, failed_containers)
-        return JudgedCell(
-            _add_warnings(cell, failed_containers),
-            claims,
-            is_tested=is_hit and not cannot_show_dependency,
-        )
+        cell = _add_warnings(cell, failed_containers)
+        return JudgedCell(cell, claims, is_tested=is_hit and not cannot_show_dependency)
+
+    def _is_judged_by_containers(self, judge: RowJudge) -> bool:
+        """Return whether a row has no Service, and so is judged by how its containers end."""
+        kills_containers = self._kind.nature in (EventCategory.DRILL, EventCategory.OUTAGE)
+        return judge.row.kind is RowKind.PODS and not kills_containers
+
+    def _mark_not_played(self, cell: Cell) -> JudgedCell:
+        reasons = (self._event.problem,) if self._event.problem else ()
+        return JudgedCell(replace(cell, state="not played", notes=reasons, causes=reasons))
 
     def _apply_limits(
         self,
@@ -225,7 +230,7 @@ class _EventJudge:
             problem: what was found instead; '' if nothing is wrong.
         """
         text = f"{row}: {wanted} ({self._kind.name})"
-        rule = {EVENT: self._kind.name}
+        rule = {EVENT_KEY: self._kind.name}
         requirement = Requirement(text, problem or "yes", not (problem or doubt), rule)
         if doubt is Doubt.BUSY:
             excuse = self._conditions.load.blame([self._event.window])
@@ -248,7 +253,7 @@ class _EventJudge:
         failing_services = [judge.row.service for judge in self.rows if self._list_failed(judge)]
         needed = dependencies.list_needed(measured, self._evidence.played.events)
         requests = causes.FailedRequests(measured, self._event, failed)
-        advice = requests.match_advice(self._evidence.advice)
+        advice = requests.find_matching_advice(self._evidence.advice)
         failing_dependencies = [service for service in needed if service in failing_services]
         sentences = requests.explain(advice, failing_dependencies)
         rules = dict.fromkeys(item.rule for item in advice)

@@ -63,6 +63,19 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     cells = tuple(
         _apply_controller_findings(cell, drill_requirements, evidence) for cell in this_run.cells
     )
+    run = _merge_with_later_runs(run, this_run, cells, requirements, evidence)
+    remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
+    return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
+
+
+def _merge_with_later_runs(
+    run: Run,
+    this_run: RunOutcome,
+    cells: tuple[Cell, ...],
+    requirements: tuple[Requirement, ...],
+    evidence: Evidence,
+) -> Run:
+    """Return the run with the cells of all runs, and with the worst of their verdicts."""
     left_out = dict(evidence.played.left_out)
     later_controllers: dict[str, tuple[Requirement, ...]] = {}
     for outcome in evidence.later_runs:
@@ -72,7 +85,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     worst = min([this_run, *evidence.later_runs], key=_rank_worst_first)
     # `by_cells` says that the cells decided the verdict, so the reason is a count of their states.
     reason = _count_states(cells) if worst.by_cells else worst.reason
-    run = replace(
+    return replace(
         notes.drop_failed_requests(run),
         verdict=worst.verdict,
         cause=worst.cause,
@@ -87,8 +100,6 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         left_out=left_out,
         later_controllers=later_controllers,
     )
-    remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
-    return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
 
 
 def summarize_run(run: Run) -> RunOutcome:

@@ -4,7 +4,7 @@ The `rehearse` command installs the user's application in a test cluster and dis
 creates no cluster, but lists what would fail: rejected objects, missing Secrets, or needs that the
 test cluster cannot meet.
 
-`plan.manifests` is the application, and `plan.needs` its prerequisites (`--needs`). A `Reference`
+`plan.manifests` is the application, and `plan.prerequisites` come from `--needs`. A `Reference`
 is the kind, namespace and name of an object that a pod needs. This module does no I/O.
 """
 
@@ -80,7 +80,7 @@ def list_expected(plan: RehearsalPlan) -> Iterator[str]:
 
 def _list_missing(plan: RehearsalPlan) -> Iterator[_MissingObject]:
     """Yield each object that the files lack, who needs it, and whether it may appear."""
-    everything = [*plan.needs.placed, *plan.manifests.placed]
+    everything = [*plan.prerequisites.namespaced_objects, *plan.manifests.namespaced_objects]
     known_keys = set(map(key_of, everything))
     for reference, needed_by in _list_needed(plan):
         kind, _, name = reference
@@ -92,7 +92,7 @@ def _list_missing(plan: RehearsalPlan) -> Iterator[_MissingObject]:
 
 def _list_needed(plan: RehearsalPlan) -> Iterator[tuple[Reference, str]]:
     """Yield each object that a pod or a client program needs, and who needs it."""
-    for item in (*plan.needs.placed, *plan.manifests.placed):
+    for item in (*plan.prerequisites.namespaced_objects, *plan.manifests.namespaced_objects):
         spec = references.find_pod_spec(item)
         for reference in references.list_required(spec, item["metadata"]["namespace"]):
             yield reference, f"the {item['kind']} {named(item)}"

@@ -32,7 +32,7 @@ from kubedrill.results.run import Cell, Requirement
 from kubedrill.scenario.safeguards.stop_when import Limit
 
 # The name in `--within` that stands for every row with ordinary requests.
-ALL = "all"
+ALL_ROWS = "all"
 _ACCEPTABLE_FAILURES = (failures.KILLED, failures.CRASHED)
 
 

@@ -59,23 +59,25 @@ class Manifests:
         return bool(self.chart or self.later_hooks) or any(map(list_hooks, self.objects))
 
     @cached_property
-    def placed(self) -> list[Located]:
+    def namespaced_objects(self) -> list[Located]:
         """Copies of the objects, each with a name and a namespace, even if it is cluster-wide."""
-        placed = copy_objects(self.objects)
-        for item in placed:
+        copies = copy_objects(self.objects)
+        for item in copies:
             # Copy the metadata, because a YAML anchor may share it with a pod template.
             metadata = dict(item["metadata"])
             item["metadata"] = metadata
             metadata["namespace"] = metadata.get("namespace") or self.namespace or "default"
             if not metadata.get("name"):
                 metadata["name"] = f"{metadata.pop('generateName')}rehearsal"
-        return placed
+        return copies
 
     @cached_property
     def inventory(self) -> Inventory:
         """The objects with the API's defaults filled in, as the `checkup` rules read them."""
-        hooks = replace(self, objects=self.later_hooks).placed
-        inventory = replace(defaults.inventory(self.placed, "", (), hooks), previous=self.previous)
+        hooks = replace(self, objects=self.later_hooks).namespaced_objects
+        inventory = replace(
+            defaults.inventory(self.namespaced_objects, "", (), hooks), previous=self.previous
+        )
         # Mark the findings of `--allow` as accepted.
         CheckupGate(allowed=self.allowed).annotate(inventory)
         return inventory
@@ -114,7 +116,7 @@ class Manifests:
         return any(finding.patch for finding in self.findings)
 
     @property
-    def defines_kinds(self) -> bool:
+    def has_crds(self) -> bool:
         """Whether the files have CRDs, and so perhaps an operator."""
         return any(item["kind"] == "CustomResourceDefinition" for item in self.objects)
 
@@ -129,19 +131,19 @@ class Manifests:
 
     def images(self) -> list[str]:
         """Return the images of all containers, each once."""
-        images = [container["image"] for container in find_containers(self.placed)]
+        images = [container["image"] for container in find_containers(self.namespaced_objects)]
         return list(dict.fromkeys(images))
 
-    def fixed(self) -> Manifests:
+    def with_fixes_applied(self) -> Manifests:
         """Return the manifests with the patches of all findings applied."""
         objects = component.apply(self.objects, self.findings, self.inventory)
         return replace(
             self, objects=objects, fixes=component.render_files(self.findings, self.inventory)
         )
 
-    def to_apply(self, loaded: Collection[str]) -> list[Located]:
+    def copy_for_install(self, loaded: Collection[str]) -> list[Located]:
         """Return copies to install. `loaded` has the full names of the images on the nodes."""
-        objects = copy_objects(self.placed)
+        objects = copy_objects(self.namespaced_objects)
         for container in find_containers(objects):
             # Kubernetes would pull the tag `latest` even if the node has it.
             if archives.full_name(container["image"]) in loaded:
@@ -152,7 +154,7 @@ class Manifests:
                 item["spec"].pop("ttlSecondsAfterFinished", None)
         return objects
 
-    def claims(self) -> list[Object]:
+    def list_claim_stubs(self) -> list[Object]:
         """Return the PersistentVolumeClaims that StatefulSets will create, as stubs."""
         claims = []
         for workload in self.inventory.workloads:
@@ -167,7 +169,7 @@ def stub(api_version: str, kind: str, name: str, namespace: str = "") -> Object:
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
 
 
-def stub_of(item: Object) -> Object:
+def make_stub(item: Object) -> Object:
     """Return the `stub` of a whole object."""
     metadata = item["metadata"]
     return stub(item["apiVersion"], item["kind"], metadata["name"], metadata.get("namespace", ""))

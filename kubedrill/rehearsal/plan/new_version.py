@@ -26,12 +26,12 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
 
 # Notes for the report.
-OLD_FAILED = "the old version does not run here, so the release was not measured"
-UNCHANGED = (
+OLD_VERSION_FAILED_NOTE = "the old version does not run here, so the release was not measured"
+UNCHANGED_NOTE = (
     "the release is not measured: both versions have the same manifests and image tags; "
     "if you build the images, give each version a tag of its own"
 )
-SAME_IMAGES = (
+SAME_IMAGES_NOTE = (
     "one image tag stands for both versions, so only the change of the manifests is measured; "
     "if you build the images, give each version a tag of its own"
 )
@@ -105,7 +105,10 @@ class Upgrade:
         for name, probe in rows.probes.items():
             # `place` is the namespace and the name of the Service that the probe calls.
             service = old.by_key.get(("Service", *own_service.place(probe)))
-            if (service_probes.service_of(probe), own_service.port(probe, service)) in lacking:
+            if (
+                service_probes.get_service_name(probe),
+                own_service.port(probe, service),
+            ) in lacking:
                 retired.append(name)
         return retired
 
@@ -128,7 +131,7 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
             probe = service_probes.parse_request(text, settings)
             key = ("Service", *own_service.place(probe))
             port = own_service.port(probe, old.by_key.get(key) or new.by_key.get(key))
-            if (service_probes.service_of(probe), port) not in added:
+            if (service_probes.get_service_name(probe), port) not in added:
                 staying.append(text)
         return tuple(staying)
 
@@ -158,6 +161,6 @@ def are_alike(old: Manifests, new: Manifests) -> bool:
     # have been given the old values.
     if any(item.random_keys for item in new.objects):
         return False
-    before = sorted(old.with_later_hooks().placed, key=key_of)
-    after = sorted(new.with_later_hooks().placed, key=key_of)
+    before = sorted(old.with_later_hooks().namespaced_objects, key=key_of)
+    after = sorted(new.with_later_hooks().namespaced_objects, key=key_of)
     return before == after

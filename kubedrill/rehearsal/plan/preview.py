@@ -5,8 +5,8 @@ with events such as a rollout, a drain or a node failure, and measures the downt
 prints the plan: the images, the installation, how the manifests would be adapted to the test
 cluster, what would be measured, and what would go wrong.
 
-A row is one line of the result table: a Service, route or workload that is measured. `plan.needs`
-are the prerequisites of `--needs`. A drill is a
+A row is one line of the result table: a Service, route or workload that is measured.
+`plan.prerequisites` come from `--needs`. A drill is a
 standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
 """
 
@@ -36,11 +36,11 @@ _BYTES_PER_MIB = 2.0**20
 
 def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     """Return the lines to print, by heading. The description assumes a newly created cluster."""
-    everything = [*plan.needs.placed, *plan.manifests.placed]
+    everything = [*plan.prerequisites.namespaced_objects, *plan.manifests.namespaced_objects]
     # A new cluster serves only the built-in API groups.
     built_in = {api_group(item) for item in everything if schemas.is_built_in(item)}
     left_out = guards.list_objects_without_crd(everything, built_in)
-    objects = [item for item in plan.manifests.placed if item not in left_out]
+    objects = [item for item in plan.manifests.namespaced_objects if item not in left_out]
     fitted = fitting.fit(objects, plan.manifests.inventory, _predict_cluster_resources(plan))
     omissions = [*plan.omissions, *plan.routes.notes, *plan.rows.notes]
     if left_out:
@@ -73,7 +73,7 @@ def _describe_rows(plan: RehearsalPlan) -> list[str]:
 
 def _describe_installation_steps(plan: RehearsalPlan, objects: Sequence[Located]) -> list[str]:
     """Return the lines on installing the prerequisites, and then the application's `objects`."""
-    needs = plan.needs.placed
+    needs = plan.prerequisites.namespaced_objects
     place = "on the control plane"
     if plan.tests_controllers:
         place = "on workers in drills of controllers"
@@ -97,7 +97,7 @@ def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
     if plan and plan.upgrade:
         uses_helm = plan.manifests.uses_helm or plan.upgrade.manifests.uses_helm
         tool = "helm upgrade" if uses_helm else "kubectl apply --prune"
-        yield f"from {_count_kinds(plan.manifests.placed)}, by {tool}"
+        yield f"from {_count_kinds(plan.manifests.namespaced_objects)}, by {tool}"
         yield from (item.text for item in causes.select_advice(plan.advice, Disruption.RELEASE))
         yield from plan.omissions
 

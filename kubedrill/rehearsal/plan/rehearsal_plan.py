@@ -36,14 +36,14 @@ from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.new_version import Upgrade
 from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.rows import Rows
-from kubedrill.rehearsal.plan.service_probes import service_of
+from kubedrill.rehearsal.plan.service_probes import get_service_name
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS, Event
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
 
 # The name of the run that plays the events.
-NAME = "rehearse"
+EVENTS_RUN_NAME = "rehearse"
 _NO_CONTROLLER_DRILL = (
     "`reactions` and `controllers` are not used: they are for drills of controllers, such as "
     "--event api-outage"
@@ -55,7 +55,7 @@ class RehearsalPlan:
     """The valid input of a rehearsal.
 
     Args:
-        needs: the prerequisites of `--needs`. They are installed first, and are not judged.
+        prerequisites: the objects of `--needs`. They are installed first, and are not judged.
         omissions: notes for the user on input that is skipped.
         drills: the drills that `--event` names.
         rows: the rows of the table. `with_routes` adds the rows of the routes later.
@@ -70,7 +70,7 @@ class RehearsalPlan:
 
     settings: Settings
     manifests: Manifests
-    needs: Manifests
+    prerequisites: Manifests
     omissions: Sequence[str]
     events: Sequence[Event]
     drills: Sequence[Scenario]
@@ -97,40 +97,40 @@ class RehearsalPlan:
     @property
     def operator_may_add_services(self) -> bool:
         """Whether an operator may create Services that the files lack."""
-        has_operator = bool(self.needs.objects) or self.manifests.defines_kinds
+        has_operator = bool(self.prerequisites.objects) or self.manifests.has_crds
         return has_operator and self.manifests.has_custom_kinds
 
-    def is_asked_for(self, event: Event) -> bool:
+    def is_requested(self, event: Event) -> bool:
         """Return whether the user has named an event, in `--event` or in a limit."""
         limited = {limit.event for limit in self.limits.given}
         return event.kind.name in (*self.settings.event, *limited)
 
     def is_optional(self, event: Event) -> bool:
         """Return whether an event is played only if the application turns out to need it."""
-        return event.needs_webhook and not self.is_asked_for(event)
+        return event.needs_webhook and not self.is_requested(event)
 
-    def kernel_needs(self) -> dict[str, tuple[str, ...]]:
+    def list_kernel_needs(self) -> dict[str, tuple[str, ...]]:
         """Return the kernel features needed by each drill, and by each event the user asked for."""
         needs_by_event = {}
         for plan, drill in self.runs:
             if drill:
                 needs_by_event[drill.name] = drill.kernel
                 continue
-            for event in filter(plan.is_asked_for, plan.events):
+            for event in filter(plan.is_requested, plan.events):
                 needs_by_event[event.kind.name] = event.kernel
         return needs_by_event
 
     def images(self) -> list[str]:
         """Return the images of all containers and clients, each once."""
         client_images = [client.image for client in self.settings.clients]
-        images = [*self.needs.images(), *self.manifests.images(), *client_images]
+        images = [*self.prerequisites.images(), *self.manifests.images(), *client_images]
         if self.release:
             assert self.release.upgrade, "this is the plan of a release"
             for version in (self.release.upgrade.manifests, self.release.manifests):
                 images += version.with_later_hooks().images()
         return list(dict.fromkeys(images))
 
-    def called_ports(self) -> set[tuple[str, int | None]]:
+    def list_called_ports(self) -> set[tuple[str, int | None]]:
         """Return the Services and ports that the measurements call. None stands for any port."""
         called: set[tuple[str, int | None]] = set()
         for probe in self.rows.probe_pod_requests.values():
@@ -138,15 +138,15 @@ class RehearsalPlan:
             after_namespace = probe.text.partition("/")[2]
             name_and_port = after_namespace.partition("/")[0]
             port = own_service.port(probe, None) if ":" in name_and_port else None
-            called.add((service_of(probe), port))
+            called.add((get_service_name(probe), port))
         for route in self.routes.all:
             called |= {(route.backend, route.backend_port), (route.controller, route.port)}
         services = [client.service for client in self.settings.clients]
         # A client may also call a prerequisite, such as a message broker.
         if services:
-            services += map(named, self.needs.inventory.services)
+            services += map(named, self.prerequisites.inventory.services)
         # A client that names a workload may reach it through any Service.
-        if self.rows.clients:
+        if self.rows.workloads_by_client:
             services += map(named, self.manifests.inventory.services)
         return called | {(service, None) for service in services}
 
@@ -161,10 +161,10 @@ class RehearsalPlan:
     def with_fixes(self) -> RehearsalPlan:
         """Return the same plan for the patched manifests."""
         if self.upgrade:
-            fixed = replace(self.upgrade, manifests=self.upgrade.manifests.fixed())
+            fixed = replace(self.upgrade, manifests=self.upgrade.manifests.with_fixes_applied())
             return replace(self, upgrade=fixed)
         release = self.release.with_fixes() if self.release else None
-        return replace(self, manifests=self.manifests.fixed(), release=release)
+        return replace(self, manifests=self.manifests.with_fixes_applied(), release=release)
 
     def with_rows_for(self, inventory: Inventory, *, allow_unknown: bool) -> RehearsalPlan:
         """Return the plan with the rows, routes and limits for the objects in `inventory`.
@@ -173,14 +173,17 @@ class RehearsalPlan:
             allow_unknown: whether an operator may still create Services, so that unknown names in
                 the settings are allowed.
         """
-        needed_services = list(map(named, self.needs.inventory.services))
+        needed_services = list(map(named, self.prerequisites.inventory.services))
         own_rows = rows.plan_rows(
-            inventory, self.settings, allow_unknown=allow_unknown, needed=needed_services
+            inventory,
+            self.settings,
+            allow_unknown=allow_unknown,
+            prerequisite_services=needed_services,
         )
         all_drills_test_controllers = {drill.controllers for drill in self.drills} == {True}
         if not self.events and all_drills_test_controllers:
             own_rows = rows.reword_for_controller_drill(own_rows)
-        with_ingress_controllers = [self.manifests.inventory, self.needs.inventory]
+        with_ingress_controllers = [self.manifests.inventory, self.prerequisites.inventory]
         routes = routing.plan_routes(
             self.manifests.inventory, inventory.services, with_ingress_controllers
         )
@@ -188,7 +191,9 @@ class RehearsalPlan:
             own_rows = self.upgrade.narrow_rows(own_rows, self.manifests.inventory)
             routes = self.upgrade.narrow_routes(routes)
             allow_unknown = True  # a limit may be for a row that only the new version has
-        rows_by_name = routing.build_rows(routes.all, self.settings).followed_by(own_rows).by_name()
+        rows_by_name = (
+            routing.build_rows(routes.all, self.settings).followed_by(own_rows).map_limit_names()
+        )
         limits = self._resolve_limits(
             inventory, own_rows, rows_by_name, allow_unknown=allow_unknown
         )
@@ -211,7 +216,7 @@ class RehearsalPlan:
         _require_suitable_limits(given_row_limits, own_rows)
         # Only a workload without a Service has a row of its own.
         rows_by_workload = dict.fromkeys(map(str, inventory.workloads), "")
-        rows_by_workload |= {row.service: row.name for row in own_rows.of_kind(RowKind.PODS)}
+        rows_by_workload |= {row.service: row.name for row in own_rows.filter_by_kind(RowKind.PODS)}
         accepted = given_limits.parse_accept(
             self.settings.accept, rows_by_workload, allow_unknown=allow_unknown
         )
@@ -233,7 +238,7 @@ class RehearsalPlan:
                     todo=["remove the limit, or name a request with --service"],
                 )
 
-    def as_installed(self, inventory: Inventory) -> RehearsalPlan:
+    def with_operator_services(self, inventory: Inventory) -> RehearsalPlan:
         """Return the plan with the Services that operators have created in the cluster."""
         if not self.operator_may_add_services:
             return self
@@ -249,8 +254,8 @@ class RehearsalPlan:
 
 def _require_suitable_limits(given_row_limits: Sequence[GivenLimit], own_rows: Rows) -> None:
     """Raise InvalidSpec if a limit of `--within` is of a kind that its row cannot show."""
-    slow_rows = [row.name for row in own_rows.of_kind(RowKind.SLOW)]
-    pod_rows = [row.name for row in own_rows.of_kind(RowKind.PODS)]
+    slow_rows = [row.name for row in own_rows.filter_by_kind(RowKind.SLOW)]
+    pod_rows = [row.name for row in own_rows.filter_by_kind(RowKind.PODS)]
     for limit in given_row_limits:
         if limit.row in pod_rows and limit.kind == LATENCY:
             raise InvalidSpec(f"--within: {limit.row} gets no requests, so it has no latency")
@@ -262,7 +267,8 @@ def _require_suitable_limits(given_row_limits: Sequence[GivenLimit], own_rows: R
 def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
     """Return the plan of a rehearsal."""
     plan = _build_plan(settings, drills)
-    # If operators may create Services, `as_installed` makes this check after the installation.
+    # If operators may create Services, `with_operator_services` makes this check after the
+    # installation.
     if not plan.operator_may_add_services:
         plan.require_rows_for_limits()
     return plan
@@ -273,6 +279,33 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     needed = _read_needs(settings)
     app_versions = _read_versions(settings, needed)
     settings = replace(settings, namespace=app_versions.namespace)
+    manifests, needs = _build_manifests(settings, app_versions, needed)
+    baseline = _read_baseline_cells(settings)
+    # Without `--event`, all events are chosen. The names in it that are no events are drills.
+    chosen_names = dict.fromkeys(settings.event or EVENTS)
+    chosen_events = [EVENTS[name] for name in chosen_names if name in EVENTS]
+    events = [event for event in chosen_events if not event.needs_old_version]
+    left_out = omissions.describe([*needed.omissions, *app_versions.new.omissions])
+    is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
+    if is_for_controllers and not any(drill.controllers for drill in drills):
+        left_out = [*left_out, _NO_CONTROLLER_DRILL]
+    limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
+    plan = RehearsalPlan(settings, manifests, needs, left_out, events, drills, limits)
+    if settings.baseline and plan.tests_controllers:
+        times = given_limits.read_controller_times(Path(settings.baseline).expanduser())
+        plan = replace(plan, controller_times=times)
+    if app_versions.old:
+        services = [item for item in app_versions.old.objects if item["kind"] == "Service"]
+        placed = Manifests(services, settings.namespace).namespaced_objects
+        plan = replace(plan, old_services=list(map(named, placed)))
+    plan = plan.with_rows_for(manifests.inventory, allow_unknown=plan.operator_may_add_services)
+    return _plan_release_events(plan, chosen_events, app_versions)
+
+
+def _build_manifests(
+    settings: Settings, app_versions: versions.Versions, needed: Installation
+) -> tuple[Manifests, Manifests]:
+    """Return the application and its prerequisites, after checking that both can be installed."""
     installation = app_versions.new
     manifests = Manifests(
         installation.objects,
@@ -285,26 +318,7 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     _require_no_reserved_namespace(manifests)
     _require_no_reserved_namespace(needs)
     _require_no_overlap(manifests, needs)
-    baseline = _read_baseline_cells(settings)
-    # Without `--event`, all events are chosen. The names in it that are no events are drills.
-    chosen_names = dict.fromkeys(settings.event or EVENTS)
-    chosen_events = [EVENTS[name] for name in chosen_names if name in EVENTS]
-    events = [event for event in chosen_events if not event.needs_old_version]
-    left_out = omissions.describe([*needed.omissions, *installation.omissions])
-    is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
-    if is_for_controllers and not any(drill.controllers for drill in drills):
-        left_out = [*left_out, _NO_CONTROLLER_DRILL]
-    limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
-    plan = RehearsalPlan(settings, manifests, needs, left_out, events, drills, limits)
-    if settings.baseline and plan.tests_controllers:
-        times = given_limits.read_controller_times(Path(settings.baseline).expanduser())
-        plan = replace(plan, controller_times=times)
-    if app_versions.old:
-        services = [item for item in app_versions.old.objects if item["kind"] == "Service"]
-        placed = Manifests(services, settings.namespace).placed
-        plan = replace(plan, old_services=list(map(named, placed)))
-    plan = plan.with_rows_for(manifests.inventory, allow_unknown=plan.operator_may_add_services)
-    return _plan_release_events(plan, chosen_events, app_versions)
+    return manifests, needs
 
 
 def _read_versions(settings: Settings, needed: Installation) -> versions.Versions:
@@ -342,6 +356,39 @@ def _with_release(
     plan: RehearsalPlan, app_versions: versions.Versions, *, rolls_back: bool
 ) -> RehearsalPlan:
     """Return the plan with a nested plan for the release, or with a note on why it has none."""
+    settings = plan.settings
+    old, new = _build_both_versions(plan, app_versions)
+    release_notes = _list_release_notes(app_versions, old, new)
+    events = [EVENTS["release"]]
+    if rolls_back:
+        events.append(EVENTS["rollback"])
+    release = replace(
+        plan,
+        settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
+        manifests=old,
+        omissions=release_notes,
+        events=events,
+        drills=(),
+        upgrade=Upgrade(new, plan.rows, plan.routes),
+    )
+    # The release cannot be measured if the versions are identical, or if the old one is invalid.
+    if new_version.are_alike(old, new):
+        return _without_release(plan, new_version.UNCHANGED_NOTE)
+    try:
+        release = release.with_rows_for(
+            old.inventory, allow_unknown=release.operator_may_add_services
+        )
+        other_omissions = [line for line in plan.omissions if objects.NEVER_INSTALLED not in line]
+        return replace(plan, release=release, omissions=other_omissions)
+    except InvalidSpec as error:
+        problem = f"the release was not measured: in the old version, {error.what}"
+    return _without_release(plan, problem)
+
+
+def _build_both_versions(
+    plan: RehearsalPlan, app_versions: versions.Versions
+) -> tuple[Manifests, Manifests]:
+    """Return the old version as it is installed, and the new one as an upgrade renders it."""
     assert app_versions.old, "--from names the old version"
     assert app_versions.upgraded, "each old version has its upgrade"
     settings = plan.settings
@@ -359,31 +406,7 @@ def _with_release(
         later_hooks=app_versions.upgraded.later_hooks,
         previous=old.inventory,
     )
-    release_notes = _list_release_notes(app_versions, old, new)
-    events = [EVENTS["release"]]
-    if rolls_back:
-        events.append(EVENTS["rollback"])
-    release = replace(
-        plan,
-        settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
-        manifests=old,
-        omissions=release_notes,
-        events=events,
-        drills=(),
-        upgrade=Upgrade(new, plan.rows, plan.routes),
-    )
-    # The release cannot be measured if the versions are identical, or if the old one is invalid.
-    if new_version.are_alike(old, new):
-        return _without_release(plan, new_version.UNCHANGED)
-    try:
-        release = release.with_rows_for(
-            old.inventory, allow_unknown=release.operator_may_add_services
-        )
-        other_omissions = [line for line in plan.omissions if objects.NEVER_INSTALLED not in line]
-        return replace(plan, release=release, omissions=other_omissions)
-    except InvalidSpec as error:
-        problem = f"the release was not measured: in the old version, {error.what}"
-    return _without_release(plan, problem)
+    return old, new
 
 
 def _list_release_notes(
@@ -395,7 +418,7 @@ def _list_release_notes(
     omitted = [*app_versions.new.omissions, *app_versions.old.omissions]
     lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
     if set(old.images()) == set(new.images()):
-        lines.append(new_version.SAME_IMAGES)
+        lines.append(new_version.SAME_IMAGES_NOTE)
     return [*app_versions.notes, *lines]
 
 
@@ -420,7 +443,7 @@ def _read_needs(settings: Settings) -> Installation:
 
 def _require_no_reserved_namespace(manifests: Manifests) -> None:
     """Raise InvalidSpec if an object uses a namespace that is reserved for kubedrill."""
-    for item in manifests.placed:
+    for item in manifests.namespaced_objects:
         key = "name" if item["kind"] == "Namespace" else "namespace"
         namespace = item["metadata"][key]
         if namespace in (namespaces.DRILLS, namespaces.PROBES):
@@ -428,7 +451,7 @@ def _require_no_reserved_namespace(manifests: Manifests) -> None:
 
 
 def _require_no_overlap(manifests: Manifests, needs: Manifests) -> None:
-    needed = {key_of(item) for item in needs.placed}
-    for item in manifests.placed:
+    needed = {key_of(item) for item in needs.namespaced_objects}
+    for item in manifests.namespaced_objects:
         if key_of(item) in needed and item["kind"] != "Namespace":
             raise item.invalid(f"the {item['kind']} {item.name} is in --needs, too")

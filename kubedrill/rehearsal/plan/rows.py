@@ -26,7 +26,7 @@ from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.plan import service_probes
-from kubedrill.rehearsal.plan.given_limits import ALL
+from kubedrill.rehearsal.plan.given_limits import ALL_ROWS
 from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.system import redaction
 
@@ -39,17 +39,17 @@ class Rows:
         all: the rows, in the order of the table.
         probes: by row name. The probe of a client's row only names its Service, and sends nothing.
             A row of ready pods has no probe.
-        clients: by row name, the workloads that a client measures. A client that names one of the
-            application's Services has no entry.
-        unprobed: the Services without a row.
+        workloads_by_client: by row name, the workloads that a client measures. A client that names
+            one of the application's Services has no entry.
+        unprobed_services: the Services without a row.
         notes: a message for each Service or route that is not measured.
     """
 
     all: tuple[TableRow, ...] = ()
     probes: Mapping[str, OwnService] = field(default_factory=dict)
-    unprobed: tuple[str, ...] = ()
+    unprobed_services: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
-    clients: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    workloads_by_client: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
     def probe_pod_requests(self) -> dict[str, OwnService]:
@@ -57,22 +57,25 @@ class Rows:
         sent = [row for row in self.all if row.kind not in (RowKind.CLIENT, RowKind.PODS)]
         return {row.name: self.probes[row.name] for row in sent}
 
-    def of_kind(self, kind: RowKind) -> list[TableRow]:
+    def filter_by_kind(self, kind: RowKind) -> list[TableRow]:
         """Return the rows of one kind."""
         return [row for row in self.all if row.kind is kind]
 
-    def list_kept_probes(self) -> dict[str, OwnService]:
+    def build_keep_alive_probes(self) -> dict[str, OwnService]:
         """Return by row the probes that send its request over keep-alive connections."""
-        kept = {}
+        keep_alive_probes = {}
         for row in self.all:
             if row.may_keep_connections:
                 probe = self.probes[row.name]
                 label = f"{probe.name} on kept connections"
-                kept[row.name] = replace(probe, mode=own_service.KEPT, label=label, number=1)
-        return kept
+                keep_alive_probes[row.name] = replace(
+                    probe, mode=own_service.KEPT, label=label, number=1
+                )
+        return keep_alive_probes
 
-    def with_kept_probes(self, probes: Mapping[str, str]) -> Rows:
+    def with_keep_alive_probes(self, probes: Mapping[str, str]) -> Rows:
         """Return the rows with the names of their keep-alive probes, given by row name."""
+        # `kept_lane` is the stored field for that name.
         rows = [replace(row, kept_lane=probes.get(row.name, "")) for row in self.all]
         return replace(self, all=tuple(rows))
 
@@ -81,32 +84,35 @@ class Rows:
         return Rows(
             self.all + other.all,
             {**self.probes, **other.probes},
-            self.unprobed + other.unprobed,
+            self.unprobed_services + other.unprobed_services,
             self.notes + other.notes,
-            {**self.clients, **other.clients},
+            {**self.workloads_by_client, **other.workloads_by_client},
         )
 
     def with_tcp_connection_only(self, name: str) -> Rows:
         """Return the rows, with the request of the row `name` replaced by a TCP connection."""
         probe = self.probes[name]
-        service = service_probes.service_of(probe)
+        service = service_probes.get_service_name(probe)
         connection = own_service.of_service(f"{service}:{own_service.port(probe, None)}")
-        row = _build_row(name, connection, is_given=False)
-        rows = tuple(row if other.name == name else other for other in self.all)
+        new_row = _build_row(name, connection, is_given=False)
+        rows = tuple(new_row if row.name == name else row for row in self.all)
         return replace(self, all=rows, probes={**self.probes, name: connection})
 
-    def by_name(self) -> dict[str, list[str]]:
-        """Map each name that `--within` accepts to the rows that it stands for.
+    def map_limit_names(self) -> dict[str, list[str]]:
+        """Map each name that the limits of `--within` may use to the rows that it stands for.
 
         The name of a Service also stands for the routes to that Service.
         """
-        rows_by_name: dict[str, list[str]] = {name: [] for name in (ALL, *self.unprobed)}
+        rows_by_name: dict[str, list[str]] = {
+            name: [] for name in (ALL_ROWS, *self.unprobed_services)
+        }
         for row in self.all:
             names = [row.name]
+            # Rows of ready pods and of slow requests can be named only by their own name.
             if row.kind not in (RowKind.PODS, RowKind.SLOW):
-                names += [ALL, row.service]
-            if row.kind not in (RowKind.PODS, RowKind.SLOW, RowKind.ROUTE):
-                names += _list_probe_aliases(self.probes[row.name])
+                names += [ALL_ROWS, row.service]
+                if row.kind is not RowKind.ROUTE:
+                    names += _list_probe_aliases(self.probes[row.name])
             for name in dict.fromkeys(names):
                 rows_by_name.setdefault(name, []).append(row.name)
         return rows_by_name
@@ -124,87 +130,110 @@ def _list_probe_aliases(probe: OwnService) -> list[str]:
 
 
 def plan_rows(
-    inventory: Inventory, settings: Settings, *, allow_unknown: bool, needed: Collection[str] = ()
+    inventory: Inventory,
+    settings: Settings,
+    *,
+    allow_unknown: bool,
+    prerequisite_services: Collection[str] = (),
 ) -> Rows:
     """Return the rows of an application's Services, and of its workloads without one.
 
     Args:
         allow_unknown: whether an operator may still create Services, so that unknown names are
             allowed.
-        needed: the Services of the prerequisites that `--needs` installs.
+        prerequisite_services: the Services of the prerequisites that `--needs` installs.
     """
-    candidates, notes = service_probes.choose_probes(
-        inventory, settings, allow_unknown=allow_unknown
-    )
-    rows, probes = _plan_service_rows(candidates, settings)
-    for slow_probe in service_probes.parse_slow_flags(
-        inventory, settings, allow_unknown=allow_unknown
-    ):
-        # The probe gets a number if another one has the same name.
-        probe = own_service.beside(slow_probe, probes.values())
-        rows.append(_build_slow_row(probe))
-        probes[probe.name] = probe
-    probed_services = {row.service for row in rows}
-
-    workloads_by_client = {}
+    probes, notes = service_probes.choose_probes(inventory, settings, allow_unknown=allow_unknown)
+    table = _TableBuilder()
+    table.add_service_rows(probes, settings)
+    slow_probes = service_probes.parse_slow_flags(inventory, settings, allow_unknown=allow_unknown)
+    table.add_slow_rows(slow_probes)
     for client in settings.clients:
-        name = f"{client.service} (client)" if client.service in probes else client.service
-        probe = _build_client_probe(client)
-        probes[name] = probe
-        rows.append(TableRow(name, client.service, probe.probe_name, "your client", RowKind.CLIENT))
-        workloads = _find_client_workloads(client, inventory, needed, allow_unknown=allow_unknown)
+        name = table.add_client_row(client)
+        workloads = _find_client_workloads(
+            client, inventory, prerequisite_services, allow_unknown=allow_unknown
+        )
         if workloads is None:  # the client names a Service
-            probed_services.add(client.service)
+            table.measured_services.add(client.service)
         else:
-            workloads_by_client[name] = workloads
-
-    # Each workload that nothing above measures gets a row for its ready pods.
-    workloads_with_client = {row.service for row in rows if row.name in workloads_by_client}
-    for workload in _list_unprobed_workloads(inventory, probed_services)[
-        : service_probes.MAX_PROBES
-    ]:
-        if str(workload) not in workloads_with_client:
-            taken_names = {row.service for row in rows}
-            rows.append(_build_pods_row(workload, taken_names))
-
-    if not rows and not allow_unknown:
+            table.workloads_by_client[name] = workloads
+    table.add_pod_rows(inventory)
+    if not table.rows and not allow_unknown:
         raise _explain_no_rows(inventory, notes)
-    services = map(named, inventory.services)
-    unprobed = tuple(name for name in services if name not in probed_services)
-    return Rows(tuple(rows), probes, unprobed, tuple(notes), workloads_by_client)
+    return table.build(inventory, notes)
 
 
-def _plan_service_rows(
-    candidates: Mapping[str, OwnService], settings: Settings
-) -> tuple[list[TableRow], dict[str, OwnService]]:
-    """Return the rows of the Services that a probe measures, and those probes by row name.
+class _TableBuilder:
+    """Collects the rows in the order of the table. The attributes become the fields of `Rows`."""
 
-    A client replaces its Service's default probe, but not a probe that `--service` gives.
-    """
-    services_with_client = {
-        client.service for client in settings.clients if not client.is_for_workload
-    }
-    given_requests = {probe.text for probe in service_probes.parse_service_flags(settings)}
-    rows = []
-    probes = {}
-    for name, probe in candidates.items():
-        is_given = probe.text in given_requests
-        if is_given or service_probes.service_of(probe) not in services_with_client:
-            rows.append(_build_row(name, probe, is_given=is_given))
-            probes[name] = probe
-    return rows, probes
+    def __init__(self) -> None:
+        self.rows: list[TableRow] = []
+        self.probes: dict[str, OwnService] = {}
+        self.measured_services: set[str] = set()
+        self.workloads_by_client: dict[str, Sequence[str]] = {}
 
+    def add_service_rows(self, probes: Mapping[str, OwnService], settings: Settings) -> None:
+        """Add a row for each of `probes`, whose keys are the rows' names.
 
-def _build_slow_row(probe: OwnService) -> TableRow:
-    """Return the row of a long-running request that `--slow` gives."""
-    row = _build_row(probe.name, probe, is_given=True)
-    return replace(row, request=f"slow {row.request}", kind=RowKind.SLOW)
+        A client replaces its Service's default probe, but not a probe that `--service` gives.
+        """
+        services_with_client = {
+            client.service for client in settings.clients if not client.is_for_workload
+        }
+        given_requests = {probe.text for probe in service_probes.parse_service_flags(settings)}
+        for name, probe in probes.items():
+            is_given = probe.text in given_requests
+            if is_given or service_probes.get_service_name(probe) not in services_with_client:
+                self._add_probed_row(_build_row(name, probe, is_given=is_given), probe)
 
+    def add_slow_rows(self, slow_probes: Sequence[OwnService]) -> None:
+        """Add a row for each long-running request that `--slow` gives."""
+        for slow_probe in slow_probes:
+            # The probe gets a number if another one has the same name.
+            probe = own_service.beside(slow_probe, self.probes.values())
+            row = _build_row(probe.name, probe, is_given=True)
+            slow_row = replace(row, request=f"slow {row.request}", kind=RowKind.SLOW)
+            self._add_probed_row(slow_row, probe)
 
-def _build_client_probe(client: UserClient) -> OwnService:
-    """Return a probe that is never sent. It only names the client's samples and its Service."""
-    address = client.service.replace(".", "-")  # unlike a Service, a workload may have dots
-    return replace(own_service.of_service(address), label=f"{client.service} client")
+    def _add_probed_row(self, row: TableRow, probe: OwnService) -> None:
+        self.rows.append(row)
+        self.probes[row.name] = probe
+        self.measured_services.add(row.service)
+
+    def add_client_row(self, client: UserClient) -> str:
+        """Add the row of one of the user's client programs, and return the row's name."""
+        name = f"{client.service} (client)" if client.service in self.probes else client.service
+        # This probe is never sent. It only names the client's samples and its Service.
+        address = client.service.replace(".", "-")  # unlike a Service, a workload may have dots
+        probe = replace(own_service.of_service(address), label=f"{client.service} client")
+        self.probes[name] = probe
+        row = TableRow(name, client.service, probe.probe_name, "your client", RowKind.CLIENT)
+        self.rows.append(row)
+        return name
+
+    def add_pod_rows(self, inventory: Inventory) -> None:
+        """Add a row that watches the ready pods of each workload that no other row measures."""
+        workloads_with_client = {
+            row.service for row in self.rows if row.name in self.workloads_by_client
+        }
+        workloads = _list_unprobed_workloads(inventory, self.measured_services)
+        for workload in workloads[: service_probes.MAX_PROBES]:
+            if str(workload) not in workloads_with_client:
+                taken_names = {row.service for row in self.rows}
+                self.rows.append(_build_pods_row(workload, taken_names))
+
+    def build(self, inventory: Inventory, notes: Sequence[str]) -> Rows:
+        """Return the finished table."""
+        services = map(named, inventory.services)
+        return Rows(
+            all=tuple(self.rows),
+            probes=self.probes,
+            unprobed_services=tuple(
+                name for name in services if name not in self.measured_services
+            ),
+            notes=tuple(notes),
+            workloads_by_client=self.workloads_by_client,
+        )
 
 
 def _explain_no_rows(inventory: Inventory, notes: Sequence[str]) -> InvalidSpec:
@@ -235,12 +264,16 @@ def reword_for_controller_drill(rows: Rows) -> Rows:
 
 
 def _find_client_workloads(
-    client: UserClient, inventory: Inventory, needed: Collection[str], *, allow_unknown: bool
+    client: UserClient,
+    inventory: Inventory,
+    prerequisite_services: Collection[str],
+    *,
+    allow_unknown: bool,
 ) -> list[str] | None:
     """Return the workloads that a client measures; None if it measures a Service instead.
 
     Args:
-        needed: the Services of the prerequisites that `--needs` installs.
+        prerequisite_services: the Services of the prerequisites that `--needs` installs.
     """
     services = [] if client.is_for_workload else list(map(named, inventory.services))
     workloads = list(map(str, inventory.workloads))
@@ -248,7 +281,7 @@ def _find_client_workloads(
         return None
     if client.service in workloads:
         return [client.service]
-    if client.service in needed and not client.is_for_workload:
+    if client.service in prerequisite_services and not client.is_for_workload:
         # The client calls a prerequisite, such as a message broker. Any workload may be behind it.
         return workloads
     if allow_unknown:
@@ -261,7 +294,7 @@ def _find_client_workloads(
 
 def _build_row(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
     """Return the row of a probe. `is_given` is true if the user wrote its request."""
-    service = service_probes.service_of(probe)
+    service = service_probes.get_service_name(probe)
     address = urlsplit(own_service.located(probe, None).url)
     if address.scheme == "tcp":
         return TableRow(name, service, probe.probe_name, "only connects", RowKind.CONNECTION)
@@ -296,5 +329,7 @@ def _list_unprobed_workloads(
 def _build_pods_row(workload: Workload, taken_names: Collection[str]) -> TableRow:
     """Return the row that watches a workload's pods. Other rows use `taken_names`."""
     name = f"{workload} (pods)" if str(workload) in taken_names else str(workload)
-    probe = f"pods-{workload.namespace}.{workload.name}"
-    return TableRow(name, str(workload), probe, "its pods run, and end cleanly", RowKind.PODS)
+    samples_name = f"pods-{workload.namespace}.{workload.name}"
+    return TableRow(
+        name, str(workload), samples_name, "its pods run, and end cleanly", RowKind.PODS
+    )

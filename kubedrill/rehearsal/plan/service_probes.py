@@ -60,31 +60,42 @@ def choose_probes(
     probes = []
     notes = []
     for name, service in services.items():
-        own_probes = [probe for probe in given_probes if service_of(probe) == name]
+        given_for_service = [probe for probe in given_probes if get_service_name(probe) == name]
         # The TCP port that clients most likely use; None if the Service has no pods.
         port = inventory.best_port(service)
         if port and ports.tcp(service["spec"]) != service["spec"]["ports"]:
             notes.append(f"{name} is probed only over TCP, and not on its other ports")
-        if own_probes:
-            probes += [_mark_health_check(probe, service, inventory) for probe in own_probes]
-        elif any(workload.canary for workload in inventory.behind(service)):
-            notes.append(f"{name} is not probed: only Flagger would create its pods")
-        elif _is_only_for_peer_discovery(service, inventory):
-            notes.append(f"{name} is not probed: it is headless, and its pods have another Service")
-        elif port is None:
-            notes.append(f"{name} is not probed: it has no TCP port of these pods")
-        elif port.for_metrics:
-            notes.append(f"{name} is not probed: it is for metrics")
-        elif not port.for_clients:
-            notes.append(f"{name} is not probed: its port is a placeholder")
-        else:
-            request = derive_request(port)
-            probe = own_service.of_request(request, settings.good, settings.header, settings.host)
-            probes.append(probe)
+        if given_for_service:
+            probes += [_mark_health_check(probe, service, inventory) for probe in given_for_service]
+            continue
+        skip_reason = _find_skip_reason(service, port, inventory)
+        if skip_reason:
+            notes.append(f"{name} is not probed: {skip_reason}")
+            continue
+        assert port, "a Service without a port is skipped"
+        request = derive_request(port)
+        probes.append(
+            own_service.of_request(request, settings.good, settings.header, settings.host)
+        )
     # Add the user's requests to Services that an operator has yet to create.
-    probes += [probe for probe in given_probes if service_of(probe) not in services]
+    probes += [probe for probe in given_probes if get_service_name(probe) not in services]
     _require_few_enough(probes, notes)
     return _key_by_row_name(probes), notes
+
+
+def _find_skip_reason(service: Object, port: ports.Port | None, inventory: Inventory) -> str:
+    """Return why a Service with this main port gets no default probe; '' if it gets one."""
+    if any(workload.canary for workload in inventory.behind(service)):
+        return "only Flagger would create its pods"
+    if _is_only_for_peer_discovery(service, inventory):
+        return "it is headless, and its pods have another Service"
+    if port is None:
+        return "it has no TCP port of these pods"
+    if port.for_metrics:
+        return "it is for metrics"
+    if not port.for_clients:
+        return "its port is a placeholder"
+    return ""
 
 
 def _require_few_enough(probes: Sequence[OwnService], notes: Sequence[str]) -> None:
@@ -114,7 +125,7 @@ def _is_only_for_peer_discovery(service: Object, inventory: Inventory) -> bool:
     return False
 
 
-def service_of(probe: OwnService) -> str:
+def get_service_name(probe: OwnService) -> str:
     """Return NAMESPACE/NAME of the Service that a probe calls."""
     return "/".join(own_service.place(probe))
 
@@ -194,9 +205,9 @@ def parse_slow_flags(
             raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
         # Label the probe 'NAMESPACE/NAME:slow', ':slow2' and so on, rather than by its request:
         # `--within` needs a name without spaces, and a path may hold a token.
-        earlier = [other for other in probes if service_of(other) == service_of(probe)]
+        earlier = [other for other in probes if get_service_name(other) == get_service_name(probe)]
         number = str(len(earlier) + 1) if earlier else ""
-        label = f"{service_of(probe)}:slow{number}"
+        label = f"{get_service_name(probe)}:slow{number}"
         probes.append(replace(probe, mode=own_service.SLOW, label=label))
     return probes
 
@@ -205,7 +216,7 @@ def _require_service(
     probe: OwnService, services: Mapping[str, Object], *, allow_unknown: bool
 ) -> None:
     """Raise if a probe names a Service or a port that the application will not have."""
-    name = service_of(probe)
+    name = get_service_name(probe)
     if name in services:
         own_service.located(probe, services[name])  # raises if the Service has no such port
     elif not allow_unknown:
@@ -216,10 +227,10 @@ def _require_service(
 
 def _key_by_row_name(probes: Sequence[OwnService]) -> dict[str, OwnService]:
     """Name each row after its Service; after its probe if the Service has several."""
-    counts = Counter(service_of(probe) for probe in probes)
+    counts = Counter(get_service_name(probe) for probe in probes)
     rows: dict[str, OwnService] = {}
     for probe in probes:
-        service = service_of(probe)
+        service = get_service_name(probe)
         # `beside` numbers the probe if another one has the same name.
         numbered = own_service.beside(probe, rows.values())
         name = service if counts[service] == 1 else numbered.name

@@ -34,7 +34,7 @@ from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
 from kubedrill.rehearsal.evidence import EventFailure, EventPart, PodLife, RowKind, TableRow
 from kubedrill.rehearsal.plan.rows import Rows
-from kubedrill.rehearsal.plan.service_probes import service_of
+from kubedrill.rehearsal.plan.service_probes import get_service_name
 from kubedrill.rehearsal.play import probe_log, readiness
 from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.rehearsal.play.setbacks import NotRecovered
@@ -154,15 +154,17 @@ class Application:
         for row in rows.all:
             if row.kind is RowKind.PODS:
                 self._pod_selectors_by_row[row.name] = [workloads_by_name[row.service]]
-            elif row.name in rows.clients:
-                workloads = [name for name in rows.clients[row.name] if name in workloads_by_name]
+            elif row.name in rows.workloads_by_client:
+                workloads = [
+                    name for name in rows.workloads_by_client[row.name] if name in workloads_by_name
+                ]
                 self._pod_selectors_by_row[row.name] = [
                     workloads_by_name[name] for name in workloads
                 ]
             # For a route, the probe calls the ingress controller's Service, so include both
             # Services.
             else:
-                names = dict.fromkeys([row.service, service_of(rows.probes[row.name])])
+                names = dict.fromkeys([row.service, get_service_name(rows.probes[row.name])])
                 self._pod_selectors_by_row[row.name] = [
                     services[name] for name in names if name in services
                 ]
@@ -279,7 +281,7 @@ class Application:
 
     def await_slow_requests(self) -> list[str]:
         """Wait for a new request of each `--slow` row to end. Return a message for each failure."""
-        rows = self.rows.of_kind(RowKind.SLOW)
+        rows = self.rows.filter_by_kind(RowKind.SLOW)
         ended = probe_log.await_next(self._lab, [row.lane for row in rows]) if rows else {}
         problems = []
         for row in rows:
@@ -374,7 +376,7 @@ class Application:
         A workload without a Service gets its whole grace period, because only the end of its pods
         shows whether they stop cleanly.
         """
-        worker_rows = self.rows.of_kind(RowKind.PODS)
+        worker_rows = self.rows.filter_by_kind(RowKind.PODS)
         within = float(_OLD_PODS_SECONDS)
         pods = self._lab.read(self.inventory).pods if worker_rows else ()
         for pod in pods:

@@ -181,7 +181,7 @@ class _RunningClient:
         """Return the error for a client that does not work, with the end of its output."""
         pod = self._find_pod()
         lines = quotes.read_log(self._lab, pod, "--tail=3") if pod else []
-        log = quotes.one_line(lines, self._secrets)
+        log = quotes.shorten_to_one_line(lines, self._secrets)
         why = objects.find_obstacle(pod).why
         parts = [f"the client of {self._row.service} {problem}", why]
         parts.append(f"it printed: {log}" if log else "it printed nothing")

@@ -35,7 +35,7 @@ from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.rehearsal.play import node_loss, readiness, webhook_loss
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.rehearsal.play.setbacks import Unplayable
+from kubedrill.rehearsal.play.setbacks import EventNotPlayable
 from kubedrill.scenario.lab import Lab, names
 
 # The most pods that a rollout starts together. A real release restarts all workloads together, but
@@ -242,7 +242,7 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
         if node.zone and node.name in names(lab.workers()):
             zones.setdefault(node.zone, []).append(node.name)
     if len(zones) < 2:
-        raise Unplayable("the workers are not in several zones (invoke up --zones 3)")
+        raise EventNotPlayable("the workers are not in several zones (invoke up --zones 3)")
     for zone in node_loss.pick_places(app, zones):
         lost = zones[zone]
         others = tuple(name for name in names(lab.cluster.nodes) if name not in lost)
@@ -282,7 +282,11 @@ def _find_possible_dependents(app: Application) -> dict[str, tuple[str, ...]]:
     requesting_rows = {row.name for row in calling_rows if row.kind is not RowKind.CONNECTION}
     dependents = {}
     for row in calling_rows:
-        if row.kind is RowKind.ROUTE or row.service in controllers or row.name in app.rows.clients:
+        if (
+            row.kind is RowKind.ROUTE
+            or row.service in controllers
+            or row.name in app.rows.workloads_by_client
+        ):
             continue
         service = row.service
         same_pods = app.rows_measuring(pods_by_row[row.name])
@@ -311,6 +315,6 @@ def webhook_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Remove all pods of the webhooks at once; they must come back, and admit a new pod."""
     webhooks, pods = app.find_webhooks()
     if not pods:
-        raise Unplayable("no pod of the application serves an admission webhook")
+        raise EventNotPlayable("no pod of the application serves an admission webhook")
     yield EventPart("its webhooks have no pod", lab.now(), hit=app.rows_measuring(pods))
     webhook_loss.remove_webhook_pods(lab, app, webhooks, pods)

@@ -47,12 +47,12 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.installation import Installed
-from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
+from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import pod_history, probe_log
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.events import Event
-from kubedrill.rehearsal.play.setbacks import NotRecovered, Unplayable
+from kubedrill.rehearsal.play.setbacks import EventNotPlayable, NotRecovered
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
 from kubedrill.results.probe_names import NAMES
@@ -112,21 +112,31 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         lab.figures(probe.probe_name)  # raises if the probe has no samples
     # The result table shows which Services no fault has affected, so the run needs no such notes.
     lab.services.has_table = True
-    conditions = _read_conditions(lab, application, has_drill=drill is not None)
+    conditions = _complete_conditions(lab, installed, unwatched, has_drill=drill is not None)
+    return Played(tuple(events), conditions, pods, left_out), more_samples
+
+
+def _complete_conditions(
+    lab: Lab, installed: Installed, unwatched: tuple[Window, ...], *, has_drill: bool
+) -> Conditions:
+    """Return the conditions of the measurement, with CPU waits, watch gaps and request interval."""
+    application = installed.application
+    settings = installed.plan.settings
+    conditions = _read_conditions(lab, application, has_drill=has_drill)
     conditions = replace(
         conditions,
         waits=tuple(lab.monitor.waits.totals),
         unwatched=unwatched,
         throttled=tuple(lab.monitor.waits.throttled),
     )
-    if drill is None:  # a drill sets its own pace
+    if not has_drill:  # a drill sets its own pace
         conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
-    return Played(tuple(events), conditions, pods, left_out), more_samples
+    return conditions
 
 
 @contextlib.contextmanager
 def prepare_drill(
-    lab: Lab, plan: RehearsalPlan, drill: Scenario | None, *, borrowed: bool
+    lab: Lab, plan: RehearsalPlan, drill: Scenario | None, *, is_borrowed: bool
 ) -> Iterator[None]:
     """Configure a drill that tests Kubernetes controllers. Do nothing for any other run.
 
@@ -134,13 +144,14 @@ def prepare_drill(
     the application is installed, so that the log has the controllers' first watches.
 
     Args:
-        borrowed: whether the cluster is the user's own, whose other workloads must not be judged.
+        is_borrowed: whether the cluster is the user's own, whose other workloads must not be
+            judged.
     """
     if drill is None or not drill.controllers:
         yield
         return
     settings = plan.settings
-    if borrowed:
+    if is_borrowed:
         lab.controllers.bystanders = set(workloads.name_workloads(lab.read(lab.api.pods)).values())
     lab.controllers.has_requests = bool(settings.service or settings.clients)
     lab.controllers.baseline = plan.controller_times.get(drill.name, {})
@@ -174,7 +185,7 @@ def _take_baseline(lab: Lab, installed: Installed) -> None:
     interval = duration(installed.plan.settings.interval)
     # Give the probe pod CPU and the Services' IPs, so that it sends on time.
     adjustments.tune_probe_pod(lab, _list_lasting_services(installed))
-    with installed.start.explaining_failed_requests():
+    with installed.startup.explaining_failed_requests():
         lab.baseline(_BASELINE_SECONDS, inside=probe_node, every=interval)
         _require_methods(lab, application)
         application.await_healthy("all Services respond")
@@ -219,25 +230,26 @@ def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dic
         if plan.is_optional(event) and not _should_play_webhook_failure(lab, installed, event):
             continue
         is_planned = event.kind.nature is EventCategory.PLANNED
-        if is_planned and played and played[-1].kind.nature is not EventCategory.PLANNED:
+        follows_unplanned = played and played[-1].kind.nature is not EventCategory.PLANNED
+        if is_planned and follows_unplanned:
             application.await_slow_requests()  # the last event may have left some hanging
         lab.say(f"{event.kind.name}: {event.play.__doc__}")
         problem_before = _verify_before(lab, settings, event.kind, is_first=number == 1)
         try:
             result, can_go_on = _play_parts(lab, application, event, calm_since)
-        except Unplayable as error:
+        except EventNotPlayable as error:
             lab.note(f"{event.kind.name} is left out: {error}")
-            if error.may_be_left_out and not plan.is_asked_for(event):
+            if error.may_be_left_out and not plan.is_requested(event):
                 left_out[event.kind.name] = str(error)
             else:
-                played.append(PlayedEvent(event.kind, None, str(error)))
+                played.append(PlayedEvent(event.kind, parts=None, problem=str(error)))
             calm_since = lab.now()
             continue
         calm_since = lab.now()
         if not can_go_on:
             # The application has not recovered. Record the remaining events as not played.
             remaining = [later for later in events[number:] if not plan.is_optional(later)]
-            not_played = [PlayedEvent(later.kind, None) for later in remaining]
+            not_played = [PlayedEvent(later.kind, parts=None) for later in remaining]
             return [*played, _add_verify_result(result, problem_before), *not_played], left_out
         if is_planned:
             application.await_slow_requests()  # the next event must not cut them off
@@ -265,7 +277,7 @@ def _play_parts(
     """Return what happened in an event, and whether another one can follow.
 
     Raises:
-        Unplayable: the cluster is not fit for the event.
+        EventNotPlayable: the cluster is not fit for the event.
     """
     parts: list[EventPart] = []
     failure = None
@@ -282,7 +294,7 @@ def _play_parts(
         # The event may be skipped only if this was its first fault, and the kernel certainly lacks
         # the feature. Earlier faults may have done harm, which a pass would hide.
         is_harmless = len(parts) == 1 and all(lack.is_certain for lack in error.lacks)
-        raise Unplayable(needs.describe(error.lacks), may_be_left_out=is_harmless) from error
+        raise EventNotPlayable(needs.describe(error.lacks), may_be_left_out=is_harmless) from error
     except Unmet as error:
         failure = error
     is_planned = event.kind.nature is EventCategory.PLANNED
@@ -294,7 +306,7 @@ def _play_parts(
 
 def _await_late_effects(lab: Lab, application: Application, *, may_drop_work: bool) -> None:
     """Wait for what shows only after an event: a client's timeout, and the end of deleted pods."""
-    if may_drop_work and application.rows.of_kind(RowKind.CLIENT):
+    if may_drop_work and application.rows.filter_by_kind(RowKind.CLIENT):
         # Wait for the user's client to time out, in case the last pod has dropped its work.
         lab.hold(CLIENT_TIMEOUT_SECONDS)
     if application.history.list_stopping():
@@ -327,7 +339,7 @@ def _require_kernel(lab: Lab, event: Event) -> None:
     nodes = [*lab.control_planes(), *lab.workers()]
     lacks = needs.lacks_of_nodes(nodes, event.kernel, one_kernel=lab.cluster.shares_kernel)
     if lacks:
-        raise Unplayable(needs.describe(lacks))
+        raise EventNotPlayable(needs.describe(lacks))
 
 
 def _add_verify_result(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent:
@@ -434,14 +446,14 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
     )
 
 
-def as_drill(body: Callable[[Lab], None], drill: Scenario | None) -> Scenario:
+def wrap_as_scenario(body: Callable[[Lab], None], drill: Scenario | None) -> Scenario:
     """Wrap `body` in a Scenario for the runner, named after the drill or the rehearsal."""
     if drill is None:
-        return Scenario(NAME, _TITLE, "", body)
+        return Scenario(EVENTS_RUN_NAME, _TITLE, "", body)
     return replace(drill, body=body)
 
 
-def runner_parts(drill: Scenario | None, *, deletes_cluster: bool) -> runner.Parts:
+def choose_runner_parts(drill: Scenario | None, *, deletes_cluster: bool) -> runner.Parts:
     """Return the classes with which the runner builds a run: its Lab, monitor and clean-up.
 
     Args:

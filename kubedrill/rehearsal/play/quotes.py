@@ -22,7 +22,7 @@ _KUBELET_ERRORS = (
 )
 
 
-def one_line(lines: Sequence[str], secrets: Collection[str]) -> str:
+def shorten_to_one_line(lines: Sequence[str], secrets: Collection[str]) -> str:
     """Return the end of a program's output as one short line, with the `secrets` hidden."""
     return redaction.hide_words(" | ".join(lines), secrets)[-_MAX_QUOTE_LENGTH:]
 

@@ -32,7 +32,7 @@ class NotRecovered(Unmet):
         self.harms = tuple(harms)
 
 
-class Unplayable(Exception):
+class EventNotPlayable(Exception):
     """The event cannot run in this cluster. None of its faults is in place.
 
     Args:

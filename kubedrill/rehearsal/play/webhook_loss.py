@@ -49,7 +49,7 @@ def remove_webhook_pods(
     # its own replacement.
     freezes = [FreezePod(pod["spec"]["nodeName"], *_namespace_and_name(pod)) for pod in pods]
     # The journal lets the `heal` command run the undo even if this process is killed.
-    with adjustments.journalled(lab, Script(node.name, f"touch {_DOWN_MARKER}", undo)):
+    with adjustments.apply_with_undo(lab, Script(node.name, f"touch {_DOWN_MARKER}", undo)):
         try:
             with lab.fault(*freezes, role="serves a webhook"):
                 _delete_pods(lab, pods)

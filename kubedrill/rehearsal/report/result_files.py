@@ -26,7 +26,7 @@ from kubedrill.judge.words import notes
 from kubedrill.rehearsal import evidence as evidence_file
 from kubedrill.rehearsal.evidence import Evidence
 from kubedrill.rehearsal.judge import table
-from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
+from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.report import cells
 from kubedrill.results import run as runs
 from kubedrill.results.run import Run, Sample, Step
@@ -111,7 +111,7 @@ def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) ->
         pointer = f"its own report is beside this one: {page}"
         # This is not a drill, but the run of the ordinary events, which follows the run of a
         # release.
-        if result.run.drill == NAME:
+        if result.run.drill == EVENTS_RUN_NAME:
             remarks += [note for note in result.run.notes if note not in first.run.notes]
             remarks.append(f"the timeline of the other events is beside this page: {page}")
         else:
