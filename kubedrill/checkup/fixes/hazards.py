@@ -6,9 +6,8 @@ template, it asks the functions here. Most return the reason as a phrase for the
 there is none.
 
 A hazard follows from the manifest, and rules the patch out. A "guess" is only a heuristic sign,
-which the user can overrule with `--allow`.
-`workload.fewest` is the number of replicas, or the minimum of the
-workload's autoscaler. This module does no I/O.
+which the user can overrule with `--allow`. `workload.fewest` is the number of replicas, or the
+minimum of the workload's autoscaler. This module does no I/O.
 """
 
 from __future__ import annotations

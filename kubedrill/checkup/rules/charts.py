@@ -3,11 +3,11 @@
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
 cluster. It yields a `Problem` for each case that it finds.
 
-With `--from`, `inventory.previous` holds the old version, and `old_field` points into it.
-A `Located` is a Kubernetes object that knows its file and line. Its `template` is the chart file
-that rendered it, `is_never_upgraded` means that it is from crds/, and `refusals` are the reasons
-why the API would reject it. An "ordinary" object is neither a hook nor from crds/. `list_hooks`
-returns its hook events as one string, such as 'pre-install,pre-upgrade'.
+With `--from`, `inventory.previous` holds the old version, and `old_field` points into it. A
+`Located` is a Kubernetes object that knows its file and line. Its `template` is the chart file that
+rendered it, `is_never_upgraded` means that it is from crds/, and `refusals` are the reasons why the
+API would reject it. An "ordinary" object is neither a hook nor from crds/. `list_hooks` returns its
+hook events as one string, such as 'pre-install,pre-upgrade'.
 """
 
 from __future__ import annotations

@@ -231,8 +231,7 @@ def _is_namespace(item: Located) -> bool:
 
 def _belongs_to_chart(item: Located) -> bool:
     """Return whether Helm creates an object when it gets the chart."""
-    # FILE_OF_ADDED_OBJECTS marks objects that the `checkup` fixes add, through Helm's
-    # post-renderer.
+    # The `checkup` fixes add their objects through Helm's post-renderer, so those count, too.
     return (
         item.is_of_chart or item.file == component.FILE_OF_ADDED_OBJECTS
     ) and not item.is_derived

@@ -77,17 +77,19 @@ class Fit:
     cloud_storage_classes: list[str] = field(default_factory=list, compare=False)
 
 
-def fit(objects: Sequence[Located], inventory: Inventory, offer: ClusterResources) -> Fit:
+def fit(
+    objects: Sequence[Located], inventory: Inventory, cluster_resources: ClusterResources
+) -> Fit:
     """Return adapted copies of the objects, preceded by any classes that had to be added.
 
     Helm renders a chart by itself, so `admission.py` repeats these changes on a chart's pods.
     """
     fitted = Fit(copy_objects(objects))
-    _fit_labels(fitted, inventory, offer)
-    _add_priority_classes(fitted, offer)
-    _add_storage_classes(fitted, offer)
+    _fit_labels(fitted, inventory, cluster_resources)
+    _add_priority_classes(fitted, cluster_resources)
+    _add_storage_classes(fitted, cluster_resources)
     for resource in UNITS:
-        factor = _find_request_factor(fitted, inventory, offer, resource)
+        factor = _find_request_factor(fitted, inventory, cluster_resources, resource)
         fitted.factors[resource] = factor
         if factor < 1:
             _lower_requests(fitted, resource, factor)
@@ -123,9 +125,9 @@ def _find_values(value: object, key: str, kind: type) -> Iterator[Any]:
                 yield from _find_values(inner, key, kind)
 
 
-def _fit_labels(fitted: Fit, inventory: Inventory, offer: ClusterResources) -> None:
+def _fit_labels(fitted: Fit, inventory: Inventory, cluster_resources: ClusterResources) -> None:
     """Make every node selector and required node affinity match some node."""
-    labels = _NodeLabels(fitted, offer)
+    labels = _NodeLabels(fitted, cluster_resources)
     serving = {key_of(workload.item) for workload in inventory.serving}
     # Skip DaemonSets that no Service uses. An agent for special nodes, such as those with a GPU, is
     # right to have no pod here.
@@ -174,9 +176,9 @@ class _NodeLabels:
     with other values, the pods are changed to ask for one of those values (an alias).
     """
 
-    def __init__(self, fitted: Fit, offer: ClusterResources) -> None:
+    def __init__(self, fitted: Fit, cluster_resources: ClusterResources) -> None:
         self._fitted = fitted
-        self._offer = offer
+        self._offer = cluster_resources
 
     def satisfy_affinity(self, terms: Sequence[object]) -> None:
         """Make the first of the nodeSelectorTerms match, unless any term already matches."""
@@ -254,8 +256,8 @@ def _list_names(fitted: Fit, kind: str) -> list[str]:
     return [item.name for item in fitted.objects if item["kind"] == kind]
 
 
-def _add_priority_classes(fitted: Fit, offer: ClusterResources) -> None:
-    known_names = [*offer.priority_classes, *_list_names(fitted, "PriorityClass")]
+def _add_priority_classes(fitted: Fit, cluster_resources: ClusterResources) -> None:
+    known_names = [*cluster_resources.priority_classes, *_list_names(fitted, "PriorityClass")]
     for name, referrer in _find_unknown_names(fitted, "priorityClassName", known_names).items():
         header = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
         fitted.objects.insert(
@@ -264,7 +266,7 @@ def _add_priority_classes(fitted: Fit, offer: ClusterResources) -> None:
         fitted.lines.append(f"the PriorityClass {name} is created, with the usual priority")
 
 
-def _add_storage_classes(fitted: Fit, offer: ClusterResources) -> None:
+def _add_storage_classes(fitted: Fit, cluster_resources: ClusterResources) -> None:
     """Replace the StorageClasses that are missing or need a cloud's driver with local ones."""
     own_drivers = [*_LOCAL_PROVISIONERS, *_list_names(fitted, "CSIDriver")]
     cloud_classes = {}
@@ -273,7 +275,7 @@ def _add_storage_classes(fitted: Fit, offer: ClusterResources) -> None:
             cloud_classes[item.name] = item
     fitted.cloud_storage_classes += cloud_classes
     fitted.objects = [item for item in fitted.objects if item not in cloud_classes.values()]
-    known_names = [*offer.storage_classes, *_list_names(fitted, "StorageClass")]
+    known_names = [*cluster_resources.storage_classes, *_list_names(fitted, "StorageClass")]
     for volume in fitted.objects:
         # Claims bind to a static PersistentVolume even if its StorageClass does not exist.
         if volume["kind"] == "PersistentVolume":
@@ -295,7 +297,7 @@ def _build_class_metadata(name: str) -> _Fields:
 
 
 def _find_request_factor(
-    fitted: Fit, inventory: Inventory, offer: ClusterResources, resource: str
+    fitted: Fit, inventory: Inventory, cluster_resources: ClusterResources, resource: str
 ) -> float:
     """Return the factor, at most 1, by which the requests of a resource must be lowered.
 
@@ -307,15 +309,15 @@ def _find_request_factor(
         per_pod = sum(
             _read_request(part, resource) for part in _find_values(item, "resources", dict)
         )
-        total += per_pod * _count_pods(item, inventory, len(offer.workers))
+        total += per_pod * _count_pods(item, inventory, len(cluster_resources.workers))
         largest = max(largest, per_pod)
-    per_worker = _USABLE_SHARE * offer.room[resource]
+    per_worker = _USABLE_SHARE * cluster_resources.room[resource]
     if not largest:
         return 1
     # During a rollout, each pod may be there twice.
     factor = per_worker / (2 * largest)
     if total:
-        factor = min(factor, per_worker * (len(offer.workers) - 1) / (2 * total))
+        factor = min(factor, per_worker * (len(cluster_resources.workers) - 1) / (2 * total))
     return min(1, factor)
 
 

@@ -5,8 +5,8 @@ again. With `--name`, that is an existing cluster, whose objects and data must s
 functions here run before the installation. They also deal with custom resources whose CRD is
 missing, which are "left out" of the installation.
 
-`Inconclusive` ends a rehearsal without blaming the application. A stub is an object reduced
-to its apiVersion, kind, name and namespace. This module does no I/O.
+`Inconclusive` ends a rehearsal without blaming the application. A stub is an object reduced to its
+apiVersion, kind, name and namespace. This module does no I/O.
 """
 
 from __future__ import annotations

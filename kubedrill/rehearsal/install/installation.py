@@ -7,10 +7,9 @@ drill is a standalone failure scenario with its own checks, which `--event` can 
 
 A row is one line of the result table: a Service, route or workload that is measured. A probe sends
 one request again and again from kubedrill's probe pod; each result is a sample. A kept connection
-is a keep-alive connection that is reused for many requests.
-`lab` is the current run's handle on the cluster: it calls the API, waits, and logs
-progress. Raising `Unmet` fails the run; raising `Inconclusive` ends it without blaming the
-application.
+is a keep-alive connection that is reused for many requests. `lab` is the current run's handle on
+the cluster: it calls the API, waits, and logs progress. Raising `Unmet` fails the run; raising
+`Inconclusive` ends it without blaming the application.
 """
 
 from __future__ import annotations

@@ -207,8 +207,8 @@ class Release:
         self._excuse = guards.find_excuse(added)
         for item in old_objects:
             item.is_old = True
-        offer = adjustments.read_cluster_resources(self._lab)
-        return fitting.fit([*old_objects, *new_objects], old.inventory, offer)
+        cluster_resources = adjustments.read_cluster_resources(self._lab)
+        return fitting.fit([*old_objects, *new_objects], old.inventory, cluster_resources)
 
     def _select_version(self, manifests: Manifests, *, is_old: bool) -> FittedVersion:
         """Return one version's adapted objects, plus NetworkPolicies that admit the probe pod."""

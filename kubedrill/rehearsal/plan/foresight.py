@@ -4,8 +4,8 @@ The `rehearse` command installs the user's application in a test cluster and dis
 creates no cluster, but lists what would fail: rejected objects, missing Secrets, or needs that the
 test cluster cannot meet.
 
-`plan.manifests` is the application, and `plan.prerequisites` come from `--needs`. A `Reference`
-is the kind, namespace and name of an object that a pod needs. This module does no I/O.
+`plan.manifests` is the application, and `plan.prerequisites` come from `--needs`. A `Reference` is
+the kind, namespace and name of an object that a pod needs. This module does no I/O.
 """
 
 from __future__ import annotations

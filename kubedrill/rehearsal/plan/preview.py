@@ -6,8 +6,8 @@ prints the plan: the images, the installation, how the manifests would be adapte
 cluster, what would be measured, and what would go wrong.
 
 A row is one line of the result table: a Service, route or workload that is measured.
-`plan.prerequisites` come from `--needs`. A drill is a
-standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
+`plan.prerequisites` come from `--needs`. A drill is a standalone failure scenario with its own
+checks, which `--event` can add to a rehearsal.
 """
 
 from __future__ import annotations

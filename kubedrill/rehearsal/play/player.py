@@ -12,8 +12,8 @@ as the drain of one node.
 
 `lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
 `lab.hold` sleeps while sampling goes on, and `lab.cluster.slow` is the factor by which slow nodes
-stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without
-assigning_blame the application.
+stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without blaming the
+application.
 """
 
 from __future__ import annotations
