@@ -25,7 +25,7 @@ class Team:
     members: list[Workload]
 
     @functools.cached_property
-    def fewest(self) -> int:
+    def min_pods(self) -> int:
         """Number of pods behind the Service when all autoscalers have scaled down."""
         return sum(member.fewest for member in self.members)
 
@@ -66,7 +66,7 @@ def find_team(workload: Workload, inventory: Inventory) -> Team:
 def _choose_team(workload: Workload, inventory: Inventory) -> Team:
     ports = [port for port in workload.ports if port.for_clients] or workload.ports[:1]
     teams = [Team(port.service, inventory.behind(port.service)) for port in ports]
-    return min(teams, key=lambda team: team.fewest)
+    return min(teams, key=lambda team: team.min_pods)
 
 
 def represents_team(workload: Workload, inventory: Inventory) -> bool:
@@ -83,4 +83,4 @@ def represents_team(workload: Workload, inventory: Inventory) -> bool:
 
 def is_only_pod_of_service(workload: Workload, inventory: Inventory) -> bool:
     """Return whether a Service may depend on a single pod of a workload."""
-    return workload.kind != "DaemonSet" and find_team(workload, inventory).fewest == 1
+    return workload.kind != "DaemonSet" and find_team(workload, inventory).min_pods == 1

@@ -42,14 +42,14 @@ def render(survey: SourceSurvey) -> str:
         # Use the API server's version: after an aborted upgrade, the ConfigMap has another one.
         "kubernetesVersion": survey.version,
     }
-    for name, value in _clean_section(survey.cluster or {}, "").items():
+    for name, value in _clean_section(survey.cluster_config or {}, "").items():
         if name != "proxy":  # twin.yaml says whether the cluster has kube-proxy
             cluster.setdefault(name, value)
     documents = [cluster]
-    kubelet = _clean_fields(survey.kubelet, "kubeletConfig", node_agents.KUBELET)
+    kubelet = _clean_fields(survey.kubelet_config, "kubeletConfig", node_agents.KUBELET)
     if kubelet:
         documents.append(_KUBELET_HEADER | kubelet)
-    proxy = _clean_fields(survey.proxy, "kubeProxy", node_agents.KUBE_PROXY)
+    proxy = _clean_fields(survey.proxy_config, "kubeProxy", node_agents.KUBE_PROXY)
     if proxy:
         documents.append(_PROXY_HEADER | proxy)
     return _FILE_COMMENT + yaml.safe_dump_all(documents, sort_keys=False, width=200)

@@ -127,11 +127,11 @@ def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[
     kinds: dict[str, _WorkerKind] = {}
     first_kinds: dict[object, str] = {}
     # Take the workers whose kubelet was read first, so that the others can join their kinds.
-    for node in sorted(workers, key=lambda node: node.name not in survey.kubelets):
+    for node in sorted(workers, key=lambda node: node.name not in survey.live_kubelet_settings):
         twin_node = _as_twin_node(node, survey)
         identity = twin_node.model_dump_json()
         first_kind = first_kinds.setdefault(node.placement, identity)
-        if node.name not in survey.kubelets:
+        if node.name not in survey.live_kubelet_settings:
             identity = first_kind
         kind = kinds.setdefault(identity, _WorkerKind(twin_node, []))
         kind.names.append(node.name)
@@ -148,12 +148,16 @@ def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
     mirror_pods = (survey.mirror_pods or {}).get(node.name, {})
     for component, pod in sorted(mirror_pods.items()):
         configured = None
-        if survey.cluster is not None:
-            configured = static_pods.read_configuration(component, survey.cluster)
+        if survey.cluster_config is not None:
+            configured = static_pods.read_configuration(component, survey.cluster_config)
         edits += _list_edits(component, static_pods.read_pod(component, pod), configured)
-    if node.name in survey.kubelets:
-        configured = None if survey.kubelet is None else comparison.read_kubelet(survey.kubelet)
-        edits += _list_edits(KUBELET, survey.kubelets[node.name], configured)
+    if node.name in survey.live_kubelet_settings:
+        configured = (
+            None
+            if survey.kubelet_config is None
+            else comparison.read_kubelet(survey.kubelet_config)
+        )
+        edits += _list_edits(KUBELET, survey.live_kubelet_settings[node.name], configured)
     return TwinNode(
         zone=node.zone, taints=node.taints, edits=tuple(map(_withhold_private_value, edits))
     )
@@ -180,17 +184,17 @@ def _withhold_private_value(edit: Edit) -> Edit:
 def _has_kube_proxy(survey: SourceSurvey) -> bool:
     # Without the list of DaemonSets, assume kube-proxy unless its ConfigMap is known to be missing.
     if survey.daemon_sets is None:
-        return survey.proxy != {}
+        return survey.proxy_config != {}
     return "kube-proxy" in survey.daemon_sets
 
 
 def _read_section(survey: SourceSurvey, name: str) -> Mapping[str, Any]:
     """Return a section of the ClusterConfiguration; empty if it is missing."""
-    return (survey.cluster or {}).get(name) or {}
+    return (survey.cluster_config or {}).get(name) or {}
 
 
 def _read_endpoint_host(survey: SourceSurvey) -> str:
-    endpoint = str((survey.cluster or {}).get("controlPlaneEndpoint") or "")
+    endpoint = str((survey.cluster_config or {}).get("controlPlaneEndpoint") or "")
     # Remove the port, and the brackets around an IPv6 address.
     return re.sub(r":\d+$", "", endpoint).strip("[]")
 
@@ -213,7 +217,7 @@ def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -
     """Return how the source's nodes reach the API server; '' if that is unknown."""
     if survey.has_kube_vip:
         return "kube-vip"
-    if survey.cluster is None:
+    if survey.cluster_config is None:
         return ""
     host = _read_endpoint_host(survey)
     is_one_node = any(host in (node.name, *node.addresses) for node in control_planes)
@@ -242,7 +246,7 @@ def _describe_differences(
     further_kinds: Sequence[_WorkerKind],
 ) -> Iterator[str]:
     """Yield a note for each difference between twin and source. `further_kinds` did not fit."""
-    if survey.proxy == {} and _has_kube_proxy(survey):
+    if survey.proxy_config == {} and _has_kube_proxy(survey):
         yield "kube-proxy has kubeadm's defaults, since your cluster has no ConfigMap of it"
     if further_kinds:
         workers = several(sum(len(kind.names) for kind in further_kinds), "worker")
@@ -250,7 +254,9 @@ def _describe_differences(
     non_linux_count = sum(not node.is_linux for node in nodes)
     if non_linux_count:
         yield f"left out {several(non_linux_count, 'node')} that do not run Linux"
-    versions = collections.Counter(node.version for node in nodes if node.name in survey.kubelets)
+    versions = collections.Counter(
+        node.version for node in nodes if node.name in survey.live_kubelet_settings
+    )
     for version, count in sorted(versions.items()):
         if version != survey.version:
             yield f"all kubelets of the twin have one version; yours: {count} with {version}"

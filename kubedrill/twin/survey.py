@@ -48,24 +48,24 @@ class SourceSurvey:
     A part is None if a permission is missing, and empty if the cluster does not have it.
 
     Args:
-        cluster: kubeadm's ClusterConfiguration.
-        kubelet: the KubeletConfiguration in the ConfigMap kubelet-config.
-        proxy: the KubeProxyConfiguration in the ConfigMap kube-proxy.
+        cluster_config: kubeadm's ClusterConfiguration.
+        kubelet_config: the KubeletConfiguration in the ConfigMap kubelet-config.
+        proxy_config: the KubeProxyConfiguration in the ConfigMap kube-proxy.
         mirror_pods: the control plane's static pods, by node and component.
-        kubelets: the live settings of those kubelets that responded, by node.
+        live_kubelet_settings: the live settings of those kubelets that responded, by node.
         unread: each part that could not be read, with the reason.
     """
 
     version: str
-    cluster: Mapping[str, Any] | None = None
-    kubelet: Mapping[str, Any] | None = None
-    proxy: Mapping[str, Any] | None = None
+    cluster_config: Mapping[str, Any] | None = None
+    kubelet_config: Mapping[str, Any] | None = None
+    proxy_config: Mapping[str, Any] | None = None
     corefile: str | None = None
     nodes: Sequence[SourceNode] | None = None
     mirror_pods: live.MirrorPods | None = None
     daemon_sets: Sequence[str] | None = None
     has_kube_vip: bool = False
-    kubelets: dict[str, Settings] = field(default_factory=dict)
+    live_kubelet_settings: dict[str, Settings] = field(default_factory=dict)
     unread: list[str] = field(default_factory=list)
 
 
@@ -79,7 +79,7 @@ def read(api: Kube, context: str) -> SourceSurvey:
     version = (api.read("/version", patience=_TIMEOUT_FACTOR) or {}).get("gitVersion", "")
     survey = SourceSurvey(str(version))
 
-    survey.cluster = _read_yaml(api, survey, "kubeadm-config", "ClusterConfiguration")
+    survey.cluster_config = _read_yaml(api, survey, "kubeadm-config", "ClusterConfiguration")
     survey.mirror_pods = _read_if_permitted(
         survey,
         "hand edits of the static pods",
@@ -89,8 +89,8 @@ def read(api: Kube, context: str) -> SourceSurvey:
     _require_kubeadm(survey, context)
     if survey.mirror_pods:
         survey.has_kube_vip = _has_kube_vip(api, next(iter(survey.mirror_pods)))
-    survey.kubelet = _read_yaml(api, survey, "kubelet-config", "kubelet")
-    survey.proxy = _read_yaml(api, survey, "kube-proxy", "config.conf")
+    survey.kubelet_config = _read_yaml(api, survey, "kubelet-config", "kubelet")
+    survey.proxy_config = _read_yaml(api, survey, "kube-proxy", "config.conf")
     survey.corefile = _read_config_map_key(api, survey, "coredns", "Corefile")
     survey.daemon_sets = _read_if_permitted(
         survey, "the network plugin", "list daemonsets", lambda: _list_daemon_sets(api)
@@ -154,14 +154,16 @@ def _read_yaml(api: Kube, survey: SourceSurvey, name: str, key: str) -> Mapping[
 
 def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
     """Raise unless the ConfigMap or the static pods show that kubeadm has made the cluster."""
-    if survey.cluster or (survey.cluster is None and _has_pod_of_kubeadm(survey.mirror_pods)):
+    if survey.cluster_config or (
+        survey.cluster_config is None and _has_pod_of_kubeadm(survey.mirror_pods)
+    ):
         return
     todo = [
         f"check your workloads there: invoke checkup --context {context}",
         f"run the drills that need no control plane: invoke scenario drain --context {context}",
         "rehearse failures of your application: invoke rehearse --filename MANIFESTS",
     ]
-    if survey.cluster is None and survey.mirror_pods is None:
+    if survey.cluster_config is None and survey.mirror_pods is None:
         raise KubedrillError(
             f"cannot tell whether kubeadm made '{context}': you may not read kube-system",
             todo=["get the permissions in docs/test-your-settings.md"],
@@ -193,17 +195,17 @@ def _list_daemon_sets(api: Kube) -> list[str]:
 
 
 def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
-    """Fill `survey.kubelets` with the settings of as many kubelets as time allows."""
+    """Fill `survey.live_kubelet_settings` with the settings of as many kubelets as time allows."""
     nodes = survey.nodes or ()
     names = _order_by_turns(nodes)
     deadline = time.monotonic() + _ALL_KUBELETS_SECONDS
     refusals: list[ApiForbidden] = []
 
     def read_kubelet(node: str) -> None:
-        if node in survey.kubelets or refusals or time.monotonic() > deadline:
+        if node in survey.live_kubelet_settings or refusals or time.monotonic() > deadline:
             return
         try:
-            survey.kubelets[node] = live.read_kubelet(api, node)
+            survey.live_kubelet_settings[node] = live.read_kubelet(api, node)
         except ApiForbidden as error:
             refusals.append(error)
         except ApiUnavailable:
@@ -214,9 +216,9 @@ def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
     with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
         for _ in range(_TRIES):
             list(pool.map(read_kubelet, names))
-    if refusals and not survey.kubelets:
+    if refusals and not survey.live_kubelet_settings:
         raise refusals[0]
-    unread_count = len(nodes) - len(survey.kubelets)
+    unread_count = len(nodes) - len(survey.live_kubelet_settings)
     if unread_count:
         kubelets = several(unread_count, "kubelet")
         survey.unread.append(

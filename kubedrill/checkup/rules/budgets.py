@@ -259,7 +259,7 @@ def _needs_budget(workload: Workload, inventory: Inventory, covered: set[int]) -
     team = find_team(workload, inventory)
     if any(id(member) in covered or not _is_drained(member) for member in team.members):
         return False
-    return team.fewest > 1 or gets_second_pod(workload, inventory)
+    return team.min_pods > 1 or gets_second_pod(workload, inventory)
 
 
 def _report_missing_budget(
