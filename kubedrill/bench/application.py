@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.bench.figures import Figure, Reading, figure, worst
+from kubedrill.bench.figures import Figure, Reading, build_figure, find_highest_load
 from kubedrill.host import kubectl
 from kubedrill.kube.access import kubeconfig_yaml
 from kubedrill.probes import http
@@ -23,18 +23,20 @@ from kubedrill.system.wait import until
 
 # The name of this group of figures, for `bench --only`.
 GROUP = "app"
-# The names of two figures. They must not change, because saved results are compared by name.
-WHAT = "until an application with a volume answers"
-EARLY = "the same with up --apply"
+# The names of figures must not change, because saved results are compared by name.
+TOTAL_FIGURE_NAME = "until an application with a volume answers"
+WITH_APPLY_FIGURE_NAME = "the same with up --apply"
 # Time limits in seconds, not expected durations.
 _STARTUP_TIMEOUT = 300
 # Keep this short. While a Service has no endpoints, the kernel refuses only some connections, and
 # leaves the others without any reply.
 _REQUEST_TIMEOUT = 0.25
-_FIRST_NODE_ADDRESS = 'jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}'
+_FIRST_NODE_ADDRESS_JSONPATH = (
+    'jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}'
+)
 
 
-def manifest() -> str:
+def build_manifest() -> str:
     """Return the application's manifest."""
     application = workload.deployment("hello", 1, spread=False)
     pod = application["spec"]["template"]["spec"]
@@ -57,8 +59,10 @@ def start(kubeconfig: Path, *, applied: bool = False) -> None:
     """
     command = (kubectl.program(), f"--kubeconfig={kubeconfig}")
     if not applied:
-        shell.run([*command, "apply", "--filename=-"], stdin=manifest())
-    address = shell.run([*command, "get", "nodes", f"--output={_FIRST_NODE_ADDRESS}"]).stdout
+        shell.run([*command, "apply", "--filename=-"], stdin=build_manifest())
+    address = shell.run(
+        [*command, "get", "nodes", f"--output={_FIRST_NODE_ADDRESS_JSONPATH}"]
+    ).stdout
     endpoint = http.SocketAddress(address, workload.NODE_PORT, proxy=_read_proxy_url(kubeconfig))
     until(
         lambda: http.ask_once(endpoint, "GET", "/", _REQUEST_TIMEOUT).status,
@@ -85,7 +89,7 @@ def _read_proxy_url(kubeconfig: Path) -> str:
     return ""
 
 
-def figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading]) -> list[Figure]:
+def build_figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading]) -> list[Figure]:
     """Return two figures: the total time, and the part after the cluster was created.
 
     Args:
@@ -95,10 +99,16 @@ def figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading]) -> li
     """
     # Each reading also records the CPU load; a sum gets the higher load of its two parts.
     totals = [
-        Reading(up.value + startup.value, worst([up, startup]))
+        Reading(up.value + startup.value, find_highest_load([up, startup]))
         for up, startup in zip(ups, starts, strict=True)
     ]
     return [
-        figure(f"{WHAT}, {label}", "s", totals),
-        figure("of it, after the cluster's command", "s", starts),
+        build_figure(f"{TOTAL_FIGURE_NAME}, {label}", "s", totals),
+        build_figure("of it, after the cluster's command", "s", starts),
     ]
+
+
+# Aliases under which earlier releases exported these names.
+WHAT = TOTAL_FIGURE_NAME
+manifest = build_manifest
+figures = build_figures

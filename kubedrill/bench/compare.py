@@ -18,7 +18,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Literal
 
-from kubedrill.bench.figures import Cores, Figure, percent
+from kubedrill.bench.figures import CpuLoad, Figure, format_percent
 from kubedrill.errors import KubedrillError
 from kubedrill.host.cpu import DISTURBED
 from kubedrill.system import paths
@@ -27,16 +27,17 @@ from kubedrill.system import paths
 # its values cannot be compared with the times of whole commands.
 SCHEMA = 2
 # The number of values that each side needs for a comparison.
-FEWEST = 3
+MIN_RUNS = 3
 # Properties of the machine that must be equal for times to be comparable.
-ALIKE = ("processor", "cores", "memory", "linux", "cgroup", "engine")
+COMPARED_MACHINE_PROPERTIES = ("processor", "cores", "memory", "linux", "cgroup", "engine")
 
 # The accepted rate of false positives: the share of comparisons that may call some figure 'less' or
 # 'more' although nothing differs.
-FALSE = 0.05
+MAX_FALSE_POSITIVE_RATE = 0.05
 
-# The conclusion of a comparison.
-Word = Literal["less", "more", "perhaps less", "perhaps more", "within the spread", "too few runs"]
+Conclusion = Literal[
+    "less", "more", "perhaps less", "perhaps more", "within the spread", "too few runs"
+]
 
 
 @dataclass(frozen=True)
@@ -53,7 +54,7 @@ class Bench:
 
 
 @dataclass(frozen=True)
-class Compared:
+class FigureComparison:
     """The comparison of one figure that both sets of results contain.
 
     Args:
@@ -70,7 +71,7 @@ class Compared:
     old: float
     new: float
     ratio: float | None
-    word: Word
+    word: Conclusion
     taken: str
 
 
@@ -92,10 +93,10 @@ def save(bench: Bench, file: Path) -> None:
     try:
         paths.write_whole(file, json.dumps(content, indent=1) + "\n")
     except OSError as error:
-        raise unwritable(file, str(error)) from error
+        raise build_unwritable_error(file, str(error)) from error
 
 
-def unwritable(file: Path, why: str) -> KubedrillError:
+def build_unwritable_error(file: Path, why: str) -> KubedrillError:
     """Return the error for a file of figures that cannot be written."""
     return KubedrillError(
         f"figures cannot be written to {file}",
@@ -127,10 +128,7 @@ def load(file: Path) -> Bench:
 
 def _parse_figure(saved: Mapping[str, Any]) -> Figure:
     values = tuple(float(value) for value in saved["values"])
-    cores = tuple(
-        Cores(float(load["busy"]), float(load["taken"])) if load else None
-        for load in saved["cores"]
-    )
+    cores = tuple(_parse_load(load) for load in saved["cores"])
     if not values or not all(map(math.isfinite, values)):
         raise ValueError("a figure has no values, or some are no numbers")
     if not all(isinstance(saved[key], str) for key in ("what", "unit", "goal")):
@@ -143,7 +141,13 @@ def _parse_figure(saved: Mapping[str, Any]) -> Figure:
     return Figure(saved["what"], saved["unit"], values, saved["goal"], cores)
 
 
-def compare(old: Sequence[Figure], new: Sequence[Figure]) -> list[Compared]:
+def _parse_load(saved: Mapping[str, Any] | None) -> CpuLoad | None:
+    if not saved:
+        return None
+    return CpuLoad(float(saved["busy"]), float(saved["taken"]))
+
+
+def compare(old: Sequence[Figure], new: Sequence[Figure]) -> list[FigureComparison]:
     """Compare the figures that both sides have, in the order of the new ones."""
     old_by_name = {(figure.what, figure.unit): figure for figure in old}
     pairs = []
@@ -158,10 +162,10 @@ def compare(old: Sequence[Figure], new: Sequence[Figure]) -> list[Compared]:
 
 
 def _has_enough_runs(old: Figure, new: Figure) -> bool:
-    return min(len(old.values), len(new.values)) >= FEWEST
+    return min(len(old.values), len(new.values)) >= MIN_RUNS
 
 
-def chance(old: int, new: int) -> float:
+def compute_false_positive_rate(old: int, new: int) -> float:
     """Return the probability that two sets of values do not overlap although nothing differs.
 
     Args:
@@ -171,15 +175,15 @@ def chance(old: int, new: int) -> float:
     return 2 / math.comb(old + new, new)
 
 
-def runs_that_decide(figures: int) -> int:
+def count_runs_needed(figures: int) -> int:
     """Return how many runs each side needs to rule out chance when comparing so many figures."""
-    runs = FEWEST
-    while figures * chance(runs, runs) > FALSE:
+    runs = MIN_RUNS
+    while figures * compute_false_positive_rate(runs, runs) > MAX_FALSE_POSITIVE_RATE:
         runs += 1
     return runs
 
 
-def explained(found: Sequence[Compared]) -> list[str]:
+def explain_perhaps(found: Sequence[FigureComparison]) -> list[str]:
     """Return a line that explains 'perhaps', and says how many runs would settle it.
 
     Return [] if no comparison concluded with 'perhaps'.
@@ -189,11 +193,11 @@ def explained(found: Sequence[Compared]) -> list[str]:
     figure_count = sum(comparison.word != "too few runs" for comparison in found)
     return [
         f"perhaps: with so few runs, some of {figure_count} figures can differ by chance; "
-        f"{runs_that_decide(figure_count)} runs on each side are enough to decide (--runs)"
+        f"{count_runs_needed(figure_count)} runs on each side are enough to decide (--runs)"
     ]
 
 
-def only_in_one(old: Sequence[Figure], new: Sequence[Figure]) -> list[str]:
+def list_unmatched_figures(old: Sequence[Figure], new: Sequence[Figure]) -> list[str]:
     """Return the names of figures that only one side has."""
     old_keys = {(figure.what, figure.unit) for figure in old}
     new_keys = {(figure.what, figure.unit) for figure in new}
@@ -204,15 +208,18 @@ def list_machine_differences(old: Mapping[str, str], new: Mapping[str, str]) -> 
     """Return how two machines differ in ways that affect figures: 'cores: 2, now 4'."""
     return [
         f"{key}: {old.get(key)}, now {new.get(key)}"
-        for key in ALIKE
+        for key in COMPARED_MACHINE_PROPERTIES
         if old.get(key) != new.get(key)
     ]
 
 
-def _compare_figure(old: Figure, new: Figure, figure_count: int) -> Compared:
+def _compare_figure(old: Figure, new: Figure, figure_count: int) -> FigureComparison:
     """Compare one figure. `figure_count` figures are compared in all, which adds to the chance."""
-    may_be_chance = figure_count * chance(len(old.values), len(new.values)) > FALSE
-    word: Word = "within the spread"
+    may_be_chance = (
+        figure_count * compute_false_positive_rate(len(old.values), len(new.values))
+        > MAX_FALSE_POSITIVE_RATE
+    )
+    word: Conclusion = "within the spread"
     if not _has_enough_runs(old, new):
         word = "too few runs"
     elif new.high < old.low:
@@ -220,10 +227,14 @@ def _compare_figure(old: Figure, new: Figure, figure_count: int) -> Compared:
     elif new.low > old.high:
         word = "perhaps more" if may_be_chance else "more"
     ratio = new.median / old.median if old.median else None
-    return Compared(new.what, new.unit, old.median, new.median, ratio, word, disturbed(old, new))
+    return FigureComparison(
+        new.what, new.unit, old.median, new.median, ratio, word, describe_steal_time(old, new)
+    )
 
 
-def disturbed(old: Figure, new: Figure, names: tuple[str, str] = ("before", "now")) -> str:
+def describe_steal_time(
+    old: Figure, new: Figure, names: tuple[str, str] = ("before", "now")
+) -> str:
     """Return a remark such as 'before 12%' for each side with high CPU steal time; else ''.
 
     Args:
@@ -231,10 +242,22 @@ def disturbed(old: Figure, new: Figure, names: tuple[str, str] = ("before", "now
     """
     remarks = []
     for name, figure in zip(names, (old, new), strict=True):
-        if (figure.taken or 0) > DISTURBED:
-            remarks.append(f"{name} {percent(figure.taken)}")
+        steal_share = figure.taken or 0  # `taken` is None if it is unknown
+        if steal_share > DISTURBED:
+            remarks.append(f"{name} {format_percent(figure.taken)}")
     return ", ".join(remarks)
 
 
-# An alias under which earlier releases exported this function.
+# Aliases under which earlier releases exported these names.
+FEWEST = MIN_RUNS
+ALIKE = COMPARED_MACHINE_PROPERTIES
+FALSE = MAX_FALSE_POSITIVE_RATE
+Word = Conclusion
+Compared = FigureComparison
+unwritable = build_unwritable_error
+chance = compute_false_positive_rate
+runs_that_decide = count_runs_needed
+explained = explain_perhaps
+only_in_one = list_unmatched_figures
+disturbed = describe_steal_time
 unlike = list_machine_differences

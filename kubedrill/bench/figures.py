@@ -2,7 +2,7 @@
 
 A `Reading` is one measured value. A `Figure` is one quantity, such as the time to create a cluster,
 with a value from each run of the benchmark. Every value comes with the CPU load during its
-measurement (`Cores`), which shows whether a busy machine has distorted it.
+measurement (`CpuLoad`), which shows whether a busy machine has distorted it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kubedrill.host import cpu
 
 
 @dataclass(frozen=True)
-class Cores:
+class CpuLoad:
     """Load of all cores, as shares of their time (0 to 1).
 
     Args:
@@ -33,11 +33,11 @@ class Reading:
     """One measured value, and the CPU load during its measurement (None if unknown)."""
 
     value: float
-    cores: Cores | None = None
+    cores: CpuLoad | None = None
 
 
 @dataclass(frozen=True)
-class Used:
+class ResourceUsage:
     """Memory and disk that all nodes of a cluster use, in MiB."""
 
     memory: float
@@ -59,7 +59,7 @@ class Figure:
     unit: str
     values: tuple[float, ...]
     goal: str
-    cores: tuple[Cores | None, ...] = ()
+    cores: tuple[CpuLoad | None, ...] = ()
 
     @property
     def median(self) -> float:
@@ -88,7 +88,7 @@ class Figure:
         return max((cores.taken for cores in self.cores if cores), default=None)
 
 
-def figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:
+def build_figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:
     """Create a figure from readings."""
     values = tuple(reading.value for reading in readings)
     cores = tuple(reading.cores for reading in readings)
@@ -98,7 +98,7 @@ def figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") ->
 def merge_runs(runs: Sequence[Figure]) -> Figure:
     """Return one figure with the values of all runs."""
     values: list[float] = []
-    cores: list[Cores | None] = []
+    cores: list[CpuLoad | None] = []
     for run in runs:
         values += run.values
         cores += run.cores
@@ -110,37 +110,37 @@ def merge_by_figure(runs: Sequence[Sequence[Figure]]) -> list[Figure]:
     return [merge_runs(runs_of_figure) for runs_of_figure in zip(*runs, strict=True)]
 
 
-def timed(work: Callable[[], object]) -> Reading:
+def time_call(work: Callable[[], object]) -> Reading:
     """Do some work, and return how many seconds it took."""
     cpu_before = cpu.read()
     began = time.monotonic()
     work()
     seconds = time.monotonic() - began
-    return Reading(seconds, between(cpu_before, cpu.read()))
+    return Reading(seconds, compute_load(cpu_before, cpu.read()))
 
 
-def between(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> Cores | None:
+def compute_load(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> CpuLoad | None:
     """Return the CPU load between two readings of the CPU counters; None if it is unknown."""
     shares = cpu.shares(before, after)
     if not shares:
         return None
     busy, taken = shares
-    return Cores(round(busy, 3), round(taken, 3))
+    return CpuLoad(round(busy, 3), round(taken, 3))
 
 
-def worst(several: Sequence[Reading]) -> Cores | None:
+def find_highest_load(several: Sequence[Reading]) -> CpuLoad | None:
     """Return the highest CPU load of several readings, for a value that is computed from them."""
     loads = [reading.cores for reading in several if reading.cores]
     if not loads:
         return None
-    return Cores(busy=max(load.busy for load in loads), taken=max(load.taken for load in loads))
+    return CpuLoad(busy=max(load.busy for load in loads), taken=max(load.taken for load in loads))
 
 
-def of_cluster(
+def build_cluster_figures(
     label: str,
     ups: Sequence[Reading],
     downs: Sequence[Reading],
-    held: Sequence[Used],
+    held: Sequence[ResourceUsage],
     goal: str,
     idle: Sequence[Reading] = (),
 ) -> list[Figure]:
@@ -160,16 +160,27 @@ def of_cluster(
         memory.append(Reading(usage.memory, up.cores))
         disk.append(Reading(usage.disk, up.cores))
     figures = [
-        figure(f"up {label}, all Ready, CoreDNS available", "s", ups, goal),
-        figure(f"memory of {label}", "MiB", memory),
-        figure(f"disk of {label}", "MiB", disk),
-        figure(f"down {label}", "s", downs, "at most 8 s"),
+        build_figure(f"up {label}, all Ready, CoreDNS available", "s", ups, goal),
+        build_figure(f"memory of {label}", "MiB", memory),
+        build_figure(f"disk of {label}", "MiB", disk),
+        build_figure(f"down {label}", "s", downs, "at most 8 s"),
     ]
     if idle:
-        figures.append(figure(f"processor at rest, {label}", "% of a core", idle))
+        figures.append(build_figure(f"processor at rest, {label}", "% of a core", idle))
     return figures
 
 
-def percent(share: float | None) -> str:
+def format_percent(share: float | None) -> str:
     """Format a share as a percentage; return '' if it is unknown."""
     return "" if share is None else f"{share:.0%}"
+
+
+# Aliases under which earlier releases exported these names.
+figure = build_figure
+timed = time_call
+between = compute_load
+worst = find_highest_load
+of_cluster = build_cluster_figures
+percent = format_percent
+Cores = CpuLoad
+Used = ResourceUsage

@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from typing import NamedTuple
 
 from kubedrill._renamed import old_parameters
-from kubedrill.bench.figures import Figure, Reading, between, figure
+from kubedrill.bench.figures import Figure, Reading, build_figure, compute_load
 from kubedrill.bench.user_commands import NAME, UserCommands
 from kubedrill.clusters import cluster
 from kubedrill.errors import KubedrillError
@@ -20,54 +21,77 @@ from kubedrill.host import cpu
 from kubedrill.kube import checks
 from kubedrill.scenario import Scenario, runner, workload
 from kubedrill.scenario.lab import Lab
+from kubedrill.terminal.console import Console
 
 # Seconds for which the drill only watches the cluster.
 _WATCH_SECONDS = 5
 
 
+class _Overhead(NamedTuple):
+    """The seconds that one run spent before it watched the cluster, afterwards, and in total."""
+
+    preparation: Reading
+    cleanup: Reading
+    total: Reading
+
+
 @old_parameters(fresh="commands")
-def take(commands: UserCommands, runs: int, left_out: Callable[[str], None]) -> list[Figure]:
+def measure_overhead(
+    commands: UserCommands, runs: int, left_out: Callable[[str], None]
+) -> list[Figure]:
     """Run the idle drill `runs` times, and return its total overhead, preparation and clean-up.
 
     Args:
         commands: runs kubedrill's commands; it creates and removes the benchmark's cluster.
         left_out: is called with the reason for each run that does not count.
     """
-    totals = []
-    preparations = []
-    cleanups = []
+    overheads = []
     with commands.cluster(control_planes=1, workers=1):
         bench_cluster = cluster.attach(commands.platform.provider, NAME)
         for _ in range(runs):
-            watch_end_times: list[float] = []
-            body = _build_drill_body(watch_end_times)
-            drill = Scenario("looking-on", "Observe a cluster, and break nothing.", "", body, {})
-            cpu_before = cpu.read()
-            began = time.monotonic()
-            run, directory = runner.run(drill, bench_cluster, commands.console)
-            ended = time.monotonic()
-            cores = between(cpu_before, cpu.read())
-            if run.verdict != "passed":
-                # Skip a run that failed or was inconclusive, as on a busy machine: it may have
-                # spent time on waits that a normal run does not have.
-                left_out(
-                    f"a drill that breaks nothing has the verdict {run.verdict}: "
-                    f"{run.reason} (its report: {directory / 'index.html'})"
-                )
-                continue
-            watch_ended = watch_end_times[0]
-            preparations.append(Reading(watch_ended - _WATCH_SECONDS - began, cores))
-            cleanups.append(Reading(ended - watch_ended, cores))
-            totals.append(Reading(ended - began - _WATCH_SECONDS, cores))
-    if not totals:
+            overhead = _run_idle_drill(bench_cluster, commands.console, left_out)
+            if overhead is not None:
+                overheads.append(overhead)
+    if not overheads:
         raise KubedrillError(
             f"none of {runs} drills that break nothing passed", todo=["read the reports above"]
         )
+    totals = [overhead.total for overhead in overheads]
+    preparations = [overhead.preparation for overhead in overheads]
+    cleanups = [overhead.cleanup for overhead in overheads]
     return [
-        figure("a drill's own time, without what it is about", "s", totals),
-        figure("of it, until all is sampled", "s", preparations),
-        figure("of it, healing, clearing and the report", "s", cleanups),
+        build_figure("a drill's own time, without what it is about", "s", totals),
+        build_figure("of it, until all is sampled", "s", preparations),
+        build_figure("of it, healing, clearing and the report", "s", cleanups),
     ]
+
+
+def _run_idle_drill(
+    bench_cluster: cluster.Cluster, console: Console, left_out: Callable[[str], None]
+) -> _Overhead | None:
+    """Run the drill once. If it does not pass, report that to `left_out`, and return None."""
+    watch_end_times: list[float] = []
+    body = _build_drill_body(watch_end_times)
+    drill = Scenario("looking-on", "Observe a cluster, and break nothing.", "", body, {})
+    cpu_before = cpu.read()
+    began = time.monotonic()
+    run, directory = runner.run(drill, bench_cluster, console)
+    ended = time.monotonic()
+    cpu_load = compute_load(cpu_before, cpu.read())
+    if run.verdict != "passed":
+        # Skip a run that failed or was inconclusive, as on a busy machine: it may have spent time
+        # on waits that a normal run does not have.
+        left_out(
+            f"a drill that breaks nothing has the verdict {run.verdict}: "
+            f"{run.reason} (its report: {directory / 'index.html'})"
+        )
+        return None
+    watch_ended = watch_end_times[0]
+    return _Overhead(
+        preparation=Reading(watch_ended - _WATCH_SECONDS - began, cpu_load),
+        cleanup=Reading(ended - watch_ended, cpu_load),
+        total=Reading(ended - began - _WATCH_SECONDS, cpu_load),
+    )
 
 
 def _build_drill_body(watch_ends: list[float]) -> Callable[[Lab], None]:
@@ -92,3 +116,7 @@ def _build_drill_body(watch_ends: list[float]) -> Callable[[Lab], None]:
         lab.require_writes()
 
     return body
+
+
+# An alias under which earlier releases exported this name.
+take = measure_overhead

@@ -15,7 +15,7 @@ import tarfile
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from kubedrill.bench.figures import Figure, Reading, figure, timed, worst
+from kubedrill.bench.figures import Figure, Reading, build_figure, find_highest_load, time_call
 from kubedrill.host import cache, kubectl
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
@@ -24,12 +24,16 @@ from kubedrill.scenario import workload
 from kubedrill.system import paths, shell
 
 GROUP = "images"
-# The names of the two figures.
-LOADING = "load four images of 0.45 GB"
-TOTAL = "until an application of these images is ready"
-# For each image: its size in megabytes, and its number of files.
-_CONTENTS = {"proxy": (270, 10), "database": (80, 500), "web": (60, 3000), "cache": (10, 50)}
-NAMES = {part: f"kubedrill.local/bench-{part}:1" for part in _CONTENTS}
+LOADING_FIGURE_NAME = "load four images of 0.45 GB"
+TOTAL_FIGURE_NAME = "until an application of these images is ready"
+# For each part of the shop, the size of its image in megabytes, and its number of files.
+_MEGABYTES_AND_FILES_BY_PART = {
+    "proxy": (270, 10),
+    "database": (80, 500),
+    "web": (60, 3000),
+    "cache": (10, 50),
+}
+IMAGE_BY_PART = {part: f"kubedrill.local/bench-{part}:1" for part in _MEGABYTES_AND_FILES_BY_PART}
 _READY_TIMEOUT = "300s"
 
 
@@ -38,13 +42,13 @@ def provide(docker: Docker, say: Callable[[str], None]) -> Iterator[None]:
     """Create the four images in Docker, and remove them at the end of the `with` block."""
     hello = components.build("kubedrill", components.go_version(), say) / "hello"
     with contextlib.ExitStack() as removals:
-        for part, (megabytes, count) in _CONTENTS.items():
+        for part, (megabytes, count) in _MEGABYTES_AND_FILES_BY_PART.items():
             with cache.workplace(paths.cache()) as directory:
                 archive = directory / "files.tar"
                 file_size = megabytes * 10**6 // count
                 _write_files(archive, hello, file_size, count)
-                removals.callback(docker.remove_image, NAMES[part])
-                docker.import_configured(archive, NAMES[part], ['CMD ["/hello"]'])
+                removals.callback(docker.remove_image, IMAGE_BY_PART[part])
+                docker.import_configured(archive, IMAGE_BY_PART[part], ['CMD ["/hello"]'])
         yield
 
 
@@ -59,7 +63,7 @@ def _write_files(target: Path, hello: Path, size: int, count: int) -> None:
 def start(kubeconfig: Path) -> None:
     """Apply a Deployment for each image, and wait until all are available."""
     deployments = []
-    for part, image in NAMES.items():
+    for part, image in IMAGE_BY_PART.items():
         deployment = workload.deployment(part, 1, spread=False)
         deployment["spec"]["template"]["spec"]["containers"][0]["image"] = image
         deployments.append(deployment)
@@ -82,9 +86,12 @@ def measure(up: Reading, load: Callable[[Sequence[str]], None], kubeconfig: Path
         up: how long the cluster's creation took, which counts toward the total.
         load: loads the named images into the cluster.
     """
-    image_names = list(NAMES.values())
-    loading = timed(lambda: load(image_names))
-    starting = timed(lambda: start(kubeconfig))
+    image_names = list(IMAGE_BY_PART.values())
+    loading = time_call(lambda: load(image_names))
+    starting = time_call(lambda: start(kubeconfig))
     steps = [up, loading, starting]
-    total = Reading(sum(step.value for step in steps), worst(steps))
-    return [figure(LOADING, "s", [loading]), figure(TOTAL, "s", [total])]
+    total = Reading(sum(step.value for step in steps), find_highest_load(steps))
+    return [
+        build_figure(LOADING_FIGURE_NAME, "s", [loading]),
+        build_figure(TOTAL_FIGURE_NAME, "s", [total]),
+    ]

@@ -31,7 +31,7 @@ def describe(
     """
     distribution = facts.distribution()
     return {
-        "processor": processor((proc / "cpuinfo").read_text(errors="replace")),
+        "processor": parse_processor_name((proc / "cpuinfo").read_text(errors="replace")),
         "cores": str(facts.cores()),
         "memory": f"{facts.memory().total} MiB",
         "system": f"{distribution.id} {distribution.codename}".strip(),
@@ -41,17 +41,22 @@ def describe(
         "python": platform.python_version(),
         "load": f"{os.getloadavg()[0]:.1f}",
         "kubernetes": kubernetes,
-        "kubedrill": revision(),
+        "kubedrill": describe_revision(),
     }
 
 
-def processor(cpuinfo: str) -> str:
+def parse_processor_name(cpuinfo: str) -> str:
     """Return the processor's name from /proc/cpuinfo, or else the architecture, as on arm64."""
     match = re.search(r"^model name\s*: (.*)$", cpuinfo, flags=re.MULTILINE)
     return match[1].strip() if match else platform.machine()
 
 
-def revision() -> str:
+def describe_revision() -> str:
     """Return the version and its commit, if known: '0.9.0, aa708e2 with changes'."""
     commit = version.find_commit()
     return f"{kubedrill.__version__}, {commit}" if commit else kubedrill.__version__
+
+
+# Aliases under which earlier releases exported these names.
+processor = parse_processor_name
+revision = describe_revision

@@ -17,19 +17,20 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from kubedrill._renamed import old_parameters
 from kubedrill.bench import application, idle_drill, images
 from kubedrill.bench.figures import (
     Figure,
     Reading,
-    Used,
-    between,
-    figure,
+    ResourceUsage,
+    build_cluster_figures,
+    build_figure,
+    compute_load,
+    find_highest_load,
     merge_by_figure,
-    of_cluster,
-    timed,
-    worst,
+    time_call,
 )
 from kubedrill.bench.user_commands import NAME, UserCommands
 from kubedrill.clusters.cluster import Platform
@@ -45,45 +46,55 @@ from kubedrill.results import porcupine
 from kubedrill.system import paths, shell, wait
 from kubedrill.terminal.console import Console
 
-# The groups that create a cluster of a fixed size. Each maps to its control planes, its workers,
-# and the target for the time of creation.
+
+class ClusterSize(NamedTuple):
+    """The nodes of a group's cluster, and the target for the time of its creation, in words."""
+
+    control_planes: int
+    workers: int
+    goal: str = ""
+
+
+# The groups that create a cluster of a fixed size.
 SIZES = {
-    "single": (1, 0, ""),
-    "small": (1, 2, "at most 15 s"),
-    "large": (3, 2, "at most 45 s"),
-    "ten": (1, 10, ""),
-    "many": (1, 20, ""),
-    "idle": (3, 2, ""),
-    application.GROUP: (1, 2, ""),
-    images.GROUP: (1, 3, ""),
+    "single": ClusterSize(control_planes=1, workers=0),
+    "small": ClusterSize(control_planes=1, workers=2, goal="at most 15 s"),
+    "large": ClusterSize(control_planes=3, workers=2, goal="at most 45 s"),
+    "ten": ClusterSize(control_planes=1, workers=10),
+    "many": ClusterSize(control_planes=1, workers=20),
+    "idle": ClusterSize(control_planes=3, workers=2),
+    application.GROUP: ClusterSize(control_planes=1, workers=2),
+    images.GROUP: ClusterSize(control_planes=1, workers=3),
 }
 # These groups take long, and are measured only if --only names them.
-LONG = ("many", "hollow", "idle", images.GROUP)
+SLOW_GROUPS = ("many", "hollow", "idle", images.GROUP)
 # The groups that are measured by default.
-USUAL = (
+DEFAULT_GROUPS = (
     "tasks",
-    *(size for size in SIZES if size not in LONG),
+    *(size for size in SIZES if size not in SLOW_GROUPS),
     "scale",
     "nodes",
     "restart",
     "drill",
 )
-GROUPS = (*USUAL, *LONG)
+GROUPS = (*DEFAULT_GROUPS, *SLOW_GROUPS)
 # Numbers of hollow nodes, in a cluster that also has a control plane and a worker.
-HOLLOW = (100, 1000)
+HOLLOW_NODE_COUNTS = (100, 1000)
 # Seconds until a new cluster has finished the work that follows its bring-up.
 _SETTLE_SECONDS = 180
 # Seconds for which an idle cluster is measured.
 _SAMPLE_SECONDS = 60
 # Number of workers over which the figure 'each further worker' is averaged.
 _FURTHER_WORKERS = 4
+# Stands for a command's argument that must be different in each run.
+_RUN_NAME = "RUN"
 
 
-def groups(only: str) -> tuple[str, ...]:
+def choose_groups(only: str) -> tuple[str, ...]:
     """Return the groups to measure: the one that `only` names, or the default ones if it is ''."""
     if only and only not in GROUPS:
         raise InvalidSpec(f"there is no group of figures '{only}'{spec.nearest(only, GROUPS)}")
-    return (only,) if only else USUAL
+    return (only,) if only else DEFAULT_GROUPS
 
 
 @old_parameters(place="platform")
@@ -103,7 +114,7 @@ def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
 
 
 @old_parameters(fresh="commands")
-def take(
+def measure_group(
     group: str, commands: UserCommands, runs: int, left_out: Callable[[str], None]
 ) -> list[Figure]:
     """Measure the figures of one group.
@@ -118,7 +129,7 @@ def take(
     if group in SIZES:
         return _measure_bring_up(commands, runs, group)
     if group == "drill":
-        return idle_drill.take(commands, runs, left_out)
+        return idle_drill.measure_overhead(commands, runs, left_out)
     measure_by_group = {
         "tasks": _measure_quick_commands,
         "scale": _measure_further_workers,
@@ -129,14 +140,14 @@ def take(
     return measure_by_group[group](commands, runs)
 
 
-def used(nodes: Sequence[Node]) -> Used:
+def measure_usage(nodes: Sequence[Node]) -> ResourceUsage:
     """Return the memory and disk that kubedrill's nodes use."""
     memory = sum(usage.memory(node) for node in nodes)
     disk = sum(usage.disk(node) for node in nodes)
-    return Used(memory, disk)
+    return ResourceUsage(memory, disk)
 
 
-def at_rest(group: str) -> list[Reading]:
+def measure_idle_cpu(group: str) -> list[Reading]:
     """Measure an idle cluster's CPU use in percent of one core; [] unless the group is `idle`.
 
     The value includes everything else that runs on this host.
@@ -146,7 +157,7 @@ def at_rest(group: str) -> list[Reading]:
     _wait_seconds(_SETTLE_SECONDS)
     cpu_before = cpu.read()
     _wait_seconds(_SAMPLE_SECONDS)
-    cores = between(cpu_before, cpu.read())
+    cores = compute_load(cpu_before, cpu.read())
     if not cores:
         return []
     percent_of_core = 100 * cores.busy * (os.cpu_count() or 1)
@@ -167,39 +178,41 @@ def _wait_seconds(seconds: float) -> None:
 
 def _measure_quick_commands(commands: UserCommands, runs: int) -> list[Figure]:
     """Measure commands that have almost nothing to do."""
-    listings = [timed(_list_tasks) for _ in range(runs)]
-    builds = [timed(lambda: commands.run("build")) for _ in range(runs)]
+    listings = [time_call(_list_tasks) for _ in range(runs)]
+    builds = [time_call(lambda: commands.run("build")) for _ in range(runs)]
     return [
-        figure("invoke --list", "s", listings, "at most 0.5 s"),
-        figure("build with nothing to do", "s", builds, "at most 5 s"),
+        build_figure("invoke --list", "s", listings, "at most 0.5 s"),
+        build_figure("build with nothing to do", "s", builds, "at most 5 s"),
     ]
 
 
 def _measure_bring_up(commands: UserCommands, runs: int, group: str) -> list[Figure]:
     """Create and remove a cluster of the group's size in each run, and measure its resources."""
     control_planes, workers, goal = SIZES[group]
-    ups = []
-    downs = []
+    up_times = []
+    down_times = []
     usages = []
     idle = []
     for _ in range(runs):
         with commands.cluster(control_planes, workers) as up:
-            ups.append(up)
-            usages.append(used(commands.nodes()))
-            idle += at_rest(group)
-            downs.append(timed(commands.down))
-    return of_cluster(f"{control_planes}+{workers}", ups, downs, usages, goal, idle)
+            up_times.append(up)
+            usages.append(measure_usage(commands.nodes()))
+            idle += measure_idle_cpu(group)
+            down_times.append(time_call(commands.down))
+    return build_cluster_figures(
+        f"{control_planes}+{workers}", up_times, down_times, usages, goal, idle
+    )
 
 
 def _measure_application(commands: UserCommands, runs: int) -> list[Figure]:
     control_planes, workers, _ = SIZES[application.GROUP]
-    ups = []
-    starts = []
+    up_times = []
+    start_times = []
     for _ in range(runs):
         with commands.cluster(control_planes, workers) as up:
-            ups.append(up)
-            starts.append(timed(lambda: application.start(commands.kubeconfig)))
-    return application.figures(f"{control_planes}+{workers}", ups, starts)
+            up_times.append(up)
+            start_times.append(time_call(lambda: application.start(commands.kubeconfig)))
+    return application.build_figures(f"{control_planes}+{workers}", up_times, start_times)
 
 
 def _measure_images(commands: UserCommands, runs: int) -> list[Figure]:
@@ -220,7 +233,7 @@ def _measure_further_workers(commands: UserCommands, runs: int) -> list[Figure]:
         with commands.cluster(1, 2) as small_up:
             pass  # only the time of the creation is needed
         with commands.cluster(1, 2 + _FURTHER_WORKERS) as large_up:
-            cores = worst([small_up, large_up])
+            cores = find_highest_load([small_up, large_up])
             extra_seconds = large_up.value - small_up.value
             seconds_per_worker.append(Reading(extra_seconds / _FURTHER_WORKERS, cores))
             workers = [node for node in commands.nodes() if node.role == "worker"]
@@ -229,9 +242,9 @@ def _measure_further_workers(commands: UserCommands, runs: int) -> list[Figure]:
             memory.append(Reading(median_memory, large_up.cores))
             disk.append(Reading(median_disk, large_up.cores))
     return [
-        figure("each further worker", "s", seconds_per_worker, "at most 2.5 s"),
-        figure("memory of a worker", "MiB", memory, "at most 120 MiB"),
-        figure("disk of a worker", "MiB", disk, "at most 50 MiB"),
+        build_figure("each further worker", "s", seconds_per_worker, "at most 2.5 s"),
+        build_figure("memory of a worker", "MiB", memory, "at most 120 MiB"),
+        build_figure("disk of a worker", "MiB", disk, "at most 50 MiB"),
     ]
 
 
@@ -246,7 +259,7 @@ def _measure_adding_and_removing(commands: UserCommands, runs: int) -> list[Figu
     }
     with commands.cluster(1, 1):
         readings_by_name = _time_steps(commands, runs, steps)
-    return [figure(name, "s", readings) for name, readings in readings_by_name.items()]
+    return [build_figure(name, "s", readings) for name, readings in readings_by_name.items()]
 
 
 def _measure_restarts(commands: UserCommands, runs: int) -> list[Figure]:
@@ -257,13 +270,13 @@ def _measure_restarts(commands: UserCommands, runs: int) -> list[Figure]:
     steps = {
         "stop 1+2": ("stop",),
         "start 1+2, all Ready, CoreDNS available": ("start",),
-        "checkpoint of 1+2, with stop and start": ("checkpoint", "RUN"),
-        "restore of 1+2, with start": ("restore", "RUN"),
+        "checkpoint of 1+2, with stop and start": ("checkpoint", _RUN_NAME),
+        "restore of 1+2, with start": ("restore", _RUN_NAME),
     }
     with commands.cluster(1, 2):
         readings_by_name = _time_steps(commands, runs, steps)
     return [
-        figure(name, "s", readings, goals.get(name, ""))
+        build_figure(name, "s", readings, goals.get(name, ""))
         for name, readings in readings_by_name.items()
     ]
 
@@ -274,40 +287,43 @@ def _time_steps(
     """Run and time several commands in order, and repeat all of them for each run.
 
     Args:
-        steps: maps each figure's name to the arguments of its command. The argument RUN is replaced
-            by a name that is different in each run.
+        steps: maps each figure's name to the arguments of its command. _RUN_NAME among them is
+            replaced by a name that is different in each run.
     """
     readings_by_name: dict[str, list[Reading]] = {name: [] for name in steps}
     for number in range(runs):
         for name, words in steps.items():
-            arguments = [f"run-{number}" if word == "RUN" else word for word in words]
+            arguments = [f"run-{number}" if word == _RUN_NAME else word for word in words]
             run_command = partial(commands.run, *arguments, "--name", NAME)
-            readings_by_name[name].append(timed(run_command))
+            readings_by_name[name].append(time_call(run_command))
     return readings_by_name
 
 
 def _measure_hollow_nodes(commands: UserCommands, runs: int) -> list[Figure]:
     """Measure what hollow nodes cost: the time until all are Ready, memory, and etcd's data."""
     figures = []
-    for count in HOLLOW:
-        label = f"with {count} hollow nodes"
-        ups = []
-        downs = []
-        sizes_by_name: dict[str, list[Reading]] = {}
-        for _ in range(runs):
-            with commands.cluster(1, 1, "--hollow", str(count)) as up:
-                ups.append(up)
-                control_plane = next(
-                    node for node in commands.nodes() if node.role == "control-plane"
-                )
-                for name, size in _read_sizes(control_plane).items():
-                    sizes_by_name.setdefault(name, []).append(Reading(size, up.cores))
-                downs.append(timed(commands.down))
-        figures.append(figure(f"up 1+1 {label}, all Ready", "s", ups))
-        figures += [
-            figure(f"{name} {label}", "MiB", readings) for name, readings in sizes_by_name.items()
-        ]
-        figures.append(figure(f"down 1+1 {label}", "s", downs))
+    for count in HOLLOW_NODE_COUNTS:
+        figures += _measure_hollow_cluster(commands, runs, count)
+    return figures
+
+
+def _measure_hollow_cluster(commands: UserCommands, runs: int, hollow_count: int) -> list[Figure]:
+    up_times = []
+    down_times = []
+    sizes_by_name: dict[str, list[Reading]] = {}
+    for _ in range(runs):
+        with commands.cluster(1, 1, "--hollow", str(hollow_count)) as up:
+            up_times.append(up)
+            control_plane = next(node for node in commands.nodes() if node.role == "control-plane")
+            for name, size in _read_sizes(control_plane).items():
+                sizes_by_name.setdefault(name, []).append(Reading(size, up.cores))
+            down_times.append(time_call(commands.down))
+
+    label = f"with {hollow_count} hollow nodes"
+    figures = [build_figure(f"up 1+1 {label}, all Ready", "s", up_times)]
+    for name, readings in sizes_by_name.items():
+        figures.append(build_figure(f"{name} {label}", "MiB", readings))
+    figures.append(build_figure(f"down 1+1 {label}", "s", down_times))
     return figures
 
 
@@ -330,3 +346,13 @@ def _read_sizes(control_plane: Node) -> dict[str, float]:
 
 def _list_tasks() -> None:
     shell.run([sys.executable, "-m", "invoke", "--list"], cwd=paths.repository())
+
+
+# Aliases under which earlier releases exported these names.
+LONG = SLOW_GROUPS
+USUAL = DEFAULT_GROUPS
+HOLLOW = HOLLOW_NODE_COUNTS
+groups = choose_groups
+take = measure_group
+used = measure_usage
+at_rest = measure_idle_cpu

@@ -16,7 +16,14 @@ from typing import Protocol
 
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bench import application, compare, images, measure
-from kubedrill.bench.figures import Figure, Used, figure, merge_by_figure, of_cluster, timed
+from kubedrill.bench.figures import (
+    Figure,
+    ResourceUsage,
+    build_cluster_figures,
+    build_figure,
+    merge_by_figure,
+    time_call,
+)
 from kubedrill.bench.user_commands import UserCommands
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
@@ -25,17 +32,17 @@ from kubedrill.terminal.console import Console
 
 PEERS = ("kind",)
 # The groups that are measured by default.
-USUAL = ("small", "large")
+DEFAULT_GROUPS = ("small", "large")
 # The target for kubedrill's time to create a 1+2 or 3+2 cluster, as a share of kind's time.
-GOAL = "at most 0.45"
+BRING_UP_GOAL = "at most 0.45"
 # Targets for the ratio of kubedrill's value to the peer's, by the prefix of the figure's name.
 GOALS = {
-    "up 1+2": GOAL,
-    "up 3+2": GOAL,
-    application.WHAT: "at most 0.55",
-    application.EARLY: "at most 0.5",
-    images.LOADING: "at most 0.4",
-    images.TOTAL: "at most 0.5",
+    "up 1+2": BRING_UP_GOAL,
+    "up 3+2": BRING_UP_GOAL,
+    application.TOTAL_FIGURE_NAME: "at most 0.55",
+    application.WITH_APPLY_FIGURE_NAME: "at most 0.5",
+    images.LOADING_FIGURE_NAME: "at most 0.4",
+    images.TOTAL_FIGURE_NAME: "at most 0.5",
     "down": "at most 1",
 }
 
@@ -60,7 +67,7 @@ class Side(Protocol):
         """Load images from Docker into all nodes."""
         ...
 
-    def used(self) -> Used:
+    def used(self) -> ResourceUsage:
         """Return the memory and disk that the cluster's nodes use."""
         ...
 
@@ -71,7 +78,7 @@ class Side(Protocol):
 
 @old_parameters(fresh="commands")
 @dataclass(frozen=True)
-class Ours:
+class KubedrillSide:
     """kubedrill as a `Side`. Its nodes get the same binaries, from conda-forge, as the peer's."""
 
     commands: UserCommands
@@ -89,10 +96,10 @@ class Ours:
         """Create a cluster with `kubedrill up`."""
         self.commands.up(control_planes, workers, "--source", build.CONDA_FORGE)
 
-    def with_application(self, control_planes: int, workers: int) -> None:
+    def create_with_application(self, control_planes: int, workers: int) -> None:
         """Create a cluster with `kubedrill up --apply`, and wait until the application responds."""
         file = self.kubeconfig.with_name("application.yaml")
-        file.write_text(application.manifest())
+        file.write_text(application.build_manifest())
         self.commands.up(
             control_planes, workers, "--source", build.CONDA_FORGE, "--apply", str(file)
         )
@@ -102,9 +109,9 @@ class Ours:
         """Load images with `kubedrill load`."""
         self.commands.load(names)
 
-    def used(self) -> Used:
+    def used(self) -> ResourceUsage:
         """Return the memory and disk that the nodes use."""
-        return measure.used(self.commands.nodes())
+        return measure.measure_usage(self.commands.nodes())
 
     def down(self) -> None:
         """Remove the cluster with `kubedrill down`. If that fails, remove what is left."""
@@ -118,7 +125,7 @@ class Ours:
     fresh = OldName("commands")
 
 
-def sizes(only: str) -> dict[str, tuple[int, int]]:
+def choose_groups(only: str) -> dict[str, tuple[int, int]]:
     """Return the groups to measure, each with its numbers of control planes and workers.
 
     Args:
@@ -130,11 +137,12 @@ def sizes(only: str) -> dict[str, tuple[int, int]]:
             f"'{only}'{nearest(only, tuple(measure.SIZES))}",
             evidence=[f"sizes: {', '.join(measure.SIZES)}"],
         )
-    groups = [only] if only else USUAL
-    return {group: measure.SIZES[group][:2] for group in groups}  # without the third item, the goal
+    groups = [only] if only else DEFAULT_GROUPS
+    sizes = {group: measure.SIZES[group] for group in groups}
+    return {group: (size.control_planes, size.workers) for group, size in sizes.items()}
 
 
-def in_turn(
+def measure_alternately(
     ours: Side, peer: Side, group: str, runs: int, console: Console
 ) -> tuple[list[Figure], list[Figure]]:
     """Measure one group with both tools alternately, and return our figures and the peer's."""
@@ -162,7 +170,7 @@ def _measure_once(side: Side, group: str, console: Console, title: str) -> list[
     return figures
 
 
-def rows(ours: Sequence[Figure], peer: Sequence[Figure]) -> list[tuple[str, ...]]:
+def list_rows(ours: Sequence[Figure], peer: Sequence[Figure]) -> list[tuple[str, ...]]:
     """Return table rows that show both sides. The ratio is our median divided by the peer's."""
     comparisons = compare.compare(peer, ours)
     table: list[tuple[str, ...]] = []
@@ -174,7 +182,7 @@ def rows(ours: Sequence[Figure], peer: Sequence[Figure]) -> list[tuple[str, ...]
             "" if comparison.ratio is None else f"{comparison.ratio:.2f}",
             comparison.word,
             _find_goal(our_figure.what),
-            compare.disturbed(our_figure, peer_figure, ("kubedrill", "the peer")),
+            compare.describe_steal_time(our_figure, peer_figure, ("kubedrill", "the peer")),
         )
         table.append(row)
     return table
@@ -187,7 +195,7 @@ def _find_goal(figure_name: str) -> str:
     return ""
 
 
-def named(peer: str, figures: Sequence[Figure]) -> list[Figure]:
+def prefix_names(peer: str, figures: Sequence[Figure]) -> list[Figure]:
     """Prefix the peer's figures with its name, so that they can be saved beside kubedrill's.
 
     Their goals are cleared, since those apply only to kubedrill.
@@ -198,39 +206,45 @@ def named(peer: str, figures: Sequence[Figure]) -> list[Figure]:
 def _measure_cluster(side: Side, group: str) -> list[Figure]:
     """Create and remove one cluster."""
     control_planes, workers, goal = measure.SIZES[group]
-    up = timed(lambda: side.up(control_planes, workers))
+    up = time_call(lambda: side.up(control_planes, workers))
     try:
         usage = side.used()
-        idle = measure.at_rest(group)
+        idle = measure.measure_idle_cpu(group)
     finally:
-        down = timed(side.down)
-    return of_cluster(f"{control_planes}+{workers}", [up], [down], [usage], goal, idle)
+        down = time_call(side.down)
+    return build_cluster_figures(f"{control_planes}+{workers}", [up], [down], [usage], goal, idle)
 
 
 def _measure_application(side: Side) -> list[Figure]:
     """Create one cluster, start an application there, and remove the cluster."""
     control_planes, workers, _ = measure.SIZES[application.GROUP]
-    up = timed(lambda: side.create(control_planes, workers))
+    up = time_call(lambda: side.create(control_planes, workers))
     try:
-        started = timed(lambda: application.start(side.kubeconfig))
+        started = time_call(lambda: application.start(side.kubeconfig))
     finally:
         side.down()
-    total, after_creation = application.figures(f"{control_planes}+{workers}", [up], [started])
-    # The figure EARLY measures `up --apply`, which applies the application during the creation. The
+    total, after_creation = application.build_figures(
+        f"{control_planes}+{workers}", [up], [started]
+    )
+    # The third figure measures `up --apply`, which applies the application during the creation. The
     # peer has no such option, so its ordinary total is used for that figure, too.
-    if not isinstance(side, Ours):
-        return [total, after_creation, replace(total, what=application.EARLY)]
+    if not isinstance(side, KubedrillSide):
+        return [total, after_creation, replace(total, what=application.WITH_APPLY_FIGURE_NAME)]
     try:
-        with_apply = timed(lambda: side.with_application(control_planes, workers))
+        with_apply = time_call(lambda: side.create_with_application(control_planes, workers))
     finally:
         side.commands.remove()
-    return [total, after_creation, figure(application.EARLY, "s", [with_apply])]
+    return [
+        total,
+        after_creation,
+        build_figure(application.WITH_APPLY_FIGURE_NAME, "s", [with_apply]),
+    ]
 
 
 def _measure_images(side: Side) -> list[Figure]:
     """Create one cluster, load images, start their pods, and remove the cluster."""
     control_planes, workers, _ = measure.SIZES[images.GROUP]
-    up = timed(lambda: side.create(control_planes, workers))
+    up = time_call(lambda: side.create(control_planes, workers))
     try:
         return images.measure(up, side.load, side.kubeconfig)
     finally:
@@ -239,3 +253,13 @@ def _measure_images(side: Side) -> list[Figure]:
 
 def _format_median_and_spread(figure: Figure) -> tuple[str, str]:
     return f"{figure.median:.1f} {figure.unit}", f"{figure.low:.1f} to {figure.high:.1f}"
+
+
+# Aliases under which earlier releases exported these names.
+USUAL = DEFAULT_GROUPS
+GOAL = BRING_UP_GOAL
+Ours = KubedrillSide
+in_turn = measure_alternately
+named = prefix_names
+rows = list_rows
+sizes = choose_groups

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill._renamed import OldName, old_parameters
-from kubedrill.bench.figures import Reading, timed
+from kubedrill.bench.figures import Reading, time_call
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
 from kubedrill.errors import KubedrillError
@@ -29,7 +29,7 @@ from kubedrill.terminal.console import Console
 # The name of the cluster that is measured.
 NAME = "bench"
 # Time limit in seconds, not an expected duration.
-_TIMEOUT = 3600
+_TIMEOUT_SECONDS = 3600
 
 
 @old_parameters(place="platform")
@@ -52,7 +52,11 @@ class UserCommands:
         env = {"KUBECONFIG": str(self.kubeconfig)}
         # In a checkout, `python -m` finds the package in the current directory.
         result = shell.run(
-            argv(*words), env=env, cwd=paths.repository(), check=False, timeout=_TIMEOUT
+            build_argv(*words),
+            env=env,
+            cwd=paths.repository(),
+            check=False,
+            timeout=_TIMEOUT_SECONDS,
         )
         if result.status != 0:
             raise KubedrillError(
@@ -99,7 +103,7 @@ class UserCommands:
 
         Whatever happens, the cluster is removed at the end.
         """
-        bring_up = timed(lambda: self.up(control_planes, workers, *flags))
+        bring_up = time_call(lambda: self.up(control_planes, workers, *flags))
         try:
             yield bring_up
         finally:
@@ -124,7 +128,7 @@ def reserve(platform: Platform, console: Console) -> Iterator[UserCommands]:
         yield UserCommands(platform, console, Path(directory) / "kubeconfig")
 
 
-def argv(*words: str) -> list[str]:
+def build_argv(*words: str) -> list[str]:
     """Return the command line that runs kubedrill with this process's Python interpreter."""
     return [sys.executable, "-m", "kubedrill", *words]
 
@@ -146,7 +150,8 @@ def require_no_other_cluster(provider: Provider) -> None:
         )
 
 
-# Names of earlier releases.
+# Aliases under which earlier releases exported these names.
+argv = build_argv
 Fresh = UserCommands
 alone = reserve
 need_no_other = require_no_other_cluster

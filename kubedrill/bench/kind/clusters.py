@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill._renamed import OldName, old_parameters, old_signature
-from kubedrill.bench.figures import Used
+from kubedrill.bench.figures import ResourceUsage
 from kubedrill.bench.kind import config, image
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health.usage import DISK, MEMORY
@@ -111,10 +111,10 @@ class Kind:
         create = ("create", "cluster", "--config", str(file), "--retain", "--wait", "0s")
         # Run kind in a thread, so that flannel can be applied while kind is still working.
         with ThreadPoolExecutor(1, thread_name_prefix="kind") as pool:
-            creating = pool.submit(self._run, *create, within=_CREATE_TIMEOUT)
+            creation = pool.submit(self._run_kind, *create, within=_CREATE_TIMEOUT)
             try:
-                api = self._install_flannel(spec, creating)
-                creating.result()
+                api = self._install_flannel(spec, creation)
+                creation.result()
                 if ready:
                     _await_ready(api, spec)
             except KubedrillError as error:
@@ -132,33 +132,33 @@ class Kind:
 
     def load(self, names: Sequence[str]) -> None:
         """Load images from Docker into all nodes, with one command."""
-        self._run("load", "docker-image", *names, within=_CREATE_TIMEOUT)
+        self._run_kind("load", "docker-image", *names, within=_CREATE_TIMEOUT)
 
-    def used(self) -> Used:
+    def used(self) -> ResourceUsage:
         """Return the memory use of all containers, and the disk use (/var) of all nodes, in MiB.
 
         The load balancer counts only toward memory: it has no /var volume.
         """
-        names = [container["Names"][0].lstrip("/") for container in self._containers()]
+        names = [container["Names"][0].lstrip("/") for container in self._list_containers()]
         nodes = [name for name in names if not name.endswith(config.BALANCER)]
         # MEMORY and DISK are the commands that also measure kubedrill's own nodes.
-        memory = sum(float(self._execute(name, MEMORY)) for name in names)
-        disk = sum(float(self._execute(name, DISK)) for name in nodes)
-        return Used(memory, disk)
+        memory = sum(float(self._run_in_container(name, MEMORY)) for name in names)
+        disk = sum(float(self._run_in_container(name, DISK)) for name in nodes)
+        return ResourceUsage(memory, disk)
 
     def down(self) -> None:
         """Remove the cluster as kind's users do."""
-        self._run("delete", "cluster", within=_DELETE_TIMEOUT)
+        self._run_kind("delete", "cluster", within=_DELETE_TIMEOUT)
 
     def remove(self) -> None:
         """Remove the cluster's containers and their volumes, whatever state they are in."""
-        for container in self._containers():
+        for container in self._list_containers():
             self.docker.remove_container(container["Id"])
 
-    def _containers(self) -> Sequence[Mapping[str, Any]]:
+    def _list_containers(self) -> Sequence[Mapping[str, Any]]:
         return self.docker.containers(f"{config.LABEL}={NAME}")
 
-    def _run(self, *words: str, within: float) -> Result:
+    def _run_kind(self, *words: str, within: float) -> Result:
         """Run kind with these arguments on the benchmark's cluster; `within` is the timeout."""
         environment = {
             "PATH": f"{self.folder}:{os.environ.get('PATH', os.defpath)}",
@@ -173,46 +173,34 @@ class Kind:
             argv += ["--kubeconfig", str(self.kubeconfig)]
         return shell.run(argv, env=environment, timeout=within)
 
-    def _install_flannel(self, spec: ClusterSpec, creating: Future[Result]) -> Kube:
+    def _install_flannel(self, spec: ClusterSpec, creation: Future[Result]) -> Kube:
         """Apply flannel as soon as the API responds, as kubedrill does. Return an API client.
 
         Args:
-            creating: the running `kind create cluster`. If it fails, the waiting ends.
+            creation: the running `kind create cluster`. If it fails, the waiting ends.
         """
         first_node = config.node_names(spec)[0]
         endpoint = config.endpoint_container(spec)
-        admin_conf = self._await_admin_conf(first_node, creating)
+        admin_conf = self._await_admin_conf(first_node, creation)
         ports = self.docker.inspect_container(endpoint)["NetworkSettings"]["Ports"]
         port = ports[f"{network.API_PORT}/tcp"][0]["HostPort"]
         api = Kube(kubeconfig.standalone(NAME, admin_conf, f"https://127.0.0.1:{port}"))
-
-        def read_readyz() -> str:
-            _raise_if_failed(creating)
-            return api.readyz()
-
-        until(
-            read_readyz,
-            lambda response: (response == "ok", response),
-            within=_CREATE_TIMEOUT,
-            every=0.2,
-            what=f"the API of {first_node}",
-            transient=(client.ApiUnavailable,),
-        )
+        _await_api(api, first_node, creation)
         manifest = network.flannel_manifest(spec, self.image.flannel, endpoint)
         self.docker.put_archive(
             first_node, "/", tar_of({_FLANNEL_MANIFEST: (manifest.encode(), 0o644)})
         )
-        self._execute(
+        self._run_in_container(
             first_node,
             ["kubectl", "--kubeconfig", _SUPER_ADMIN_CONF, "apply", "-f", _FLANNEL_MANIFEST],
         )
         return api
 
-    def _await_admin_conf(self, node: str, creating: Future[Result]) -> str:
+    def _await_admin_conf(self, node: str, creation: Future[Result]) -> str:
         """Return the administrator's kubeconfig, as soon as kubeadm has written it."""
 
         def read_file() -> Result:
-            _raise_if_failed(creating)
+            _raise_if_failed(creation)
             return self.docker.execute(node, ["cat", _SUPER_ADMIN_CONF])
 
         return until(
@@ -224,7 +212,7 @@ class Kind:
             transient=(NotFound,),
         ).stdout
 
-    def _execute(self, container: str, argv: Sequence[str]) -> str:
+    def _run_in_container(self, container: str, argv: Sequence[str]) -> str:
         """Return the output of a command in a container.
 
         Raise CommandFailed if the command fails.
@@ -237,7 +225,7 @@ class Kind:
     def _export_logs(self) -> Path:
         directory = paths.new_folder(paths.state() / "logs", f"{NAME}-")
         with contextlib.suppress(KubedrillError):
-            self._run("export", "logs", str(directory), within=_DELETE_TIMEOUT)
+            self._run_kind("export", "logs", str(directory), within=_DELETE_TIMEOUT)
         return directory
 
     # Names of earlier releases.
@@ -256,13 +244,7 @@ def provide_kind(
         kubernetes: the wanted Kubernetes version, as for `build.ensure`.
         several: whether there will be clusters with several control planes.
     """
-    docker_cli = shutil.which("docker")
-    if docker_cli is None:
-        raise MissingPrerequisite(
-            "kind needs the command `docker`",
-            evidence=[f"PATH={os.environ.get('PATH', '')}"],
-            todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
-        )
+    docker_cli = _find_docker_cli()
     docker = platform.docker
     suite = rootfs.choose()  # the Linux distribution of the nodes
     compiler = components.go_version()
@@ -275,10 +257,7 @@ def provide_kind(
     with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
         directory = Path(temporary)
         if platform.missing:  # Docker lacks capabilities, and so refuses --privileged
-            run_flags = config.flags(isolation.node_privileges(platform.missing))
-            wrapper = directory / "docker"
-            wrapper.write_text(config.wrapper(docker_cli, run_flags))
-            wrapper.chmod(0o755)
+            _write_docker_wrapper(directory / "docker", docker_cli, platform.missing)
         # A single control plane has no load balancer, so it needs no Envoy.
         envoy = not several or has_envoy(docker, docker_cli)
         kind = Kind(
@@ -293,8 +272,28 @@ def provide_kind(
         finally:
             kind.remove()
             docker.remove_network(NAME)
-            if is_stand_in(docker):
+            if is_envoy_replaced(docker):
                 docker.remove_image(config.ENVOY)
+
+
+def _find_docker_cli() -> str:
+    docker_cli = shutil.which("docker")
+    if docker_cli is None:
+        raise MissingPrerequisite(
+            "kind needs the command `docker`",
+            evidence=[f"PATH={os.environ.get('PATH', '')}"],
+            todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
+        )
+    return docker_cli
+
+
+def _write_docker_wrapper(
+    file: Path, docker_cli: str, missing_capabilities: frozenset[str]
+) -> None:
+    """Write a script that runs `docker` with the flags of kubedrill's nodes for --privileged."""
+    run_flags = config.list_run_flags(isolation.node_privileges(missing_capabilities))
+    file.write_text(config.build_wrapper_script(docker_cli, run_flags))
+    file.chmod(0o755)
 
 
 @old_signature("kubedrill._compat.old_forms:has_envoy")
@@ -305,7 +304,7 @@ def has_envoy(docker: Docker, program: str) -> bool:
     Args:
         program: the path of the `docker` binary.
     """
-    if docker.has_image(config.ENVOY) and not is_stand_in(docker):
+    if docker.has_image(config.ENVOY) and not is_envoy_replaced(docker):
         return True
     try:
         pull = shell.run(
@@ -317,14 +316,33 @@ def has_envoy(docker: Docker, program: str) -> bool:
 
 
 @old_parameters(engine="docker")
-def is_stand_in(docker: Docker) -> bool:
+def is_envoy_replaced(docker: Docker) -> bool:
     """Return whether the local image with Envoy's name is really kubedrill's HAProxy substitute."""
-    return docker.has_image(config.ENVOY) and image.STAND_IN in docker.image_labels(config.ENVOY)
+    return docker.has_image(config.ENVOY) and image.REPLACEMENT_LABEL in docker.image_labels(
+        config.ENVOY
+    )
 
 
-def _raise_if_failed(creating: Future[Result]) -> None:
-    if creating.done():
-        creating.result()
+def _await_api(api: Kube, node: str, creation: Future[Result]) -> None:
+    """Wait until the API is ready. Raise as soon as `kind create cluster` fails."""
+
+    def read_readyz() -> str:
+        _raise_if_failed(creation)
+        return api.readyz()
+
+    until(
+        read_readyz,
+        lambda response: (response == "ok", response),
+        within=_CREATE_TIMEOUT,
+        every=0.2,
+        what=f"the API of {node}",
+        transient=(client.ApiUnavailable,),
+    )
+
+
+def _raise_if_failed(creation: Future[Result]) -> None:
+    if creation.done():
+        creation.result()  # raises the error of `kind create cluster`, if it had one
 
 
 def _await_ready(api: Kube, spec: ClusterSpec) -> None:
@@ -343,5 +361,6 @@ def _build_spec(control_planes: int, workers: int) -> ClusterSpec:
     return spec_loader.load(None, settings)
 
 
-# An alias under which earlier releases exported this function.
+# Aliases under which earlier releases exported these names.
+is_stand_in = is_envoy_replaced
 here = provide_kind

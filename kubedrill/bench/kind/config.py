@@ -91,7 +91,7 @@ def endpoint_container(spec: ClusterSpec) -> str:
     return node_names(spec)[0]
 
 
-def flags(isolation: Mapping[str, Any]) -> list[str]:
+def list_run_flags(isolation: Mapping[str, Any]) -> list[str]:
     """Return the flags of `docker run` that replace --privileged.
 
     The flags neither turn off seccomp nor ask for a cgroup namespace, since kind does both itself.
@@ -112,7 +112,7 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
     return run_flags
 
 
-def wrapper(docker: str, instead: Sequence[str]) -> str:
+def build_wrapper_script(docker: str, instead: Sequence[str]) -> str:
     """Return a shell script that kind runs instead of `docker` if Docker refuses --privileged.
 
     In `docker run`, the script replaces --privileged by other flags. In `docker exec`, it drops the
@@ -173,6 +173,8 @@ def list_workarounds(
 
 
 # Aliases under which earlier releases exported these names.
+flags = list_run_flags
+wrapper = build_wrapper_script
 entrance = endpoint_container
 helps = list_workarounds
 Image = KindImage

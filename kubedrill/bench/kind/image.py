@@ -40,7 +40,7 @@ from kubedrill.system import paths, shell
 COMPONENT = "kind"
 MODULE = "sigs.k8s.io/kind"
 # The label that marks the HAProxy image that replaces Envoy.
-STAND_IN = "kubedrill.stand-in"
+REPLACEMENT_LABEL = "kubedrill.stand-in"
 # The label of the intermediate image that the build of the node image leaves behind.
 _STAGE_LABEL = "kubedrill.stage=kind-images"
 # kind's node image gets only one of kubedrill's own images: the sample application `hello`, which
@@ -88,7 +88,7 @@ def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
         plugins_key,
         rootfs.key(suite),
         version(),
-        json.dumps([_APPLICATIONS, _EXECUTABLE_DIRECTORIES, storage.SCRIPTED]),
+        json.dumps([_APPLICATIONS, _EXECUTABLE_DIRECTORIES, storage.HELPER_BINARIES]),
         *texts,
     )
     return f"kubedrill/kind-node:{tag}"
@@ -121,10 +121,10 @@ def ensure(
     base_image = node_image.ensure_rootfs(docker, suite, say)
     storage_driver = storage.read((_ensure_module() / storage.SOURCE).read_text())
     provisioner = components.build(essentials.VOLUMES, compiler, say)
-    images = [image for image in bundle.images.values() if wanted(image.name)]
+    images = [image for image in bundle.images.values() if belongs_in_node_image(image.name)]
     # The storage driver's helper image needs a few binaries, taken from the base image.
-    script_binaries = store.collect(docker, base_image, storage.SCRIPTED)
-    images += storage.images(storage_driver, provisioner, script_binaries)
+    script_binaries = store.collect(docker, base_image, storage.HELPER_BINARIES)
+    images += storage.describe_images(storage_driver, provisioner, script_binaries)
     with cache.workplace(paths.cache()) as directory:
         context = directory / "context.tar"
         with tarfile.open(context, "w") as tar:
@@ -177,12 +177,12 @@ def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], No
     return tag
 
 
-def wanted(image: str) -> bool:
+def belongs_in_node_image(image: str) -> bool:
     """Return whether an image of kubedrill's image store belongs in kind's node image."""
     return image in _APPLICATIONS or not image.startswith(_OWN_IMAGE_PREFIX)
 
 
-def mode(path: str) -> int:
+def choose_file_mode(path: str) -> int:
     """Return the file mode that kind's Dockerfile gives one of kind's own files.
 
     The mode must be derived from the path, because Go modules do not preserve modes.
@@ -231,7 +231,7 @@ def _add_node_files(
     kind_files = _ensure_module() / "images" / "base" / "files"
     for file in sorted(file for file in kind_files.rglob("*") if file.is_file()):
         path = str(file.relative_to(kind_files))
-        _add_file(tar, f"files/{path}", file, mode(path))
+        _add_file(tar, f"files/{path}", file, choose_file_mode(path))
     for path in _NODE_FILES:
         permissions = 0o644 if path.startswith("etc/") else 0o755
         _add_file(tar, f"own/{path}", paths.repository() / "images/files" / path, permissions)
@@ -284,3 +284,9 @@ def _add_data(
     entry.size = size
     entry.mode = permissions
     tar.addfile(entry, data)
+
+
+# Aliases under which earlier releases exported these names.
+wanted = belongs_in_node_image
+mode = choose_file_mode
+STAND_IN = REPLACEMENT_LABEL

@@ -20,7 +20,11 @@ SOURCE = "pkg/build/nodeimage/const_storage.go"
 # The path of the manifest in kind's node image.
 MANIFEST = "kind/manifests/default-storage.yaml"
 # The binaries that the scripts in the manifest call, and that the helper image must contain.
-SCRIPTED = ("sh", "mkdir", "rm")
+HELPER_BINARIES = ("sh", "mkdir", "rm")
+# Matches a string constant in Go, and captures its name and its value.
+_GO_CONSTANT = re.compile(r'^const (\w+) = "(.+)"$', flags=re.MULTILINE)
+# Matches a constant that the Go code inserts into a raw string: ` + storageHelperImage + `
+_INSERTED_CONSTANT = re.compile(r"` \+ (\w+) \+ `")
 
 
 @dataclass(frozen=True)
@@ -43,12 +47,11 @@ def read(source: str) -> Driver:
     Raises:
         BuildFailed: this version of kind defines its driver in another way.
     """
-    constants = dict(re.findall(r'^const (\w+) = "(.+)"$', source, flags=re.MULTILINE))
+    constants = dict(_GO_CONSTANT.findall(source))
     _, _, text = source.partition("const defaultStorageManifest = `")
     try:
-        # The Go code inserts constants into the raw string like this: ` + storageHelperImage + `
-        spliced_text = re.sub(r"` \+ (\w+) \+ `", lambda match: constants[match[1]], text)
-        manifest = spliced_text.partition("`")[0]
+        spliced_text = _INSERTED_CONSTANT.sub(lambda match: constants[match[1]], text)
+        manifest, _, _ = spliced_text.partition("`")  # a backtick ends Go's raw string
         driver = Driver(
             manifest, constants["storageProvisionerImage"], constants["storageHelperImage"]
         )
@@ -59,12 +62,12 @@ def read(source: str) -> Driver:
     return driver
 
 
-def images(driver: Driver, volumes: Path, scripted: bytes) -> list[oci.Image]:
+def describe_images(driver: Driver, volumes: Path, scripted: bytes) -> list[oci.Image]:
     """Return the driver's images, with kubedrill's build of the same provisioner.
 
     Args:
         volumes: the directory with the binaries of local-path-provisioner.
-        scripted: a tar with the binaries that SCRIPTED lists.
+        scripted: a tar with the binaries that HELPER_BINARIES lists.
     """
     binary = essentials.VOLUMES  # "local-path-provisioner"
     # The arguments of an image are its name, its files, its entry point, and a tar of more files.
@@ -72,3 +75,8 @@ def images(driver: Driver, volumes: Path, scripted: bytes) -> list[oci.Image]:
         oci.Image(driver.provisioner, {f"/usr/local/bin/{binary}": volumes / binary}, [binary]),
         oci.Image(driver.helper, {}, ["sh"], scripted),
     ]
+
+
+# Aliases under which earlier releases exported these names.
+SCRIPTED = HELPER_BINARIES
+images = describe_images
