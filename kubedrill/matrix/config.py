@@ -48,7 +48,8 @@ class Exception_(_StrictTable):
 
     def holds(self, drill: str, needs: Mapping[str, Any], cell: Cell) -> bool:
         """Return whether the rule excludes a drill from a cell. `needs` is the drill's settings."""
-        if drill in self.spare or (self.drills and drill not in self.drills):
+        is_covered = not self.drills or drill in self.drills
+        if drill in self.spare or not is_covered:
             return False
         needs_setting = any(needs.get(key) == value for key, value in self.where.items())
         if self.spare_needed and needs_setting:

@@ -10,22 +10,29 @@ from __future__ import annotations
 import re
 import statistics
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from kubedrill.config.spec_loader import load
 from kubedrill.config.versions import minor_of
 from kubedrill.results.history import EMULATED, PACKAGES, Record, kind_of_cluster
 
 # The minimum number of earlier runs. With fewer, the estimate in matrix.toml is used.
-FEWEST = 3
+MIN_RUNS = 3
 # Only this many of the newest runs count.
-NEWEST = 10
+MAX_RUNS = 10
 # Matches the number of workers in a cluster's description. That number is ignored, since a drill
 # takes no longer if there are more workers than it needs.
-_WORKERS = re.compile(r"\+\d+ ")
+_WORKER_COUNT_PATTERN = re.compile(r"\+\d+ ")
 
 
-def measured(
+class _TimedRun(NamedTuple):
+    """An earlier run. The traits say whether its VMs were emulated, or its nodes from packages."""
+
+    node_traits: frozenset[str]
+    seconds: float
+
+
+def build_duration_lookup(
     records: Sequence[Record], machine: str
 ) -> Callable[[str, Mapping[str, Any]], float | None]:
     """Return a function that estimates a drill's minutes, or gives None if too few runs passed.
@@ -53,23 +60,27 @@ def measured(
                 continue
             node_traits = _find_node_traits(record.cluster, wanted_cluster)
             if node_traits is not None:
-                runs.append((node_traits, record.figures["took"]))
-        if not runs:
-            return None
-
-        # The settings do not say whether VMs are emulated, or whether nodes are built from
-        # packages. Assume that the next run has the same traits as the newest one.
-        newest_traits, _ = runs[-1]
-        durations = [seconds for traits, seconds in runs if traits == newest_traits]
-        if len(durations) < FEWEST:
-            return None
-        return statistics.median(durations[-NEWEST:]) / 60
+                runs.append(_TimedRun(node_traits, seconds=record.figures["took"]))
+        return _compute_median_minutes(runs)
 
     return find_minutes
 
 
+def _compute_median_minutes(runs: Sequence[_TimedRun]) -> float | None:
+    """Return the median duration of the newest runs; None if there are too few."""
+    if not runs:
+        return None
+    # A drill's settings do not determine the traits of its nodes. Assume that the next run has the
+    # same traits as the newest one.
+    newest_traits = runs[-1].node_traits
+    durations = [run.seconds for run in runs if run.node_traits == newest_traits]
+    if len(durations) < MIN_RUNS:
+        return None
+    return statistics.median(durations[-MAX_RUNS:]) / 60
+
+
 def _without_workers(cluster: str) -> str:
-    return _WORKERS.sub("+ ", cluster, count=1)
+    return _WORKER_COUNT_PATTERN.sub("+ ", cluster, count=1)
 
 
 def _find_node_traits(recorded_cluster: str, wanted_cluster: str) -> frozenset[str] | None:
@@ -85,3 +96,9 @@ def _find_node_traits(recorded_cluster: str, wanted_cluster: str) -> frozenset[s
     # Ignore "parts=...", a fingerprint of the nodes' software versions: it hardly affects the time.
     traits = frozenset(word for word in extra_words if not word.startswith("parts="))
     return traits if traits <= {EMULATED, PACKAGES} else None
+
+
+# Aliases under which earlier releases exported these names.
+FEWEST = MIN_RUNS
+NEWEST = MAX_RUNS
+measured = build_duration_lookup

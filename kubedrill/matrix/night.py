@@ -8,8 +8,7 @@ list of turns.
 
 Turns are assigned to nights only by the fixed estimates in matrix.toml (the `Table`), and a night's
 number selects its share. So neither a failed night nor a lost history of durations can make a turn
-drop out. `measured` looks up durations of earlier runs, and `unmeasured` is its stand-in that knows
-none. The module does no I/O.
+drop out. The parameter `measured` looks up durations of earlier runs. The module does no I/O.
 """
 
 from __future__ import annotations
@@ -18,11 +17,12 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import plan as planning
 from kubedrill.matrix.config import Cell, Table
-from kubedrill.matrix.plan import Job, Measured, unmeasured
+from kubedrill.matrix.plan import DurationLookup, Job, find_no_duration
 from kubedrill.scenario import Scenario
 
 
@@ -59,7 +59,12 @@ class _CellDrills:
 _Turn = _CellDrills | int
 
 
-class Rota:
+class _TimedTurn(NamedTuple):
+    minutes: int
+    turn: _Turn
+
+
+class Rotation:
     """The rotation: a cycle of nights in which every drill and every slice runs at least once.
 
     Raises:
@@ -72,27 +77,25 @@ class Rota:
         self._all_drills: list[_CellDrills] = []
         self._nightly_drills: list[_CellDrills] = []
         turns: list[_Turn] = []
-        jobs = planning.plan(table, drills).jobs
+        jobs = planning.build_plan(table, drills).jobs
         for cell in table.cells():
-            names: set[str] = set()
-            for job in jobs:
-                if job.cell == cell:
-                    names.update(job.drills)
-            always = {name for name in names if table.night.always_runs(name, cell)}
+            names = _collect_drill_names(jobs, cell)
+            nightly_names = {name for name in names if table.night.always_runs(name, cell)}
             self._all_drills.append(self._select_drills(cell, names))
-            self._nightly_drills.append(self._select_drills(cell, always))
-            rotating = self._select_drills(cell, names - always)
-            for job in self._plan_jobs([rotating], unmeasured):
+            self._nightly_drills.append(self._select_drills(cell, nightly_names))
+            rotating_drills = self._select_drills(cell, names - nightly_names)
+            for job in self._plan_jobs([rotating_drills], find_no_duration):
                 turns.append(self._select_drills(cell, job.drills))
+        slice_numbers = range(table.night.slices)
         # The turns of each night of the cycle.
-        self._shares = self._divide([*turns, *range(table.night.slices)])
+        self._shares = self._divide_among_nights([*turns, *slice_numbers])
 
     @property
     def nights(self) -> int:
         """Return the number of nights in a cycle."""
         return len(self._shares)
 
-    def night(self, number: int, measured: Measured = unmeasured) -> Night:
+    def night(self, number: int, measured: DurationLookup = find_no_duration) -> Night:
         """Return the night with this number. Consecutive numbers go through the whole cycle.
 
         If the measured durations leave no room for the whole share, its last turns are postponed.
@@ -104,16 +107,17 @@ class Rota:
         cycle, position = divmod(number, self.nights)
         share = self._shares[position]
         first = cycle % max(len(share), 1)
+        rotated_share = share[first:] + share[:first]
         free_minutes = self._count_free_minutes(measured)
         chosen_turns: list[_Turn] = []
         postponed = []
-        for turn in share[first:] + share[:first]:
+        for turn in rotated_share:
             minutes = self._estimate_minutes(turn, measured)
             if minutes <= free_minutes:
                 chosen_turns.append(turn)
                 free_minutes -= minutes
             elif chosen_turns:
-                postponed.append(_describe(turn))
+                postponed.append(_describe_turn(turn))
             else:
                 raise self._build_no_room_error(turn, minutes, free_minutes)
         drills = [turn for turn in chosen_turns if isinstance(turn, _CellDrills)]
@@ -121,7 +125,7 @@ class Rota:
         jobs = _renumber(self._plan_jobs([*self._nightly_drills, *drills], measured))
         return replace(self._build_night(jobs, slices), postponed=tuple(postponed))
 
-    def everything(self, measured: Measured = unmeasured) -> Night:
+    def everything(self, measured: DurationLookup = find_no_duration) -> Night:
         """Return one run with all jobs and slices of the cycle, regardless of the budget."""
         jobs = self._plan_jobs(self._all_drills, measured)
         return self._build_night(jobs, range(self._table.night.slices))
@@ -129,7 +133,7 @@ class Rota:
     def _select_drills(self, cell: Cell, names: Iterable[str]) -> _CellDrills:
         return _CellDrills(cell, tuple(self._drills[name] for name in sorted(names)))
 
-    def _plan_jobs(self, turns: Iterable[_CellDrills], measured: Measured) -> list[Job]:
+    def _plan_jobs(self, turns: Iterable[_CellDrills], measured: DurationLookup) -> list[Job]:
         jobs = []
         for turn in turns:
             jobs += planning.divide(self._table, turn.cell, turn.drills, measured)
@@ -155,50 +159,48 @@ class Rota:
         # GitHub bills each job in whole minutes.
         return math.ceil(minutes * self._table.minutes.margin)
 
-    def _estimate_minutes(self, turn: _Turn, measured: Measured) -> int:
+    def _estimate_minutes(self, turn: _Turn, measured: DurationLookup) -> int:
         if isinstance(turn, int):
             return self._build_night(jobs=[], slices=[turn]).minutes["slow tests"]
         jobs = self._plan_jobs([turn], measured)
         return self._build_night(jobs, slices=[]).minutes["drills"]
 
-    def _count_free_minutes(self, measured: Measured) -> int:
+    def _count_free_minutes(self, measured: DurationLookup) -> int:
         """Return the minutes that are left for turns after the work of every night."""
         nightly_jobs = self._plan_jobs(self._nightly_drills, measured)
-        always = self._build_night(nightly_jobs, slices=[])
+        night_without_turns = self._build_night(nightly_jobs, slices=[])
         budget = math.floor(60 * self._table.night.hours)
-        free_minutes = budget - sum(always.minutes.values())
+        free_minutes = budget - sum(night_without_turns.minutes.values())
         if free_minutes < 0:
-            raise self._build_too_long_error(f"what runs each night takes {always.hours:.1f} hours")
+            hours = night_without_turns.hours
+            raise self._build_too_long_error(f"what runs each night takes {hours:.1f} hours")
         return free_minutes
 
-    def _divide(self, turns: Sequence[_Turn]) -> list[list[_Turn]]:
+    def _divide_among_nights(self, turns: Sequence[_Turn]) -> list[list[_Turn]]:
         """Return the share of each night, using as few nights as this heuristic allows.
 
         Each turn, the longest first, goes to the night with the least work so far.
         """
-        free_minutes = self._count_free_minutes(unmeasured)
-        timed_turns = [(self._estimate_minutes(turn, unmeasured), turn) for turn in turns]
-        timed_turns.sort(key=lambda pair: -pair[0])
+        free_minutes = self._count_free_minutes(find_no_duration)
+        timed_turns = [
+            _TimedTurn(self._estimate_minutes(turn, find_no_duration), turn) for turn in turns
+        ]
+        timed_turns.sort(key=lambda timed_turn: -timed_turn.minutes)
         for minutes, turn in timed_turns:
             if minutes > free_minutes:
                 raise self._build_no_room_error(turn, minutes, free_minutes)
         # Try more and more nights. The last attempt gives each turn its own night, which always
         # fits.
         for nights in range(1, max(len(turns), 1) + 1):
-            shares: list[list[_Turn]] = [[] for _ in range(nights)]
-            used_minutes = [0] * nights
-            for minutes, turn in timed_turns:
-                emptiest = used_minutes.index(min(used_minutes))
-                shares[emptiest].append(turn)
-                used_minutes[emptiest] += minutes
-            if max(used_minutes) <= free_minutes:
+            shares, longest_minutes = _spread_turns(timed_turns, nights)
+            if longest_minutes <= free_minutes:
                 break
         return shares
 
     def _build_no_room_error(self, turn: _Turn, minutes: int, free_minutes: int) -> InvalidSpec:
         return self._build_too_long_error(
             f"what runs each night leaves {free_minutes} minutes",
-            f"a turn takes {minutes}: {_describe(turn)}",
+            f"a turn takes {minutes}: {_describe_turn(turn)}",
         )
 
     def _build_too_long_error(self, *evidence: str) -> InvalidSpec:
@@ -209,11 +211,31 @@ class Rota:
         )
 
 
-def _describe(turn: _Turn) -> str:
+def _collect_drill_names(jobs: Iterable[Job], cell: Cell) -> set[str]:
+    """Return the drills that some of these jobs run on a cell."""
+    names: set[str] = set()
+    for job in jobs:
+        if job.cell == cell:
+            names.update(job.drills)
+    return names
+
+
+def _spread_turns(timed_turns: Sequence[_TimedTurn], nights: int) -> tuple[list[list[_Turn]], int]:
+    """Give each turn to the emptiest night. Return the shares, and the minutes of the longest."""
+    shares: list[list[_Turn]] = [[] for _ in range(nights)]
+    used_minutes = [0] * nights
+    for minutes, turn in timed_turns:
+        emptiest = used_minutes.index(min(used_minutes))
+        shares[emptiest].append(turn)
+        used_minutes[emptiest] += minutes
+    return shares, max(used_minutes)
+
+
+def _describe_turn(turn: _Turn) -> str:
     if isinstance(turn, int):
         return f"slice {turn} of the slow tests"
     names = ", ".join(drill.name for drill in turn.drills)
-    return f"{names} on {planning.name_of(turn.cell)}"
+    return f"{names} on {planning.name_cell(turn.cell)}"
 
 
 def _renumber(jobs: Iterable[Job]) -> list[Job]:
@@ -221,7 +243,7 @@ def _renumber(jobs: Iterable[Job]) -> list[Job]:
     job_counts: Counter[str] = Counter()
     renamed = []
     for job in jobs:
-        cluster = planning.name_of(job.cell)
+        cluster = planning.name_cell(job.cell)
         job_counts[cluster] += 1
         renamed.append(replace(job, name=f"{cluster}-{job_counts[cluster]}"))
     return renamed

@@ -25,7 +25,7 @@ from kubedrill.scenario import Scenario
 SCHEMA = 1
 # Looks up how many minutes a drill took in earlier runs, given its name and its cluster's settings;
 # None if that is unknown.
-Measured = Callable[[str, Cell], float | None]
+DurationLookup = Callable[[str, Cell], float | None]
 # Drills that differ only in these node counts can share the larger cluster. Hollow nodes are not in
 # this list, because a thousand of them would disturb unrelated drills.
 _NODE_COUNTS = ("controlPlanes", "workers")
@@ -87,15 +87,21 @@ class _JobDraft:
     minutes: float
     clusters: dict[str, list[str]] = field(default_factory=dict)
 
+    def count_added_minutes(self, cluster: str, drill_minutes: float, up_minutes: float) -> float:
+        """Return the minutes that a drill would add, with its cluster's creation if that is new."""
+        if cluster in self.clusters:
+            return drill_minutes
+        return drill_minutes + up_minutes
 
-def unmeasured(_drill: str, _cell: Cell) -> None:
-    """A `Measured` function that knows no durations, so that the table's estimates apply."""
+
+def find_no_duration(_drill: str, _cell: Cell) -> None:
+    """A `DurationLookup` function that knows no durations, so that the table's estimates apply."""
 
 
-def plan(
+def build_plan(
     table: Table,
     drills: Sequence[Scenario],
-    measured: Measured = unmeasured,
+    measured: DurationLookup = find_no_duration,
     cannot: Mapping[str, str] = MappingProxyType({}),
 ) -> MatrixPlan:
     """Divide all drills on all cells into jobs, and list the drills that are skipped.
@@ -115,13 +121,9 @@ def plan(
             if reason:
                 skipped.append(Skipped(drill.name, cell, reason))
                 continue
-            minutes = _drill_minutes(table, cell, drill, measured)
-            total_minutes = _setup_minutes(table) + _bring_up_minutes(table, cell, drill) + minutes
-            if total_minutes > table.minutes.job:
-                reason = (
-                    f"takes {total_minutes:.0f} minutes with its cluster, "
-                    f"and a job has {table.minutes.job:.0f}"
-                )
+            minutes = _estimate_drill_minutes(table, cell, drill, measured)
+            reason = _explain_if_too_long(table, cell, drill, minutes)
+            if reason:
                 skipped.append(Skipped(drill.name, cell, reason))
             else:
                 timed_drills.append((drill, minutes))
@@ -129,18 +131,34 @@ def plan(
     return MatrixPlan(tuple(jobs), tuple(skipped))
 
 
-def divide(table: Table, cell: Cell, drills: Sequence[Scenario], measured: Measured) -> list[Job]:
+def _explain_if_too_long(table: Table, cell: Cell, drill: Scenario, drill_minutes: float) -> str:
+    """Return why a drill would not even fit into a job of its own; '' if it fits."""
+    overhead = _estimate_setup_minutes(table) + _estimate_bring_up_minutes(table, cell, drill)
+    total_minutes = overhead + drill_minutes
+    if total_minutes > table.minutes.job:
+        return (
+            f"takes {total_minutes:.0f} minutes with its cluster, "
+            f"and a job has {table.minutes.job:.0f}"
+        )
+    return ""
+
+
+def divide(
+    table: Table, cell: Cell, drills: Sequence[Scenario], measured: DurationLookup
+) -> list[Job]:
     """Divide drills on one cluster into jobs. A drill that is too long for a job gets its own."""
-    runs = [(drill, _drill_minutes(table, cell, drill, measured)) for drill in drills]
-    return _divide_into_jobs(table, cell, runs)
+    timed_drills = [
+        (drill, _estimate_drill_minutes(table, cell, drill, measured)) for drill in drills
+    ]
+    return _divide_into_jobs(table, cell, timed_drills)
 
 
-def name_of(cell: Cell) -> str:
+def name_cell(cell: Cell) -> str:
     """Return the prefix of the names of a cell's jobs: '1.37-docker-3-iptables-stacked'."""
     return "-".join(str(value) for value in cell.values())
 
 
-def from_data(data: Any) -> tuple[Job, ...]:
+def parse_jobs(data: Any) -> tuple[Job, ...]:
     """Return the jobs of a plan that was printed as JSON.
 
     A CI runner reads the plan instead of computing it again, because its own history of durations
@@ -175,7 +193,7 @@ def _parse_group(data: Any) -> Group:
     return Group(settings, drills)
 
 
-def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
+def select_shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
     """Divide the jobs into `of` parts of similar duration, and return part `part`, from 1.
 
     Jobs are assigned from the longest to the shortest, each to the part with the least work so far.
@@ -192,19 +210,23 @@ def _sum_minutes(jobs: Sequence[Job]) -> float:
     return sum(job.minutes for job in jobs)
 
 
-def _drill_minutes(table: Table, cell: Cell, drill: Scenario, measured: Measured) -> float:
+def _estimate_drill_minutes(
+    table: Table, cell: Cell, drill: Scenario, measured: DurationLookup
+) -> float:
     """Return the minutes to plan for a drill: measured if possible, else estimated."""
     measured_minutes = measured(drill.name, drill.within(cell).needs)
     if measured_minutes is None:
-        return table.minutes.drills.get(drill.name, table.minutes.drill) * table.times(cell)
+        default_minutes = table.minutes.drill
+        # `times` is the factor for the safety margin, and for slow kinds of clusters.
+        return table.minutes.drills.get(drill.name, default_minutes) * table.times(cell)
     return measured_minutes * table.minutes.margin
 
 
-def _setup_minutes(table: Table) -> float:
+def _estimate_setup_minutes(table: Table) -> float:
     return table.minutes.setup * table.minutes.margin
 
 
-def _bring_up_minutes(table: Table, cell: Cell, drill: Scenario) -> float:
+def _estimate_bring_up_minutes(table: Table, cell: Cell, drill: Scenario) -> float:
     """Return the minutes until a drill's cluster is ready, with its hollow nodes."""
     hollow = table.minutes.hollow if _count_hollow_nodes(drill) else 0
     up = table.minutes.up[str(cell["controlPlanes"])]
@@ -231,11 +253,11 @@ def _find_reason_to_skip(table: Table, drill: Scenario, cell: Cell) -> str:
 
 
 def _divide_into_jobs(
-    table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]
+    table: Table, cell: Cell, timed_drills: Sequence[tuple[Scenario, float]]
 ) -> list[Job]:
     """Divide the drills of one cell, each given with its minutes, into jobs."""
-    drills_by_cluster = _group_by_cluster([drill for drill, _ in runs], cell)
-    minutes_by_drill = {drill.name: minutes for drill, minutes in runs}
+    drills_by_cluster = _group_by_cluster([drill for drill, _ in timed_drills], cell)
+    minutes_by_drill = {drill.name: minutes for drill, minutes in timed_drills}
     drafts = _fill_drafts(table, cell, drills_by_cluster, minutes_by_drill)
     jobs = []
     for number, draft in enumerate(drafts, 1):
@@ -246,7 +268,7 @@ def _divide_into_jobs(
         # Run the cluster with the most hollow nodes last, so that its leftovers disturb no other
         # cluster.
         groups.sort(key=lambda group: int(group.settings.get("hollow", 0)))
-        name = f"{name_of(cell)}-{number}"
+        name = f"{name_cell(cell)}-{number}"
         jobs.append(Job(name, cell, tuple(groups), round(draft.minutes, 1)))
     return jobs
 
@@ -268,20 +290,27 @@ def _fill_drafts(
     drafts: list[_JobDraft] = []
     for cluster in sorted(drills_by_cluster, key=sum_drill_minutes, reverse=True):
         drills = drills_by_cluster[cluster]
-        up_minutes = _bring_up_minutes(table, cell, drills[0])
+        up_minutes = _estimate_bring_up_minutes(table, cell, drills[0])
         for drill in sorted(drills, key=lambda drill: (-minutes_by_drill[drill.name], drill.name)):
             drill_minutes = minutes_by_drill[drill.name]
-            for draft in drafts:
-                added_minutes = drill_minutes + (0 if cluster in draft.clusters else up_minutes)
-                if draft.minutes + added_minutes <= table.minutes.job:
-                    break
-            else:  # no job has time for the drill
-                draft = _JobDraft(_setup_minutes(table))
+            draft = _find_draft_with_room(table, drafts, cluster, drill_minutes, up_minutes)
+            if draft is None:
+                draft = _JobDraft(_estimate_setup_minutes(table))
                 drafts.append(draft)
-                added_minutes = drill_minutes + up_minutes
-            draft.minutes += added_minutes
+            draft.minutes += draft.count_added_minutes(cluster, drill_minutes, up_minutes)
             draft.clusters.setdefault(cluster, []).append(drill.name)
     return drafts
+
+
+def _find_draft_with_room(
+    table: Table, drafts: Sequence[_JobDraft], cluster: str, drill_minutes: float, up_minutes: float
+) -> _JobDraft | None:
+    """Return the first job that has time for a drill; None if there is none."""
+    for draft in drafts:
+        added_minutes = draft.count_added_minutes(cluster, drill_minutes, up_minutes)
+        if draft.minutes + added_minutes <= table.minutes.job:
+            return draft
+    return None
 
 
 def _group_by_cluster(drills: Sequence[Scenario], cell: Cell) -> dict[str, list[Scenario]]:
@@ -307,5 +336,9 @@ def _choose_settings(cell: Cell, drills: Sequence[Scenario]) -> dict[str, Any]:
     return settings
 
 
-# An alias under which earlier releases exported this class.
+# Aliases under which earlier releases exported these names.
+Measured = DurationLookup
+from_data = parse_jobs
+plan = build_plan
+shard = select_shard
 Plan = MatrixPlan
