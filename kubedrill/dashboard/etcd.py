@@ -15,19 +15,17 @@ from kubedrill.kube.network import etcd_client
 from kubedrill.providers.base import Node
 
 # Seconds for the command in a node.
-_TIMEOUT = 10
+_COMMAND_TIMEOUT_SECONDS = 10
 
 
-def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
+def query_members(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
     """Query all etcd members with one command, run on the first node that can run it.
 
     Returns:
         The members in the order of their nodes, and why the query failed ('' if it worked).
     """
     etcd_nodes = etcd.etcd_nodes(nodes)
-    # List the endpoints instead of using --cluster, which does not work without a quorum.
-    endpoints = ",".join(etcd_client(node.address) for node in etcd_nodes)
-    timeouts = "--dial-timeout=1s --command-timeout=2s"
+    command = _build_status_command(etcd_nodes)
     name_by_address = {node.address: node.name for node in etcd_nodes}
     problem = "no node with etcd is running"
     stopped_nodes: set[str] = set()
@@ -36,14 +34,15 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
             if node.state() != "running":
                 stopped_nodes.add(node.name)
                 continue
-            command = f"{ETCDCTL} endpoint status --endpoints {endpoints} {timeouts} -w json"
             # etcdctl exits with 1 as soon as one member does not respond, but still prints the
             # responses of the others.
-            result = node.run(["sh", "-c", command], check=False, timeout=_TIMEOUT, show=False)
+            result = node.run(
+                ["sh", "-c", command], check=False, timeout=_COMMAND_TIMEOUT_SECONDS, show=False
+            )
         except KubedrillError as error:
             problem = f"{node.name}: {error.what}"
             continue
-        etcd_members = members(result.stdout, name_by_address)
+        etcd_members = parse_members(result.stdout, name_by_address)
         if etcd_members:
             return etcd_members, ""
         # Do not show etcdctl's error output: it is a JSON log, which is of no use on the page.
@@ -56,7 +55,14 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
     return silent_members, problem
 
 
-def members(status: str, names: dict[str, str]) -> tuple[Member, ...]:
+def _build_status_command(etcd_nodes: Sequence[Node]) -> str:
+    # List the endpoints instead of using --cluster, which does not work without a quorum.
+    endpoints = ",".join(etcd_client(node.address) for node in etcd_nodes)
+    timeouts = "--dial-timeout=1s --command-timeout=2s"
+    return f"{ETCDCTL} endpoint status --endpoints {endpoints} {timeouts} -w json"
+
+
+def parse_members(status: str, names: dict[str, str]) -> tuple[Member, ...]:
     """Parse the output of `etcdctl endpoint status -w json`; return () if no member responded.
 
     Args:
@@ -86,9 +92,16 @@ def _parse_member(name: str, status: Any) -> Member:
         role = "learner"
     elif not leader_id:
         role = "no leader"
+    elif leader_id == status["header"]["member_id"]:
+        role = "leads"
     else:
-        role = "leads" if leader_id == status["header"]["member_id"] else "follows"
+        role = "follows"
     problems = "; ".join(status.get("errors") or [])
     term = int(status.get("raftTerm", 0))
     size = int(status.get("dbSize", 0))
     return Member(name, role, term, size, problems)
+
+
+# Aliases under which earlier releases exported these names.
+ask = query_members
+members = parse_members

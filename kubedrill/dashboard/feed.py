@@ -15,6 +15,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from kubedrill.clusters import cluster
@@ -35,11 +36,13 @@ from kubedrill.system import connection_errors
 # Kubernetes objects are watched, but the power state of nodes, /readyz and the roles of etcd's
 # members can only be polled. Polling costs under 2 % of a core.
 # Seconds between two polls of the nodes, the API servers and the drill.
-LOOK = 1.0
+POLL_SECONDS = 1.0
 # Seconds between two polls of etcd, each of which runs a command in a node.
-ETCD = 4.0
+ETCD_POLL_SECONDS = 4.0
 # Seconds for one request to /readyz.
 _REQUEST_TIMEOUT = 2.0
+# Stands for the API endpoint, in place of the URL of one API server.
+_API_ENDPOINT = ""
 
 
 class Feed:
@@ -68,11 +71,11 @@ class Feed:
         # The states of the nodes and API servers at the last poll.
         self._last_health: object = None
         self._request_pool = ThreadPoolExecutor(6, thread_name_prefix="dashboard-ask")
-        self._cluster_thread = self._build_thread("cluster", LOOK, self._poll_cluster)
+        self._cluster_thread = self._build_thread("cluster", POLL_SECONDS, self._poll_cluster)
         self._threads = [
             self._cluster_thread,
-            self._build_thread("etcd", ETCD, self._poll_etcd),
-            self._build_thread("drill", LOOK, self._poll_drill),
+            self._build_thread("etcd", ETCD_POLL_SECONDS, self._poll_etcd),
+            self._build_thread("drill", POLL_SECONDS, self._poll_drill),
         ]
 
     def start(self) -> None:
@@ -106,7 +109,7 @@ class Feed:
 
     def lost(self, kind: str, why: str) -> None:
         """Receive the reason why the watch of a kind cannot reach the API."""
-        self._update(lambda state: state.silent(kind, why), "control")
+        self._update(lambda state: state.with_lost_watch(kind, why), "control")
 
     # --- polling
 
@@ -162,7 +165,8 @@ class Feed:
 
     def _forget_cluster(self) -> None:
         """Forget a removed cluster, so that a new one of the same name starts with a clean page."""
-        self._removed_at = self._removed_at or time.time()
+        if not self._removed_at:
+            self._removed_at = time.time()
         self._disconnect()
         self._cluster = None
         self._publish_summary()
@@ -191,20 +195,19 @@ class Feed:
         """Check the API endpoint and each API server, all at the same time."""
         control_planes = [node for node in current_cluster.nodes if node.role == "control-plane"]
         server_urls = [f"https://{node.address}:6443" for node in control_planes]
-        # The empty URL stands for the API endpoint.
-        results = list(
-            self._request_pool.map(
-                lambda url: _check_readiness(api_access, url), ["", *server_urls]
-            )
-        )
+        check_readiness = partial(_check_readiness, api_access)
+        results = list(self._request_pool.map(check_readiness, [_API_ENDPOINT, *server_urls]))
         endpoint_result, *server_results = results
         names = [node.name for node in control_planes]
         servers = dict(zip(names, server_results, strict=True))
-        self._update(lambda state: state.asked(endpoint_result, servers, time.time()), "nodes")
+        self._update(
+            lambda state: state.with_readiness(endpoint_result, servers, time.time()), "nodes"
+        )
         # Reconnect the watches whenever the state of a node or an API server has changed. A watch
         # on a dead node gets no error, and would look like a cluster in which nothing changes.
         health = (nodes, [is_ready for is_ready, _ in results])
-        if self._last_health not in (None, health) and self._watches is not None:
+        has_changed = self._last_health is not None and self._last_health != health
+        if has_changed and self._watches is not None:
             self._watches.reconnect()
         self._last_health = health
 
@@ -212,12 +215,12 @@ class Feed:
         current_cluster = self._cluster
         if current_cluster is not None:
             began = time.time()
-            members, problem = etcd.ask(current_cluster.nodes)
+            members, problem = etcd.query_members(current_cluster.nodes)
             if self._cluster is not None:  # the cluster may have been removed meanwhile
                 self._update(lambda state: state.with_etcd(members, problem, began), "control")
 
     def _poll_drill(self) -> None:
-        drill = self._follower.look(time.time())
+        drill = self._follower.read_state(time.time())
         fault_times = {}
         for fault in drill["broken"]:  # the faults that are in effect
             for node in fault["nodes"]:
@@ -263,3 +266,8 @@ def _check_readiness(api_access: Access, url: str) -> tuple[bool, str]:
         return False, f"HTTP status {response.status}"
     more = f" and {len(failing) - 2} more" if len(failing) > 2 else ""
     return False, f"failing readiness checks: {', '.join(failing[:2])}{more}"
+
+
+# Aliases under which earlier releases exported these names.
+LOOK = POLL_SECONDS
+ETCD = ETCD_POLL_SECONDS

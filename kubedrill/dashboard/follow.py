@@ -15,7 +15,8 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from kubedrill.dashboard.probes import STEP, ProbeTail
+from kubedrill._renamed import OldName
+from kubedrill.dashboard.probes import CELL_SECONDS, ProbeTail
 from kubedrill.faults.model import Power
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.judge.words import sentences
@@ -40,23 +41,25 @@ class Follower:
         self._runs = runs
         self._journal = journal
         self._directory: Path | None = None
-        self._live: Live | None = None
+        self._progress: Live | None = None
         # For each probe, its newest samples, and how many bytes of its file have been read.
-        self._tails: dict[str, tuple[ProbeTail, int]] = {}
+        self._tails: dict[str, ProbeTail] = {}
+        self._bytes_read: dict[str, int] = {}
 
-    def look(self, now: float) -> dict[str, Any]:
+    def read_state(self, now: float) -> dict[str, Any]:
         """Return the drill's state and the faults as data for the page. `now` is a timestamp."""
         running = self._find_running_drill()
         if running is not None:
-            directory, self._live = running
+            directory, self._progress = running
             if directory != self._directory:
                 self._directory = directory
                 self._tails = {}
+                self._bytes_read = {}
         active_faults, abandoned_faults = self._read_faults()
         run = None
-        if self._live is not None and self._directory is not None:
+        if self._progress is not None and self._directory is not None:
             status, reason = ("running", "") if running else _read_ending(self._directory)
-            run = self._describe_run(self._live, self._directory, status, reason, now)
+            run = self._describe_run(self._progress, self._directory, status, reason, now)
         return {"run": run, "broken": active_faults, "left": abandoned_faults}
 
     def _find_running_drill(self) -> tuple[Path, Live] | None:
@@ -90,7 +93,7 @@ class Follower:
     ) -> dict[str, Any]:
         for probe in drill.lanes:
             self._read_new_samples(directory, probe.name)
-        newest_sample_time = max((tail.newest for tail, _ in self._tails.values()), default=0.0)
+        newest_sample_time = max((tail.newest for tail in self._tails.values()), default=0.0)
         # End the strips at the newest sample: samples are written only once a second, so ending
         # them at the present would leave their ends empty. If samples stop, follow the clock.
         elapsed = now - drill.started
@@ -98,8 +101,8 @@ class Follower:
         strip_end = elapsed if has_stalled else newest_sample_time
         probes = []
         for probe in drill.lanes:
-            tail, _ = self._tails[probe.name]
-            probes.append({"name": probe.name, "title": probe.title, **asdict(tail.now(strip_end))})
+            probe_state = self._tails[probe.name].compute_state(strip_end)
+            probes.append({"name": probe.name, "title": probe.title, **asdict(probe_state)})
         return {
             "drill": drill.drill,
             "title": drill.title,
@@ -110,20 +113,25 @@ class Follower:
             "phase": stored_words.current(drill.phase),  # translates terms of older releases
             "phases": [stored_words.current(phase) for phase in history.PHASES],
             "waiting": drill.waiting,
-            "step": STEP,  # seconds per cell of a strip
+            "step": CELL_SECONDS,
             "lanes": probes,
             "steps": [asdict(step) for step in reversed(drill.steps)],
         }
 
     def _read_new_samples(self, directory: Path, probe: str) -> None:
-        tail, offset = self._tails.get(probe, (ProbeTail(), 0))
+        tail = self._tails.get(probe, ProbeTail())
+        offset = self._bytes_read.get(probe, 0)
         path = directory / "samples" / f"{probe}.jsonl"
         with contextlib.suppress(OSError), path.open("rb") as file:
             file.seek(offset)
             data = file.read()
-            tail.take(data)
+            tail.append_bytes(data)
             offset += len(data)
-        self._tails[probe] = (tail, offset)
+        self._tails[probe] = tail
+        self._bytes_read[probe] = offset
+
+    # Name of earlier releases.
+    look = OldName("read_state")
 
 
 def _list_stopped_nodes(entry: Entry) -> list[str]:

@@ -8,6 +8,16 @@ from __future__ import annotations
 
 import json
 import threading
+from typing import NamedTuple
+
+from kubedrill._renamed import OldName
+
+
+class _SectionContent(NamedTuple):
+    """The JSON of a section, and the version of the hub in which it last changed."""
+
+    version: int
+    json_text: str
 
 
 class Hub:
@@ -19,22 +29,21 @@ class Hub:
     def __init__(self) -> None:
         self._changed = threading.Condition()
         self._version = 0
-        # For each section, the version of its last change, and its JSON.
-        self._sections: dict[str, tuple[int, str]] = {}
-        self._closed = False
+        self._sections: dict[str, _SectionContent] = {}
+        self._is_closed = False
 
     def publish(self, section: str, content: object) -> None:
         """Set the content of a section. Browsers are only notified if the content has changed."""
         text = json.dumps(content, separators=(",", ":"))
         with self._changed:
-            _, old_text = self._sections.get(section, (0, ""))
-            if text == old_text:
+            previous = self._sections.get(section)
+            if previous is not None and previous.json_text == text:
                 return
             self._version += 1
-            self._sections[section] = (self._version, text)
+            self._sections[section] = _SectionContent(self._version, text)
             self._changed.notify_all()
 
-    def since(self, version: int, timeout: float) -> tuple[int, dict[str, str]] | None:
+    def await_changes(self, version: int, timeout: float) -> tuple[int, dict[str, str]] | None:
         """Wait until a section has changed after `version`, and return the changes.
 
         Args:
@@ -47,17 +56,20 @@ class Hub:
                 timeout). None if the hub is closed.
         """
         with self._changed:
-            self._changed.wait_for(lambda: self._version > version or self._closed, timeout)
-            if self._closed:
+            self._changed.wait_for(lambda: self._version > version or self._is_closed, timeout)
+            if self._is_closed:
                 return None
             changes = {}
-            for name, (changed_in, text) in self._sections.items():
-                if changed_in > version:
-                    changes[name] = text
+            for name, content in self._sections.items():
+                if content.version > version:
+                    changes[name] = content.json_text
             return self._version, changes
 
     def close(self) -> None:
         """Close the hub, and end all waiting calls."""
         with self._changed:
-            self._closed = True
+            self._is_closed = True
             self._changed.notify_all()
+
+    # Name of earlier releases.
+    since = OldName("await_changes")

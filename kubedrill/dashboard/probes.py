@@ -12,21 +12,22 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from kubedrill._renamed import OldName
 from kubedrill.judge import outages
 from kubedrill.results.run import Sample
 
 # The seconds that a strip covers.
-SHOWN = 60.0
+STRIP_SECONDS = 60.0
 # The seconds that one cell of a strip covers.
-STEP = 0.5
+CELL_SECONDS = 0.5
 # Samples older than this many seconds are forgotten, except those of an ongoing outage.
-_KEPT_SECONDS = 2 * SHOWN
+_KEPT_SECONDS = 2 * STRIP_SECONDS
 # Samples are written every second. After this many seconds without one, the probe counts as
 # stopped.
 _QUIET_SECONDS = 4.0
-_LETTER = {"ok": "o", "unknown": "u", "failed": "f"}
-# From best to worst. A cell shows the worst letter among its samples, or a blank if it has none.
-_PRECEDENCE = " ouf"
+_LETTER_BY_OUTCOME = {"ok": "o", "unknown": "u", "failed": "f"}
+# A cell shows the worst letter among its samples, or a blank if it has none.
+_LETTERS_BEST_TO_WORST = " ouf"
 
 
 @dataclass(frozen=True)
@@ -60,15 +61,15 @@ class ProbeTail:
         self._partial_line = b""
         self._samples: list[Sample] = []
         self._counts = {"ok": 0, "failed": 0, "unknown": 0}
-        self._longest = 0.0
-        self._detail = ""
+        self._longest_outage = 0.0
+        self._last_failure_detail = ""
 
     @property
     def newest(self) -> float:
         """The time at which the newest sample ended; 0 if there is none."""
         return max((sample.end for sample in self._samples), default=0.0)
 
-    def take(self, data: bytes) -> None:
+    def append_bytes(self, data: bytes) -> None:
         """Add the next bytes of the file, which may end anywhere in a line."""
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in filter(None, lines):
@@ -76,56 +77,69 @@ class ProbeTail:
             self._samples.append(sample)
             self._counts[sample.outcome] += 1
             if sample.outcome != "ok":
-                self._detail = sample.detail
+                self._last_failure_detail = sample.detail
 
-    def now(self, edge: float) -> ProbeState:
+    def compute_state(self, edge: float) -> ProbeState:
         """Return the state of the probe at the time `edge`, and forget samples that are too old."""
         samples = self._samples
         is_sampled = bool(samples) and self.newest > edge - _QUIET_SECONDS
         outage_periods = outages.downtime(samples, edge) if samples else ()
-        successes = [sample.start for sample in samples if sample.outcome == "ok"]
-        last_success = max(successes, default=-1.0)
-        is_failing = any(
-            sample.outcome != "ok" and sample.start > last_success for sample in samples
-        )
+        last_success = _find_last_success(samples)
         outage_start = edge
-        if is_failing:
+        if _has_failure_after(samples, last_success):
             outage_start, _ = outage_periods[-1]
         for start, end in outage_periods:
             # Once sampling has stopped, an outage that never ended must not go on growing.
             if is_sampled or end < edge:
-                self._longest = max(self._longest, end - start)
+                self._longest_outage = max(self._longest_outage, end - start)
         current_outage = edge - outage_start if is_sampled else 0.0
 
         # Keep the samples of an ongoing outage, and one second before it, so its start stays known.
         oldest_kept = min(edge - _KEPT_SECONDS, outage_start - 1)
         self._samples = [sample for sample in samples if sample.end > oldest_kept]
         return ProbeState(
-            strip=letters(samples, edge),
+            strip=draw_strip(samples, edge),
             sampled=is_sampled,
             gap=round(current_outage, 2),
-            longest=round(self._longest, 2),
+            longest=round(self._longest_outage, 2),
             counts=(self._counts["ok"], self._counts["failed"], self._counts["unknown"]),
-            detail=self._detail,
+            detail=self._last_failure_detail,
             succeeded=last_success,
         )
 
+    # Names of earlier releases.
+    take = OldName("append_bytes")
+    now = OldName("compute_state")
 
-def letters(samples: Sequence[Sample], edge: float) -> str:
+
+def _find_last_success(samples: Sequence[Sample]) -> float:
+    """Return the time at which the newest successful request was sent; -1 if there is none."""
+    return max((sample.start for sample in samples if sample.outcome == "ok"), default=-1.0)
+
+
+def _has_failure_after(samples: Sequence[Sample], moment: float) -> bool:
+    return any(sample.outcome != "ok" and sample.start > moment for sample in samples)
+
+
+def draw_strip(samples: Sequence[Sample], edge: float) -> str:
     """Return the strip that ends at the time `edge`.
 
     Each sample falls into the cell in which its request was sent.
     """
-    cell_count = round(SHOWN / STEP)
-    first_step = int(edge / STEP) - cell_count + 1
+    cell_count = round(STRIP_SECONDS / CELL_SECONDS)
+    first_step = int(edge / CELL_SECONDS) - cell_count + 1
     cells = [" "] * cell_count
     for sample in samples:
-        index = int(sample.start / STEP) - first_step
+        index = int(sample.start / CELL_SECONDS) - first_step
         if 0 <= index < cell_count:
-            cells[index] = max(cells[index], _LETTER[sample.outcome], key=_PRECEDENCE.index)
+            letter = _LETTER_BY_OUTCOME[sample.outcome]
+            cells[index] = max(cells[index], letter, key=_LETTERS_BEST_TO_WORST.index)
     return "".join(cells)
 
 
-# Aliases under which earlier releases exported these classes.
+# Aliases under which earlier releases exported these names.
+SHOWN = STRIP_SECONDS
+STEP = CELL_SECONDS
+letters = draw_strip
 LaneNow = ProbeState
 LaneTail = ProbeTail

@@ -28,7 +28,7 @@ ADDRESS = "127.0.0.1"
 _HEARTBEAT_SECONDS = 10.0
 _SOCKET_TIMEOUT = 30
 # For each URL path: the file in the directory `assets`, and its content type.
-_FILES = {
+_ASSET_BY_PATH = {
     "/": ("page.html", "text/html; charset=utf-8"),
     "/style.css": ("style.css", "text/css; charset=utf-8"),
     "/page.js": ("page.js", "text/javascript; charset=utf-8"),
@@ -98,28 +98,28 @@ class _Handler(BaseHTTPRequestHandler):
     def __getattr__(self, name: str) -> Any:
         # BaseHTTPRequestHandler looks up do_METHOD for each request. Reject every method but GET.
         if name.startswith("do_"):
-            return self._not_allowed
+            return self._reject_method
         raise AttributeError(name)
 
     def do_GET(self) -> None:
-        if not self._host_is_ours():
+        if not self._is_host_ours():
             self._respond(
                 HTTPStatus.FORBIDDEN, b"this page is only available at 127.0.0.1 and localhost\n"
             )
-        elif self.path in _FILES:
-            name, content_type = _FILES[self.path]
+        elif self.path in _ASSET_BY_PATH:
+            name, content_type = _ASSET_BY_PATH[self.path]
             asset = resources.files("kubedrill.dashboard").joinpath("assets", name)
             content = asset.read_text(encoding="utf-8")
             self._respond(HTTPStatus.OK, hinted(content).encode(), content_type)
         elif self.path == "/changes":
-            self._stream()
+            self._stream_changes()
         else:
             self._respond(HTTPStatus.NOT_FOUND, b"page not found\n")
 
     def log_message(self, format: str, *args: Any) -> None:
         """Log no requests, to keep the terminal free for messages that matter."""
 
-    def _host_is_ours(self) -> bool:
+    def _is_host_ours(self) -> bool:
         """Return whether the request's Host header names this server.
 
         This blocks DNS rebinding, in which a foreign site's name resolves to 127.0.0.1.
@@ -127,7 +127,7 @@ class _Handler(BaseHTTPRequestHandler):
         port = self.server.server_port
         return self.headers.get("Host", "").lower() in (f"{ADDRESS}:{port}", f"localhost:{port}")
 
-    def _not_allowed(self) -> None:
+    def _reject_method(self) -> None:
         self._respond(HTTPStatus.METHOD_NOT_ALLOWED, b"this page is read-only\n", allow="GET")
 
     def _respond(
@@ -150,21 +150,28 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header(name, value)
         self.end_headers()
 
-    def _stream(self) -> None:
+    def _stream_changes(self) -> None:
         """Send all sections, then each change, until the browser or the hub closes."""
         self._send_head(HTTPStatus.OK, {"Content-Type": "text/event-stream"})
         # The browser reconnects after 1000 ms, for example when the dashboard was restarted.
         self.wfile.write(b"retry: 1000\n\n")
         version = 0
-        while (update := self.server.hub.since(version, _HEARTBEAT_SECONDS)) is not None:
+        while True:
+            update = self.server.hub.await_changes(version, _HEARTBEAT_SECONDS)
+            if update is None:  # the hub is closed
+                return
             version, sections = update
-            self.wfile.write(framed(sections))
+            self.wfile.write(encode_events(sections))
 
 
-def framed(sections: dict[str, str]) -> bytes:
+def encode_events(sections: dict[str, str]) -> bytes:
     """Return sections as server-sent events.
 
     Without sections, return a comment that keeps the connection alive.
     """
     events = "".join(f"event: {name}\ndata: {hinted(text)}\n\n" for name, text in sections.items())
     return (events or ": nothing new\n\n").encode()
+
+
+# An alias under which earlier releases exported this name.
+framed = encode_events

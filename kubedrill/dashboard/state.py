@@ -29,11 +29,11 @@ _MAX_EVENTS = 200
 # A fault is recorded before it is injected. Killing or pausing the node takes up to this long.
 _FAULT_DELAY_SECONDS = 2.0
 UNKNOWN = "unknown"
-_VIEWS: Mapping[str, Callable[[Object], Any]] = {
-    "nodes": views.node,
-    "pods": views.pod,
-    "leases": views.lease,
-    "events": views.event,
+_CONVERTER_BY_KIND: Mapping[str, Callable[[Object], Any]] = {
+    "nodes": views.convert_node,
+    "pods": views.convert_pod,
+    "leases": views.convert_lease,
+    "events": views.convert_event,
 }
 
 
@@ -49,7 +49,7 @@ class NodeState:
 
 
 @dataclass(frozen=True)
-class Answering:
+class Responsiveness:
     """Whether a server responds, and since when.
 
     Args:
@@ -61,10 +61,13 @@ class Answering:
     since: float
     why: str = ""
 
-    def then(self, answers: bool, at: float, why: str = "") -> Answering:
+    def after_poll(self, answers: bool, at: float, why: str = "") -> Responsiveness:
         """Return the state after a later poll. `since` changes only if `answers` does."""
         since = self.since if answers == self.answers else at
-        return Answering(answers, since, why)
+        return Responsiveness(answers, since, why)
+
+    # Name of earlier releases.
+    then = OldName("after_poll")
 
 
 @dataclass(frozen=True)
@@ -108,8 +111,8 @@ class State:
     objects: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     lost: Mapping[str, str] = field(default_factory=dict)
     machines: tuple[NodeState, ...] = ()
-    api: Answering | None = None
-    servers: Mapping[str, Answering] = field(default_factory=dict)
+    api: Responsiveness | None = None
+    servers: Mapping[str, Responsiveness] = field(default_factory=dict)
     members: tuple[Member, ...] = ()
     etcd: str = ""
     polled_at: float = math.inf
@@ -118,7 +121,7 @@ class State:
 
     def listed(self, kind: str, items: Sequence[Object]) -> State:
         """Replace all objects of a kind."""
-        to_view = _VIEWS[kind]
+        to_view = _CONVERTER_BY_KIND[kind]
         view_by_uid = {item["metadata"]["uid"]: to_view(item) for item in items}
         return replace(self._with_working_watch(kind), objects={**self.objects, kind: view_by_uid})
 
@@ -128,10 +131,10 @@ class State:
         uid = item["metadata"]["uid"]
         view_by_uid.pop(uid, None)
         if what != "DELETED":
-            view_by_uid[uid] = _VIEWS[kind](item)
+            view_by_uid[uid] = _CONVERTER_BY_KIND[kind](item)
         return replace(self._with_working_watch(kind), objects={**self.objects, kind: view_by_uid})
 
-    def silent(self, kind: str, why: str) -> State:
+    def with_lost_watch(self, kind: str, why: str) -> State:
         """Note that the watch of a kind does not reach the API. Its known objects stay."""
         return replace(self, lost={**self.lost, kind: why})
 
@@ -145,7 +148,7 @@ class State:
         for node in machines:
             server = servers.get(node.name)
             if server and server.answers and node.state != "running":
-                servers[node.name] = Answering(False, read, f"its node is {node.state}")
+                servers[node.name] = Responsiveness(False, read, f"its node is {node.state}")
         return replace(self, machines=machines, polled_at=read, servers=servers)
 
     def with_etcd(self, members: tuple[Member, ...], why: str, read: float = math.inf) -> State:
@@ -156,7 +159,7 @@ class State:
         """Replace the nodes that active faults kill, stop or pause."""
         return replace(self, fault_times=fault_times)
 
-    def asked(
+    def with_readiness(
         self, api: tuple[bool, str], servers: Mapping[str, tuple[bool, str]], at: float
     ) -> State:
         """Apply a poll of the API endpoint and of each API server.
@@ -164,11 +167,13 @@ class State:
         Each result says whether the server responded, and if not, why.
         """
 
-        def apply_result(previous: Answering | None, result: tuple[bool, str]) -> Answering:
+        def apply_result(
+            previous: Responsiveness | None, result: tuple[bool, str]
+        ) -> Responsiveness:
             responds, reason = result
             if previous is None:
-                return Answering(responds, at, reason)
-            return previous.then(responds, at, reason)
+                return Responsiveness(responds, at, reason)
+            return previous.after_poll(responds, at, reason)
 
         new_servers = {}
         for name, result in servers.items():
@@ -183,9 +188,11 @@ class State:
     # Names of earlier releases.
     computers = OldName("machines")
     with_computers = OldName("with_machines")
+    silent = OldName("with_lost_watch")
+    asked = OldName("with_readiness")
 
 
-def nodes(state: State) -> list[dict[str, Any]]:
+def build_nodes_section(state: State) -> list[dict[str, Any]]:
     """Return the provider's nodes with their Node objects, then those that only the API knows."""
     node_views = state.objects.get("nodes", {}).values()
     unmatched_nodes: dict[str, NodeView] = {node.name: node for node in node_views}
@@ -193,7 +200,7 @@ def nodes(state: State) -> list[dict[str, Any]]:
     for machine in state.machines:
         node = unmatched_nodes.pop(machine.name, None)
         row = {**asdict(machine), "node": asdict(node) if node else None}
-        is_outdated = _last_failure(state, machine.name) > state.polled_at
+        is_outdated = _find_last_failure_time(state, machine.name) > state.polled_at
         if machine.state == "running" and is_outdated:
             row["state"] = UNKNOWN
         rows.append(row)
@@ -204,7 +211,7 @@ def nodes(state: State) -> list[dict[str, Any]]:
     return rows
 
 
-def _last_failure(state: State, node: str) -> float:
+def _find_last_failure_time(state: State, node: str) -> float:
     """Return the latest time at which a node may have gone down; 0 if nothing suggests that.
 
     Any poll that began before this time is outdated for the node.
@@ -227,8 +234,9 @@ def _list_members(state: State) -> list[Member]:
     stopped_nodes = {node.name for node in state.machines if node.state != "running"}
     is_outdated = False
     for member in state.members:
-        died_since = member.node in stopped_nodes and member.role != "no response"
-        if died_since or _last_failure(state, member.node) > state.members_read:
+        has_stopped_since_poll = member.node in stopped_nodes and member.role != "no response"
+        has_failed_since_poll = _find_last_failure_time(state, member.node) > state.members_read
+        if has_stopped_since_poll or has_failed_since_poll:
             is_outdated = True
     members = []
     for member in state.members:
@@ -241,14 +249,14 @@ def _list_members(state: State) -> list[Member]:
     return members
 
 
-def pods(state: State) -> list[dict[str, Any]]:
+def build_pods_section(state: State) -> list[dict[str, Any]]:
     """Return all pods, sorted by namespace and name."""
     all_pods: list[PodView] = list(state.objects.get("pods", {}).values())
     all_pods.sort(key=lambda pod: (pod.namespace, pod.name))
     return [asdict(pod) for pod in all_pods]
 
 
-def leases(state: State) -> dict[str, list[dict[str, Any]]]:
+def build_leases_section(state: State) -> dict[str, list[dict[str, Any]]]:
     """Return the leases of the controller manager and the scheduler, and those of the kubelets."""
     all_leases: list[LeaseView] = list(state.objects.get("leases", {}).values())
     leader_leases = []
@@ -256,27 +264,30 @@ def leases(state: State) -> dict[str, list[dict[str, Any]]]:
     for lease in sorted(all_leases, key=lambda lease: lease.name):
         if lease.namespace == "kube-system" and lease.name in LEADERS:
             # The holder's name in client-go's leader election is NODE_uuid.
-            holder = lease.holder.rpartition("_")[0] or lease.holder
+            holder_node, _, _uuid = lease.holder.rpartition("_")
+            holder = holder_node or lease.holder
             leader_leases.append({**asdict(lease), "holder": holder})
         elif lease.namespace == NODE_LEASES:
             node_leases.append(asdict(lease))
     return {"leaders": leader_leases, "nodes": node_leases}
 
 
-def events(state: State) -> list[dict[str, Any]]:
+def build_events_section(state: State) -> list[dict[str, Any]]:
     """Return the newest events, the newest first."""
     all_events: list[EventView] = list(state.objects.get("events", {}).values())
     all_events.sort(key=lambda event: event.at, reverse=True)
     return [asdict(event) for event in all_events[:_MAX_EVENTS]]
 
 
-def control(state: State) -> dict[str, Any]:
+def build_control_section(state: State) -> dict[str, Any]:
     """Return the state of the API endpoint, each API server, etcd and the broken watches.
 
     `last_failure` is the latest time at which something went down. The page needs it because a
     request that succeeded before that time says nothing about the present.
     """
-    failures = [_last_failure(state, node) for node in (*state.servers, *state.fault_times)]
+    failures = [
+        _find_last_failure_time(state, node) for node in (*state.servers, *state.fault_times)
+    ]
     if state.api and not state.api.answers:
         failures.append(state.api.since)
     return {
@@ -291,13 +302,19 @@ def control(state: State) -> dict[str, Any]:
 
 # The sections of the page, each with the function that computes its content.
 SECTIONS: Mapping[str, Callable[[State], Any]] = {
-    "nodes": nodes,
-    "pods": pods,
-    "leases": leases,
-    "events": events,
-    "control": control,
+    "nodes": build_nodes_section,
+    "pods": build_pods_section,
+    "leases": build_leases_section,
+    "events": build_events_section,
+    "control": build_control_section,
 }
 
 
-# An alias under which earlier releases exported this class.
+# Aliases under which earlier releases exported these names.
+nodes = build_nodes_section
+pods = build_pods_section
+leases = build_leases_section
+events = build_events_section
+control = build_control_section
+Answering = Responsiveness
 Computer = NodeState

@@ -81,7 +81,7 @@ class EventView:
     count: int
 
 
-def node(item: Object) -> NodeView:
+def convert_node(item: Object) -> NodeView:
     """Convert a Node."""
     readiness_by_status = {"True": True, "False": False}
     return NodeView(
@@ -95,7 +95,7 @@ def node(item: Object) -> NodeView:
     )
 
 
-def pod(item: Object) -> PodView:
+def convert_pod(item: Object) -> PodView:
     """Convert a Pod."""
     metadata = item["metadata"]
     spec = item.get("spec", {})
@@ -117,7 +117,7 @@ def pod(item: Object) -> PodView:
     )
 
 
-def lease(item: Object) -> LeaseView:
+def convert_lease(item: Object) -> LeaseView:
     """Convert a Lease."""
     spec = item.get("spec", {})
     return LeaseView(
@@ -130,7 +130,7 @@ def lease(item: Object) -> LeaseView:
     )
 
 
-def event(item: Object) -> EventView:
+def convert_event(item: Object) -> EventView:
     """Convert an Event."""
     subject = item.get("involvedObject", {})
     series = item.get("series") or {}
@@ -174,3 +174,10 @@ def _summarize_status(item: Object) -> tuple[str, str]:
 
 def _list_states(container_statuses: list[Object] | None) -> list[Object]:
     return [container.get("state", {}) for container in container_statuses or []]
+
+
+# Aliases under which earlier releases exported these names.
+node = convert_node
+pod = convert_pod
+lease = convert_lease
+event = convert_event
