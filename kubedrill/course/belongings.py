@@ -21,7 +21,7 @@ from kubedrill.kube.network import to_yaml
 
 
 @dataclass(frozen=True)
-class Reserved(Described):
+class ReservedObjects(Described):
     """Kubernetes objects that a lab or its learner creates, and that the undo deletes.
 
     Args:
@@ -38,7 +38,7 @@ class Reserved(Described):
     manifest: str = ""
 
     @classmethod
-    def of(cls, objects: Iterable[Mapping[str, Any]], manifest: str = "") -> Reserved:
+    def of(cls, objects: Iterable[Mapping[str, Any]], manifest: str = "") -> ReservedObjects:
         """Reserve objects that are given in full. Only their kinds and names are recorded."""
         references = []
         for item in objects:

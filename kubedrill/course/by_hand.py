@@ -2,7 +2,7 @@
 
 `up --bare` creates only nodes, on which the learner runs kubeadm. `course --check` then calls
 `check`, which tests the API, the nodes, the pod network and high availability. If everything works,
-`take_in` adds what `up` would have added.
+`adopt_cluster` adds what `up` would have added.
 
 A `Question` is one check: a shell command with a description in English and Chinese. It runs on a
 control plane, on the node `at`, or in new pods on the nodes in `pods`. The "shop" is the course's
@@ -25,7 +25,7 @@ from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach
 from kubedrill.course import shop
 from kubedrill.course.catalogue import Question
-from kubedrill.course.questions import ask
+from kubedrill.course.questions import run_question
 from kubedrill.faults.injection import inject
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.perform import on_a_control_plane
@@ -33,7 +33,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import etcd, loadbalancer
 from kubedrill.providers import record
-from kubedrill.providers.base import KUBERNETES, File
+from kubedrill.providers.base import KUBERNETES, File, Node
 from kubedrill.providers.metadata import JOINED
 from kubedrill.providers.nodes import of_role
 from kubedrill.scenario import workload
@@ -42,6 +42,9 @@ from kubedrill.terminal.console import Reporter
 
 # Seconds to wait for a node that has just joined to become Ready, and for the first pods.
 _START_SECONDS = 60.0
+# Seconds for which the other checks are retried.
+_RETRY_SECONDS = 5
+_SHORT_RETRY_SECONDS = 1
 _CURL = "curl --silent --show-error --fail-early --fail --max-time 3 --output /dev/null"
 
 # Yields pairs of a question and the seconds for which it is retried.
@@ -59,7 +62,7 @@ def check(cluster: Cluster, tell: Callable[[Question, CheckResult], None]) -> bo
     # Closing the generator removes the shop, which the generator deploys for some questions.
     with contextlib.closing(_generate_questions(cluster)) as questions:
         for question, within in questions:
-            result = ask(cluster, cluster.spec.name, question, within=within)
+            result = run_question(cluster, cluster.spec.name, question, within=within)
             tell(question, result)
             has_passed, _ = result
             if not has_passed:
@@ -72,54 +75,62 @@ def _generate_questions(cluster: Cluster) -> _TimedQuestions:
     nodes = cluster.spec.node_keys()
     control_planes = [node for node in nodes if node.startswith("control-plane")]
     workers = [node for node in nodes if node not in control_planes]
-    api_responds = _question(
+    api_responds = _build_question(
         "the API responds on a control plane",
         "控制平面上的 API 有响应",
         "kubectl get --raw /readyz",
     )
-    yield api_responds, 5
-    yield from _ask_about_nodes(nodes, cluster.spec.version())
+    yield api_responds, _RETRY_SECONDS
+    yield from _generate_node_questions(nodes, cluster.spec.version())
     # Deploy the shop for this block only. The journal lets `heal` remove it after a crash.
-    with inject(shop.application(), cluster, Journal.of(cluster.spec.name)):
-        yield from _ask_about_pods(cluster, control_planes, workers)
+    with inject(shop.build_shop_fault(), cluster, Journal.of(cluster.spec.name)):
+        yield from _generate_pod_questions(cluster, control_planes, workers)
     if len(control_planes) > 1:
-        yield from _ask_about_control_planes(len(control_planes))
+        yield from _generate_control_plane_questions(len(control_planes))
 
 
-def _ask_about_nodes(nodes: Sequence[str], version: str) -> _TimedQuestions:
-    placeholders = [_placeholder(node) for node in nodes]
+def _generate_node_questions(nodes: Sequence[str], version: str) -> _TimedQuestions:
+    placeholders = [_to_placeholder(node) for node in nodes]
     for node in placeholders:
-        yield _question(f"{node} has joined", f"{node} 已经加入", f"kubectl get node {node}"), 1
+        get_node = f"kubectl get node {node}"
+        has_joined = _build_question(f"{node} has joined", f"{node} 已经加入", get_node)
+        yield has_joined, _SHORT_RETRY_SECONDS
     for node in placeholders:
         await_ready = f"kubectl wait --for=condition=Ready --timeout=5s node/{node}"
-        yield _question(f"{node} is Ready", f"{node} 处于 Ready 状态", await_ready), _START_SECONDS
+        is_ready = _build_question(f"{node} is Ready", f"{node} 处于 Ready 状态", await_ready)
+        yield is_ready, _START_SECONDS
     list_versions = (
         "kubectl get nodes --output "
         """'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{"\\n"}{end}'"""
     )
     has_no_other_version = f"! {list_versions} | grep -vxF {version}"
-    yield _question(f"all nodes have {version}", f"所有节点都是 {version}", has_no_other_version), 1
+    all_have_version = _build_question(
+        f"all nodes have {version}", f"所有节点都是 {version}", has_no_other_version
+    )
+    yield all_have_version, _SHORT_RETRY_SECONDS
 
 
-def _ask_about_pods(
+def _generate_pod_questions(
     cluster: Cluster, control_planes: list[str], workers: list[str]
 ) -> _TimedQuestions:
     await_rollout = (
         f"kubectl --namespace {shop.NAMESPACE} rollout status deployment/{shop.WEB} --timeout=10s"
     )
-    gets_pods = _question("a Deployment gets its pods", "Deployment 能得到它的 Pod", await_rollout)
+    gets_pods = _build_question(
+        "a Deployment gets its pods", "Deployment 能得到它的 Pod", await_rollout
+    )
     yield gets_pods, _START_SECONDS
 
     pod_urls = _list_pod_urls(cluster)
     for control_plane in control_planes:
-        node = _placeholder(control_plane)
-        node_reaches_pods = _question(
+        node = _to_placeholder(control_plane)
+        node_reaches_pods = _build_question(
             f"{node} reaches the pods", f"{node} 能访问这些 Pod", f"{_CURL} {pod_urls}"
         )
-        yield node_reaches_pods.model_copy(update={"at": control_plane}), 5
+        yield node_reaches_pods.model_copy(update={"at": control_plane}), _RETRY_SECONDS
 
     service_url = f"http://{shop.WEB}.{shop.NAMESPACE}"
-    pods_reach_all = _question(
+    pods_reach_all = _build_question(
         "pods reach the pods of other nodes, a Service and its name",
         "Pod 能访问其他节点上的 Pod、Service 及其域名",
         f"{_CURL} {pod_urls} {service_url} "
@@ -128,23 +139,26 @@ def _ask_about_pods(
     yield pods_reach_all.model_copy(update={"pods": workers or control_planes}), _START_SECONDS
 
 
-def _ask_about_control_planes(count: int) -> _TimedQuestions:
+def _generate_control_plane_questions(count: int) -> _TimedQuestions:
     count_members = f"{etcd.LIST} | grep -c ', started, ' | grep -qx {count}"
-    yield _question(f"etcd has {count} members", f"etcd 有 {count} 个成员", count_members), 5
-    balancer_knows_all = _question(
+    has_all_members = _build_question(
+        f"etcd has {count} members", f"etcd 有 {count} 个成员", count_members
+    )
+    yield has_all_members, _RETRY_SECONDS
+    balancer_knows_all = _build_question(
         f"the load balancer knows {count} API servers that are ready",
         f"负载均衡器后面有 {count} 个就绪的 API server",
         loadbalancer.all_ready(count),
     )
-    yield balancer_knows_all.model_copy(update={"at": "load-balancer"}), 5
+    yield balancer_knows_all.model_copy(update={"at": "load-balancer"}), _RETRY_SECONDS
 
 
-def _placeholder(short_name: str) -> str:
+def _to_placeholder(short_name: str) -> str:
     """Return a node's short name in braces, which a question replaces by the full name."""
     return "{" + short_name + "}"
 
 
-def _question(english: str, chinese: str, run: str) -> Question:
+def _build_question(english: str, chinese: str, run: str) -> Question:
     return Question(says={"en": english, "zh": chinese}, run=run)
 
 
@@ -156,34 +170,16 @@ def _list_pod_urls(cluster: Cluster) -> str:
 
 
 @old_parameters(place="platform")
-def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
+def adopt_cluster(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     """Add to a hand-installed cluster what `up` would have added, so that all commands accept it.
 
     Return an up-to-date object for the cluster.
     """
     spec = cluster.spec
     control_planes = of_role(cluster.nodes, "control-plane")
-    patches = [
-        File(f"{PATCHES}/{name}", text) for name, text in kubeadm_patches(cluster.slow).items()
-    ]
-    for node in control_planes:
-        # Install the kubeadm configuration that `up` would have used, which later commands read.
-        node.run(["cp", "--preserve", bare_nodes.USUAL, INIT_CONFIG])
-        node.write(patches)  # `kubeadm upgrade` reads the patches
-    # Upload the kubelet's settings, because nodes that join later read them from the cluster. The
-    # existing nodes have them in files.
-    upload = ("kubeadm", "init", "phase", "upload-config", "kubelet", "--config", INIT_CONFIG)
-    on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, upload))
-    # Leave the marker files that say that each node has joined, and that the cluster was ready.
-    for node in of_role(cluster.nodes, *KUBERNETES):
-        node.write([File(JOINED, "")])
-    losses.mark_cluster({node.name: node for node in control_planes})
-    # Give pods a DNS name for the user's machine.
-    gateway = addresses(platform.provider, spec.name).gateway
-    host_address = host_name.find_address(
-        control_planes[0], gateway, is_docker_remote=bool(cluster.proxy)
-    )
-    host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host_address)
+    _install_kubeadm_config(cluster, control_planes)
+    _write_marker_files(cluster, control_planes)
+    _add_host_name_to_dns(platform, cluster, control_planes[0])
     # Record that the installation has ended, and add the cluster to the user's kubeconfig.
     cluster_record = record.load(platform.provider, spec.name)
     record.save(platform.provider, cluster_record, cluster_record.ended("install"))
@@ -191,3 +187,37 @@ def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     # Install the volume provisioner, and the enforcement of network policies.
     applications.provide(cluster, platform.docker, cluster.nodes, console)
     return attach(platform.provider, spec.name)
+
+
+def _install_kubeadm_config(cluster: Cluster, control_planes: Sequence[Node]) -> None:
+    """Install the kubeadm configuration that `up` would have used, which later commands read."""
+    patches = [
+        File(f"{PATCHES}/{name}", text) for name, text in kubeadm_patches(cluster.slow).items()
+    ]
+    for node in control_planes:
+        node.run(["cp", "--preserve", bare_nodes.USUAL, INIT_CONFIG])
+        node.write(patches)  # `kubeadm upgrade` reads the patches
+    # Upload the kubelet's settings, because nodes that join later read them from the cluster. The
+    # existing nodes have them in files.
+    upload = ("kubeadm", "init", "phase", "upload-config", "kubelet", "--config", INIT_CONFIG)
+    on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, upload))
+
+
+def _write_marker_files(cluster: Cluster, control_planes: Sequence[Node]) -> None:
+    """Leave the files that say that each node has joined, and that the cluster was ready."""
+    for node in of_role(cluster.nodes, *KUBERNETES):
+        node.write([File(JOINED, "")])
+    losses.mark_cluster({node.name: node for node in control_planes})
+
+
+def _add_host_name_to_dns(platform: Platform, cluster: Cluster, control_plane: Node) -> None:
+    """Give pods a DNS name for the user's machine."""
+    gateway = addresses(platform.provider, cluster.spec.name).gateway
+    host_address = host_name.find_address(
+        control_plane, gateway, is_docker_remote=bool(cluster.proxy)
+    )
+    host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host_address)
+
+
+# An alias under which earlier releases exported this name.
+take_in = adopt_cluster

@@ -26,13 +26,14 @@ from kubedrill.course.syllabus import LANGUAGES
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.model import Fault
 
-FOLDER = Path(__file__).parent / "labs"
+LABS_DIRECTORY = Path(__file__).parent / "labs"
 # The documentation that a candidate may open in the CKA.
 ALLOWED_DOCS = (
     "https://kubernetes.io/docs/",
     "https://helm.sh/docs/",
     "https://gateway-api.sigs.k8s.io/",
 )
+# Matches a node's short name in braces, such as {worker-1}.
 _NODE_PLACEHOLDER = re.compile(r"\{((?:control-plane|worker)-\d+)\}")
 
 
@@ -56,7 +57,7 @@ def _require_allowed_page(url: str) -> str:
 
 
 # A text in each language of the course: {"en": ..., "zh": ...}.
-Spoken = Annotated[Mapping[str, str], AfterValidator(_require_all_languages)]
+TranslatedText = Annotated[Mapping[str, str], AfterValidator(_require_all_languages)]
 
 
 class _Strict(BaseModel):
@@ -80,7 +81,7 @@ class Question(_Strict):
             fail as long as the learner has done nothing.
     """
 
-    says: Spoken
+    says: TranslatedText
     run: str = ""
     at: str = ""
     pods: Sequence[str] = ()
@@ -143,7 +144,7 @@ class Repair(_Strict):
     level: Literal[1, 2, 3, 4]
     minutes: int
     needs: Mapping[str, Any] = {"controlPlanes": 1, "workers": 2}
-    title: Spoken | None = None
+    title: TranslatedText | None = None
     covers: Sequence[Annotated[str, AfterValidator(_require_known_topic)]] = Field(
         default=("components",), min_length=1
     )
@@ -157,9 +158,9 @@ class Repair(_Strict):
     unnoticed: bool = False
     settles: int = 0
     drill: str = ""
-    report: Spoken
-    hints: Sequence[Spoken] = Field(min_length=1)
-    teaches: Spoken
+    report: TranslatedText
+    hints: Sequence[TranslatedText] = Field(min_length=1)
+    teaches: TranslatedText
     customer: str = "control-plane-1"
     hurts: bool = False
     fault: Sequence[Mapping[str, Any]] = ()
@@ -183,30 +184,33 @@ class Repair(_Strict):
         return [_parse_fault(self.name, step, cluster) for step in self.fault]
 
 
-def repairs() -> tuple[Repair, ...]:
+def load_labs() -> tuple[Repair, ...]:
     """Return all labs, the easiest level first."""
-    labs = [read(path.stem, path.read_text("utf-8")) for path in sorted(FOLDER.glob("*.toml"))]
+    labs = [
+        parse_lab(path.stem, path.read_text("utf-8"))
+        for path in sorted(LABS_DIRECTORY.glob("*.toml"))
+    ]
     return tuple(sorted(labs, key=lambda repair: (repair.level, repair.minutes, repair.name)))
 
 
-def read(name: str, text: str) -> Repair:
+def parse_lab(name: str, text: str) -> Repair:
     """Parse the TOML text of the lab `name`."""
     return Repair.model_validate({**tomllib.loads(text), "name": name})
 
 
-def find(name: str) -> Repair:
+def find_lab(name: str) -> Repair:
     """Return a lab by its name."""
-    names = [path.stem for path in FOLDER.glob("*.toml")]
+    names = [path.stem for path in LABS_DIRECTORY.glob("*.toml")]
     if name not in names:
         similar_names = difflib.get_close_matches(name, names, n=1)
         guess = f"; did you mean '{similar_names[0]}'?" if similar_names else ""
         raise InvalidSpec(
             f"there is no lab '{name}'{guess}", todo=["see all labs: invoke course --list"]
         )
-    return read(name, (FOLDER / f"{name}.toml").read_text("utf-8"))
+    return parse_lab(name, (LABS_DIRECTORY / f"{name}.toml").read_text("utf-8"))
 
 
-def on_cluster(text: str, cluster: str) -> str:
+def expand_node_names(text: str, cluster: str) -> str:
     """Replace each node in braces by its full name.
 
     In the cluster `lab`, {worker-1} becomes lab-worker-1. If `cluster` is '', it becomes worker-1.
@@ -232,9 +236,18 @@ def _parse_fault(lab: str, data: Mapping[str, Any], cluster: str) -> Fault:
     fields = {}
     for key, value in data.items():
         if key != "kind":
-            fields[key] = on_cluster(value, cluster) if isinstance(value, str) else value
+            fields[key] = expand_node_names(value, cluster) if isinstance(value, str) else value
     try:
         fault: Fault = TypeAdapter(fault_class).validate_python(fields)
     except ValidationError as error:
         raise ValueError(f"{lab}: {data['kind']}: {error}") from error
     return fault
+
+
+# Aliases under which earlier releases exported these names.
+repairs = load_labs
+on_cluster = expand_node_names
+Spoken = TranslatedText
+FOLDER = LABS_DIRECTORY
+read = parse_lab
+find = find_lab

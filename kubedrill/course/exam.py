@@ -2,12 +2,12 @@
 
 A "lab" (class `Repair`) is an exercise in which the learner repairs or changes a cluster. In an
 exam, each lab is one "task". An exam has a time limit, a score, and one of two "forms":
-- `tasks` (AT_ONCE) sets up all its labs together, weighted like the domains of the curriculum.
-- `repairs` (IN_TURN) has labs that break a node or the control plane. They would disturb each
-  other, so they come one after another.
+- `tasks` sets up all its labs at once, weighted like the domains of the curriculum.
+- `repairs` has labs that break a node or the control plane. They would disturb each other, so they
+  come in turn.
 
 A `Question` is one check of a lab. The "shop" is a sample application whose downtime is measured
-during the exam. `Practice` holds the timestamps at which the open tasks began (`since`) and were
+during the exam. `LabProgress` holds the timestamps at which the open tasks began (`since`) and were
 handed in (`solved`).
 """
 
@@ -25,27 +25,27 @@ from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, curriculum, practice, questions
-from kubedrill.course.catalogue import Question, Repair, on_cluster
-from kubedrill.course.practice import Practice
+from kubedrill.course.catalogue import Question, Repair, expand_node_names
+from kubedrill.course.practice import LabProgress
 from kubedrill.results.run import Gap
 from kubedrill.system import paths
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Passing, Reporter
 
 # During an exam, this is stored as the name of the cluster's open lab.
-NAME = "exam"
+OPEN_LAB_NAME = "exam"
 # The two forms.
-AT_ONCE = "tasks"
-IN_TURN = "repairs"
+FORM_AT_ONCE = "tasks"
+FORM_IN_TURN = "repairs"
 # The time limit of each form.
-MINUTES = {AT_ONCE: 90, IN_TURN: 60}
+MINUTES_BY_FORM = {FORM_AT_ONCE: 90, FORM_IN_TURN: 60}
 # The number of labs in the form `tasks`.
-TASKS = 12
+TASK_COUNT = 12
 # The points that are needed to pass, out of 100.
 PASS_MARK = 66
 # The names of labs. The form `repairs` takes two from each list.
-BROKEN_NODES = ("logs-fail", "runtime-lost", "join-refused", "after-upgrade", "never-created")
-BROKEN_CONTROL_PLANES = (
+NODE_LABS = ("logs-fail", "runtime-lost", "join-refused", "after-upgrade", "never-created")
+CONTROL_PLANE_LABS = (
     "pods-wait",
     "never-more",
     "api-refuses",
@@ -59,13 +59,13 @@ _TOOLS_OF_EVERY_EXAM = ("helm", "yq")
 _SPARE_WORKER = "worker-2"
 # A script that waits for the spare worker's taint, and then moves CoreDNS and the volume
 # provisioner off that node.
-_EMPTY_SPARE_WORKER = """until kubectl get node {worker-2} --output jsonpath='{.spec.taints[*].effect}' | grep -q NoSchedule
+_VACATE_SPARE_WORKER_SCRIPT = """until kubectl get node {worker-2} --output jsonpath='{.spec.taints[*].effect}' | grep -q NoSchedule
 do sleep 0.5; done
 delete="kubectl delete pods --field-selector spec.nodeName={worker-2} --force --grace-period=0"
 $delete --namespace kube-system --selector k8s-app=kube-dns
 $delete --namespace local-path-storage"""  # noqa: E501
 # The checks of one task, each with its result.
-Answers = Sequence[tuple[Question, CheckResult]]
+TaskResults = Sequence[tuple[Question, CheckResult]]
 
 
 @dataclass(frozen=True)
@@ -85,7 +85,7 @@ class Exam:
     seed: str
     labs: Sequence[str]
     result: Mapping[str, Any]
-    form: str = AT_ONCE
+    form: str = FORM_AT_ONCE
     done: Sequence[Mapping[str, Any]] = ()
     began: float = 0.0
     seconds: float = 0.0
@@ -95,47 +95,55 @@ class Exam:
     def open_numbers(self) -> range:
         """The numbers of the tasks that the learner may work on now, from 1."""
         first = len(self.done) + 1
-        last = len(self.labs) if self.form == AT_ONCE else min(first, len(self.labs))
+        last = len(self.labs) if self.form == FORM_AT_ONCE else min(first, len(self.labs))
         return range(first, last + 1)
 
     def points(self) -> list[float]:
         """Return what each task is worth. All together are worth 100."""
-        if self.form == IN_TURN:
+        if self.form == FORM_IN_TURN:
             return [100 / len(self.labs)] * len(self.labs)
-        domains = [catalogue.find(name).domain for name in self.labs]
+        domains = [catalogue.find_lab(name).domain for name in self.labs]
         return [domain.weight / domains.count(domain) for domain in domains]
 
 
-def choose(seed: str, form: str = AT_ONCE) -> list[Repair]:
+def choose_labs(seed: str, form: str = FORM_AT_ONCE) -> list[Repair]:
     """Return the labs for a seed. A seed gives the same labs on every machine."""
+    if form == FORM_IN_TURN:
+        return _choose_repairs(seed)
+    return _choose_tasks(seed)
 
-    def shuffle_key(name: str) -> bytes:
-        return hashlib.sha256(f"{seed} {name}".encode()).digest()
 
-    if form == IN_TURN:
-        node_labs = sorted(BROKEN_NODES, key=shuffle_key)
-        plane_labs = sorted(BROKEN_CONTROL_PLANES, key=shuffle_key)
-        names = (node_labs[0], plane_labs[0], node_labs[1], plane_labs[1])
-        return [catalogue.find(name) for name in names]
+def _choose_repairs(seed: str) -> list[Repair]:
+    """Return two labs with a broken node, alternating with two with a broken control plane."""
+    node_labs = sorted(NODE_LABS, key=lambda name: _hash_with_seed(seed, name))
+    plane_labs = sorted(CONTROL_PLANE_LABS, key=lambda name: _hash_with_seed(seed, name))
+    names = (node_labs[0], plane_labs[0], node_labs[1], plane_labs[1])
+    return [catalogue.find_lab(name) for name in names]
 
-    candidates = [lab for lab in catalogue.repairs() if lab.exam is not None]
-    candidates.sort(key=lambda lab: shuffle_key(lab.name))
+
+def _choose_tasks(seed: str) -> list[Repair]:
+    """Return labs that can share a cluster. Each domain gets as many as its weight calls for."""
+    # A lab's field `exam` lists the parts of the cluster that it cannot share with another lab. It
+    # is None if the lab cannot share a cluster at all.
+    candidates = [lab for lab in catalogue.load_labs() if lab.exam is not None]
+    candidates.sort(key=lambda lab: _hash_with_seed(seed, lab.name))
     chosen_labs: list[Repair] = []
-    # A lab's field `exam` lists the parts of the cluster that it cannot share with another lab.
     taken_parts: set[str] = set()
     for domain in curriculum.domains().values():
-        free_places = round(TASKS * domain.weight / 100)
-        for lab in candidates:
+        free_places = round(TASK_COUNT * domain.weight / 100)
+        domain_labs = [lab for lab in candidates if lab.domain.name == domain.name]
+        for lab in domain_labs:
             needed_parts = lab.exam or ()
-            if (
-                lab.domain.name == domain.name
-                and free_places
-                and taken_parts.isdisjoint(needed_parts)
-            ):
+            if free_places and taken_parts.isdisjoint(needed_parts):
                 chosen_labs.append(lab)
                 taken_parts.update(needed_parts)
                 free_places -= 1
     return chosen_labs
+
+
+def _hash_with_seed(seed: str, lab_name: str) -> bytes:
+    """Return a sort key that shuffles labs in an order that depends only on the seed."""
+    return hashlib.sha256(f"{seed} {lab_name}".encode()).digest()
 
 
 def begin(
@@ -143,7 +151,7 @@ def begin(
     seed: str,
     labs: Sequence[Repair],
     console: Reporter,
-    form: str = AT_ONCE,
+    form: str = FORM_AT_ONCE,
 ) -> Exam:
     """Prepare all labs, or only the first one in the form `repairs`, and start the clock.
 
@@ -152,94 +160,111 @@ def begin(
     """
     exam = Exam(seed, [lab.name for lab in labs], {}, form)
     _save_state(cluster.spec.name, exam)
-    if form == IN_TURN:
+    if form == FORM_IN_TURN:
         prepare_next(cluster, exam, console)
-        return exam
+    else:
+        _prepare_all(cluster, labs, console)
+    return exam
+
+
+def _prepare_all(cluster: Cluster, labs: Sequence[Repair], console: Reporter) -> None:
+    """Break a healthy cluster for all tasks of the form `tasks`, and start the clock."""
     spare_worker_labs = [lab for lab in labs if _SPARE_WORKER in (lab.exam or ())]
     other_labs = [lab for lab in labs if lab not in spare_worker_labs]
     further_tools: list[str] = []
     for lab in labs:
         further_tools += [tool for tool in lab.tools if tool not in _TOOLS_OF_EVERY_EXAM]
-    with practice.preparing(cluster, NAME, labs, console) as setup:
-        setup.equip(_TOOLS_OF_EVERY_EXAM)  # `equip` installs tools, `cause` injects a lab's faults
+    with practice.preparing(cluster, OPEN_LAB_NAME, labs, console) as setup:
+        setup.install_tools(_TOOLS_OF_EVERY_EXAM)
         # Prepare these labs first, so that no pod of a tool or of another lab runs on the spare
         # worker.
         for lab in spare_worker_labs:
             with console.step("preparation of the nodes"):
-                setup.cause(lab)
-                setup.run(_EMPTY_SPARE_WORKER)
-        setup.equip(further_tools)
+                setup.cause_problem(lab)
+                setup.run(_VACATE_SPARE_WORKER_SCRIPT)
+        setup.install_tools(further_tools)
         with console.step(f"preparation of {len(labs)} tasks"):
             for number, lab in enumerate(other_labs, len(spare_worker_labs)):
                 console.say(Passing(f"{number} of {len(labs)} tasks are prepared"))
-                setup.cause(lab)
-    return exam
+                setup.cause_problem(lab)
 
 
 def prepare_next(cluster: Cluster, exam: Exam, console: Reporter) -> None:
     """Break a healthy cluster for the next task of the form `repairs`, and start the clock."""
     number = len(exam.done) + 1
-    lab = catalogue.find(exam.labs[number - 1])
-    with practice.preparing(cluster, NAME, [lab], console, stays_open=bool(exam.done)) as setup:
+    lab = catalogue.find_lab(exam.labs[number - 1])
+    with practice.preparing(
+        cluster, OPEN_LAB_NAME, [lab], console, stays_open=bool(exam.done)
+    ) as setup:
         setup.set_up(lab, f"preparation of task {number} of {len(exam.labs)}")
 
 
-def current(cluster: str) -> Exam | None:
+def load_open_exam(cluster: str) -> Exam | None:
     """Return the exam that is open in a cluster, or None.
 
     An exam is also open between two tasks, while the clock is stopped. It is not open while it is
     first being prepared, or while a finished exam is being undone.
     """
-    open_lab = practice.current(cluster)
+    progress = practice.load_progress(cluster)
     file = practice.exam_file(cluster)
-    if open_lab is None or open_lab.lab != NAME or not file.exists():
+    if progress is None or progress.lab != OPEN_LAB_NAME or not file.exists():
         return None
     exam = Exam(**json.loads(file.read_text()))
     is_between_tasks = exam.done and not exam.result
-    return exam if open_lab.since or is_between_tasks else None
+    return exam if progress.since or is_between_tasks else None
 
 
-def hand_in(cluster: Cluster, exam: Exam, open_lab: Practice) -> Exam:
+def hand_in(cluster: Cluster, exam: Exam, progress: LabProgress) -> Exam:
     """Check the open tasks, and save their grades. After the last task, add the result."""
     name = cluster.spec.name
-    ended_lab = replace(open_lab, solved=time.time())
-    labs = [catalogue.find(exam.labs[number - 1]) for number in exam.open_numbers]
-    if exam.form == IN_TURN:
-        answers_by_task = [practice.check_patiently(cluster, labs[0])]
-    else:
-        within = 2 * questions.WITHIN  # twice as patient as usual, since there is no second try
-        check_lab = partial(practice.check, cluster, within=within)
-        with ThreadPoolExecutor(max_workers=3) as pool:
-            answers_by_task = list(pool.map(check_lab, labs))
-    outages = practice.outages(cluster, labs[0], ended_lab)
-    exam = graded(name, exam, ended_lab, answers_by_task, outages)
+    final_progress = replace(progress, solved=time.time())
+    labs = [catalogue.find_lab(exam.labs[number - 1]) for number in exam.open_numbers]
+    results_by_task = _check_tasks(cluster, labs, exam.form)
+    outages = practice.read_outages(cluster, labs[0], final_progress)
+    exam = add_grades(name, exam, final_progress, results_by_task, outages)
     if exam.result:
-        paths.write_whole(saved_in(exam), json.dumps(exam.result, indent=1) + "\n")
+        paths.write_whole(locate_result_file(exam), json.dumps(exam.result, indent=1) + "\n")
     else:
         # Stop the clock (`since` = 0) before the grades are saved. Otherwise, after a crash in
         # between, the next task could be graded before the learner has seen it.
-        practice.note(name, Practice(NAME, 0.0))
+        practice.save_progress(name, LabProgress(OPEN_LAB_NAME, 0.0))
     _save_state(name, exam)
     return exam
 
 
-def share(answers: Answers) -> float:
+def _check_tasks(cluster: Cluster, labs: Sequence[Repair], form: str) -> list[TaskResults]:
+    """Run the checks of the open tasks, and return their results in the order of `labs`."""
+    if form == FORM_IN_TURN:
+        return [practice.check_until_settled(cluster, labs[0])]
+    # Retry twice as long as usual, since the learner has no second try.
+    retry_seconds = 2 * questions.DEFAULT_RETRY_SECONDS
+    check_lab = partial(practice.check, cluster, within=retry_seconds)
+    with ThreadPoolExecutor(max_workers=3) as pool:
+        return list(pool.map(check_lab, labs))
+
+
+def compute_earned_share(results: TaskResults) -> float:
     """Return the share of its points that a task earns, from 0 to 1.
 
     Each check that is marked as `part` earns an equal share. All other checks must pass for the
     task to earn anything: they either hold from the start, or catch a harmful shortcut.
     """
-    part_results = [has_passed for question, (has_passed, _) in answers if question.part]
-    if not all(has_passed for question, (has_passed, _) in answers if not question.part):
-        return 0.0
-    return sum(part_results) / len(part_results) if part_results else 1.0
+    part_results = []
+    for question, (has_passed, _) in results:
+        if question.part:
+            part_results.append(has_passed)
+        elif not has_passed:
+            return 0.0
+    if not part_results:
+        return 1.0
+    return sum(part_results) / len(part_results)
 
 
-def graded(
+def add_grades(
     cluster: str,
     exam: Exam,
-    ended_lab: Practice,
-    answers_by_task: Sequence[Answers],
+    final_progress: LabProgress,
+    results_by_task: Sequence[TaskResults],
     outages: Sequence[Gap] | None,
 ) -> Exam:
     """Return the exam with the grades of its open tasks, and with its result if no task is left.
@@ -250,35 +275,40 @@ def graded(
     """
     points = exam.points()
     grades = list(exam.done)
-    for number, answers in zip(exam.open_numbers, answers_by_task, strict=True):
-        lab = catalogue.find(exam.labs[number - 1])
-        grades.append(_grade_task(cluster, lab, points[number - 1], answers))
+    for number, results in zip(exam.open_numbers, results_by_task, strict=True):
+        lab = catalogue.find_lab(exam.labs[number - 1])
+        grades.append(_grade_task(cluster, lab, points[number - 1], results))
     downtime = None
     if outages is not None and exam.downtime is not None:
         downtime = exam.downtime + sum(outage.measured for outage in outages)
     exam = replace(
         exam,
         done=grades,
-        began=exam.began or ended_lab.since,
-        seconds=exam.seconds + ended_lab.solved - ended_lab.since,
+        began=exam.began or final_progress.since,
+        seconds=exam.seconds + final_progress.solved - final_progress.since,
         downtime=downtime,
     )
-    if exam.open_numbers:
+    has_tasks_left = bool(exam.open_numbers)
+    if has_tasks_left:
         return exam
     return replace(exam, result=_compute_result(exam))
 
 
-def _grade_task(cluster: str, lab: Repair, points: float, answers: Answers) -> dict[str, Any]:
+def _grade_task(cluster: str, lab: Repair, points: float, results: TaskResults) -> dict[str, Any]:
     checks = [
-        {"says": on_cluster(question.says["en"], cluster), "passed": has_passed, "seen": detail}
-        for question, (has_passed, detail) in answers
+        {
+            "says": expand_node_names(question.says["en"], cluster),
+            "passed": has_passed,
+            "seen": detail,
+        }
+        for question, (has_passed, detail) in results
     ]
     return {
         "name": lab.name,
         "domain": lab.domain.name,
         "solved": all(check["passed"] for check in checks),
         "points": round(points, 2),
-        "score": round(points * share(answers), 2),
+        "score": round(points * compute_earned_share(results), 2),
         "checks": checks,
     }
 
@@ -288,10 +318,10 @@ def _compute_result(exam: Exam) -> dict[str, Any]:
     for name in curriculum.domains():
         tasks = [task for task in exam.done if task["domain"] == name]
         if tasks:
-            domains.append(_sum_up_domain(name, tasks))
+            domains.append(_summarize_domain(name, tasks))
     total = round(sum(domain["score"] for domain in domains), 1)
     seconds = round(exam.seconds)
-    limit = 60 * MINUTES[exam.form]
+    limit = 60 * MINUTES_BY_FORM[exam.form]
     return {
         "format": 1,
         "form": exam.form,
@@ -308,7 +338,7 @@ def _compute_result(exam: Exam) -> dict[str, Any]:
     }
 
 
-def _sum_up_domain(name: str, tasks: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+def _summarize_domain(name: str, tasks: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     return {
         "name": name,
         "weight": round(sum(task["points"] for task in tasks)),
@@ -318,7 +348,7 @@ def _sum_up_domain(name: str, tasks: Sequence[Mapping[str, Any]]) -> dict[str, A
     }
 
 
-def saved_in(exam: Exam) -> Path:
+def locate_result_file(exam: Exam) -> Path:
     """Return the file that keeps the result of an exam even after its cluster is deleted."""
     timestamp = exam.result["began"].replace(":", "")
     return paths.state() / "exams" / f"{timestamp}-{exam.seed}.json"

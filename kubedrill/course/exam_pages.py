@@ -1,11 +1,11 @@
 """Format the pages of a mock CKA exam for the terminal, in English and Chinese.
 
 Each task of an exam is a "lab": an exercise in which the learner repairs or changes a cluster. In
-the form `tasks` (AT_ONCE), all tasks are open together; in the form `repairs`, they come one after
-another. The "shop" is a sample application whose downtime is measured meanwhile.
+the form `tasks`, all tasks are open at once; in the form `repairs`, they come in turn. The "shop"
+is a sample application whose downtime is measured meanwhile.
 
 `result` is the JSON result of a finished exam, and a "grade" is its entry for one task. The
-parameter `cluster` is the cluster's name, with which `on_cluster` completes node names in a text.
+parameter `cluster` is the cluster's name.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kubedrill.course import catalogue, curriculum, exam, pages, practice
-from kubedrill.course.catalogue import on_cluster
+from kubedrill.course.catalogue import expand_node_names
 from kubedrill.course.exam import Exam
-from kubedrill.course.pages import duration
+from kubedrill.course.pages import format_duration
 
-_WORDS = {
+_TEXTS = {
     "en": {
         "tasks": "Exam with the seed {}: {} tasks, in any order. You pass with {} of 100 points.",
         "repairs": (
@@ -77,72 +77,76 @@ _WORDS = {
 }
 
 
-def tasks(open_exam: Exam, cluster: str, elapsed: float, language: str) -> Iterator[str]:
+def format_open_tasks(
+    open_exam: Exam, cluster: str, elapsed: float, language: str
+) -> Iterator[str]:
     """Yield the open tasks of an exam. `elapsed` is the seconds since they were first shown."""
-    words = _WORDS[language]
-    yield words[open_exam.form].format(open_exam.seed, len(open_exam.labs), exam.PASS_MARK)
-    yield words["where"]
+    texts = _TEXTS[language]
+    yield texts[open_exam.form].format(open_exam.seed, len(open_exam.labs), exam.PASS_MARK)
+    yield texts["where"]
     for number in open_exam.open_numbers:
         yield ""
-        yield from task(open_exam, number, cluster, language)
+        yield from format_task(open_exam, number, cluster, language)
     yield ""
-    yield clock(open_exam, elapsed, language)
-    show_again = ("invoke course --exam", words["again"])
-    if open_exam.form == exam.AT_ONCE:
-        show_again = ("invoke course --exam 4", words["one"])
+    yield format_time_left(open_exam, elapsed, language)
+    show_again = ("invoke course --exam", texts["again"])
+    if open_exam.form == exam.FORM_AT_ONCE:
+        show_again = ("invoke course --exam 4", texts["one"])
     is_last = len(open_exam.labs) in open_exam.open_numbers
     commands = [
-        ("invoke shell control-plane-1", words["shell"]),
+        ("invoke shell control-plane-1", texts["shell"]),
         show_again,
-        ("invoke course --exam --check", words["hand in" if is_last else "go on"]),
+        ("invoke course --exam --check", texts["hand in" if is_last else "go on"]),
     ]
-    yield from pages.next_commands(commands, language)
+    yield from pages.format_next_commands(commands, language)
 
 
-def task(open_exam: Exam, number: int, cluster: str, language: str) -> Iterator[str]:
+def format_task(open_exam: Exam, number: int, cluster: str, language: str) -> Iterator[str]:
     """Yield the lines of one task, counted from 1. The lab's name is omitted: it is a hint."""
-    lab = catalogue.find(open_exam.labs[number - 1])
+    lab = catalogue.find_lab(open_exam.labs[number - 1])
     points = open_exam.points()[number - 1]
-    yield _WORDS[language]["task"].format(number, lab.domain.title[language], round(points, 1))
-    yield f"   {on_cluster(lab.report[language], cluster)}"
+    yield _TEXTS[language]["task"].format(number, lab.domain.title[language], round(points, 1))
+    yield f"   {expand_node_names(lab.report[language], cluster)}"
 
 
-def clock(open_exam: Exam, elapsed: float, language: str) -> str:
+def format_time_left(open_exam: Exam, elapsed: float, language: str) -> str:
     """Return how much time is left. `elapsed` is the seconds since the open tasks were shown."""
-    seconds_left = 60 * exam.MINUTES[open_exam.form] - open_exam.seconds - elapsed
-    template = _WORDS[language]["left" if seconds_left > 0 else "over"]
-    return template.format(duration(abs(seconds_left)))
+    seconds_left = 60 * exam.MINUTES_BY_FORM[open_exam.form] - open_exam.seconds - elapsed
+    template = _TEXTS[language]["left" if seconds_left > 0 else "over"]
+    return template.format(format_duration(abs(seconds_left)))
 
 
-def handing_in(open_exam: Exam, language: str) -> str:
+def format_handing_in(open_exam: Exam, language: str) -> str:
     """Return the line that is printed before the open task of the form `repairs` is checked."""
     number = len(open_exam.done) + 1
-    lab = catalogue.find(open_exam.labs[number - 1])
-    return _WORDS[language]["handing in"].format(number, duration(practice.patience(lab)))
+    lab = catalogue.find_lab(open_exam.labs[number - 1])
+    return _TEXTS[language]["handing in"].format(
+        number, format_duration(practice.compute_settle_seconds(lab))
+    )
 
 
-def verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator[str]:
+def format_verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator[str]:
     """Yield the verdict and the points of each task, and below it each check that failed."""
     width = max(len(grade["name"]) for grade in result["tasks"])
     for number, grade in enumerate(result["tasks"], 1):
-        score, points = _score(result, grade)
+        score, points = _read_points(result, grade)
         if grade["solved"]:
             verdict = "PASS"
         elif score:
             verdict = "PART"
         else:
             verdict = "FAIL"
-        points_text = _WORDS[language]["points"].format(round(score, 1), round(points, 1))
+        points_text = _TEXTS[language]["points"].format(round(score, 1), round(points, 1))
         yield f"{verdict}  {number:>2}. {grade['name']:<{width}}  {points_text}"
-        translations = _translations(grade["name"], cluster, language)
+        translations = _translate_checks(grade["name"], cluster, language)
         for check in grade["checks"]:
             if not check["passed"]:
                 expectation = translations.get(check["says"], check["says"])
-                for line in pages.failure(expectation, check["seen"], language):
+                for line in pages.format_failure(expectation, check["seen"], language):
                     yield f"          {line}"
 
 
-def _score(result: Mapping[str, Any], grade: Mapping[str, Any]) -> tuple[float, float]:
+def _read_points(result: Mapping[str, Any], grade: Mapping[str, Any]) -> tuple[float, float]:
     """Return the points that a task has earned, and the points that it is worth.
 
     Results that older releases saved have points only for each domain of the curriculum.
@@ -155,55 +159,65 @@ def _score(result: Mapping[str, Any], grade: Mapping[str, Any]) -> tuple[float, 
     return score, points
 
 
-def _translations(lab: str, cluster: str, language: str) -> dict[str, str]:
+def _translate_checks(lab: str, cluster: str, language: str) -> dict[str, str]:
     """Map the English text of each check of a lab to its text in `language`.
 
     A result stores only English texts. If an older release saved it, some may be missing here.
     """
-    # UNNOTICED is the additional check that the shop had no downtime.
     return {
-        on_cluster(question.says["en"], cluster): on_cluster(question.says[language], cluster)
-        for question in (*catalogue.find(lab).ask, practice.UNNOTICED)
+        expand_node_names(question.says["en"], cluster): expand_node_names(
+            question.says[language], cluster
+        )
+        for question in (*catalogue.find_lab(lab).ask, practice.NO_DOWNTIME_CHECK)
     }
 
 
-def domains(result: Mapping[str, Any], language: str) -> Iterator[tuple[str, str, str]]:
+def list_domain_rows(result: Mapping[str, Any], language: str) -> Iterator[tuple[str, str, str]]:
     """Yield a row for each domain: its title, its solved tasks and its points."""
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     for domain in result["domains"]:
         yield (
             curriculum.domains()[domain["name"]].title[language],
-            words["domain"].format(domain["solved"], domain["tasks"]),
-            words["points"].format(domain["score"], domain["weight"]),
+            texts["domain"].format(domain["solved"], domain["tasks"]),
+            texts["points"].format(domain["score"], domain["weight"]),
         )
 
 
-def end(ended_exam: Exam, language: str) -> Iterator[str]:
+def format_result(ended_exam: Exam, language: str) -> Iterator[str]:
     """Yield the score, the downtime, and what to type next."""
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     result = ended_exam.result
     verdict = "PASSED" if result["passed"] else "FAILED"
     seconds = result["seconds"]
     limit = result["limit_seconds"]
-    yield words["score"].format(
-        verdict, result["score"], result["pass_mark"], duration(seconds), duration(limit)
+    yield texts["score"].format(
+        verdict,
+        result["score"],
+        result["pass_mark"],
+        format_duration(seconds),
+        format_duration(limit),
     )
     if seconds > limit:
-        yield words["late"].format(duration(seconds - limit))
+        yield texts["late"].format(format_duration(seconds - limit))
 
-    downtime = result["downtime_seconds"]
-    if downtime is None:
-        yield words["unknown"]
-    elif downtime:
-        yield words["downtime"].format(downtime)
-    else:
-        yield words["no downtime"]
-    yield words["saved"].format(exam.saved_in(ended_exam))
+    yield _format_downtime(result["downtime_seconds"], language)
+    yield texts["saved"].format(exam.locate_result_file(ended_exam))
 
-    grades = enumerate(result["tasks"], 1)
-    first_unsolved = min((number for number, grade in grades if not grade["solved"]), default=1)
-    commands = [
-        (f"invoke course --solution {first_unsolved}", words["after"].format(first_unsolved)),
-        ("invoke course --undo", words["undo"]),
+    unsolved_numbers = [
+        number for number, grade in enumerate(result["tasks"], 1) if not grade["solved"]
     ]
-    yield from pages.next_commands(commands, language)
+    first_unsolved = min(unsolved_numbers, default=1)
+    commands = [
+        (f"invoke course --solution {first_unsolved}", texts["after"].format(first_unsolved)),
+        ("invoke course --undo", texts["undo"]),
+    ]
+    yield from pages.format_next_commands(commands, language)
+
+
+def _format_downtime(seconds: float | None, language: str) -> str:
+    texts = _TEXTS[language]
+    if seconds is None:
+        return texts["unknown"]
+    if seconds:
+        return texts["downtime"].format(seconds)
+    return texts["no downtime"]

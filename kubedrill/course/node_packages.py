@@ -34,8 +34,9 @@ for name in ssh scp ssh-keygen sshd nano; do
     fi
 done"""
 # Downloads the packages, and packs their files into _ARCHIVE. It first evaluates the output of
-# `_export_settings` from standard input. apt verifies the packages, and uses directories of its
-# own, so that `apt-cache` in the node shows no change.
+# `_build_settings_script` from standard input. apt verifies the packages, and uses directories of
+# its own, so that `apt-cache` in the node shows no change. The loop extracts OpenSSH, nano and
+# their libraries into the directory `files`, in which bin, sbin and lib are links into usr.
 _DOWNLOAD_SCRIPT = f"""set -e
 eval "$(cat)"
 mkdir -p {_WORK_DIRECTORY}/lists/partial {_WORK_DIRECTORY}/archives/partial
@@ -90,7 +91,7 @@ def _download(node: Node, target: Path) -> None:
     try:
         node.run(
             ["sh", "-c", _DOWNLOAD_SCRIPT],
-            stdin=_export_settings(),
+            stdin=_build_settings_script(),
             timeout=_DOWNLOAD_TIMEOUT,
             show=False,
         )
@@ -100,7 +101,7 @@ def _download(node: Node, target: Path) -> None:
     save_file(node.stream_tree(_ARCHIVE), target)
 
 
-def _export_settings() -> str:
+def _build_settings_script() -> str:
     """Return shell code with the proxy and apt settings of this machine that a node can use."""
     settings = base_images.apt_settings()
     # Leave out any proxy on this machine's loopback address, which a node cannot reach.

@@ -22,14 +22,14 @@ DIRECTORY = "/etc/ssh/kubedrill"
 CLIENT_CONFIG = "/etc/ssh/ssh_config.d/kubedrill.conf"
 UNIT = "kubedrill-ssh"
 # All nodes share one host key, and one key with which root logs in.
-_KEYS = ("host_key", "root_key")
+_KEY_NAMES = ("host_key", "root_key")
 # In a VM, Vagrant's sshd already listens on port 22.
 _PORT = 22
 _PORT_IN_VMS = 2222
 _MAKE_KEYS_SCRIPT = f"""set -e
 mkdir -p {DIRECTORY}
 cd {DIRECTORY}
-for key in {" ".join(_KEYS)}; do
+for key in {" ".join(_KEY_NAMES)}; do
     [ -s $key ] && [ -s $key.pub ] && continue
     rm -f $key $key.pub
     ssh-keygen -q -t ed25519 -N '' -C kubedrill -f $key
@@ -124,7 +124,7 @@ def _ensure_keys(node: Node) -> dict[str, str]:
     with tarfile.open(fileobj=io.BytesIO(node.read_tree(DIRECTORY))) as tar:
         for entry in tar:
             name = entry.name.rpartition("/")[2]
-            if name.removesuffix(".pub") not in _KEYS:
+            if name.removesuffix(".pub") not in _KEY_NAMES:
                 continue
             content = tar.extractfile(entry)
             if content:
@@ -142,13 +142,13 @@ def _list_files(cluster: Cluster, node: Node, keys: Mapping[str, str]) -> list[F
         *(File(f"{DIRECTORY}/{name}", text, 0o600) for name, text in keys.items()),
         File(f"{DIRECTORY}/known_hosts", f"{cluster.spec.name} {keys['host_key.pub']}"),
         File(f"{DIRECTORY}/sshd_config", server_config),
-        File(CLIENT_CONFIG, _client_config(cluster, port)),
+        File(CLIENT_CONFIG, _build_client_config(cluster, port)),
         File(f"/etc/systemd/system/{UNIT}.socket", _SOCKET_UNIT.format(port=port)),
         File(f"/etc/systemd/system/{UNIT}@.service", _SERVICE_UNIT),
     ]
 
 
-def _client_config(cluster: Cluster, port: int) -> str:
+def _build_client_config(cluster: Cluster, port: int) -> str:
     """Return an ssh_config with a block for each node. It needs no DNS, and fits no other host."""
     blocks = []
     for node in cluster.nodes:

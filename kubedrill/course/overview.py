@@ -14,11 +14,11 @@ from kubedrill.course.catalogue import Repair
 from kubedrill.terminal.terminal_text import width_of
 
 # The argument of `invoke course` that lists the lessons.
-LESSONS = "lessons"
+LESSONS_ARGUMENT = "lessons"
 # The width of a progress bar in characters, and the number of labs that are suggested next.
 _BAR_WIDTH = 10
 _UPCOMING_COUNT = 3
-_WORDS = {
+_TEXTS = {
     "en": {
         "head": "Practice for the CKA: {} labs, each on a real cluster. You have solved {}.",
         "open": (
@@ -60,7 +60,7 @@ _WORDS = {
 }
 
 
-def first_page(
+def format_start_page(
     labs: Sequence[Repair],
     solved: Mapping[str, float],
     language: str,
@@ -74,32 +74,34 @@ def first_page(
         open_lab: the name of the lab that is set up in the cluster; '' for none.
         is_unfinished: whether a command is still preparing or undoing a lab, or was interrupted.
     """
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     solved_count = sum(lab.name in solved for lab in labs)
-    yield words["head"].format(len(labs), solved_count)
+    yield texts["head"].format(len(labs), solved_count)
     if open_lab:
-        yield words["open"].format(open_lab)
+        yield texts["open"].format(open_lab)
     if is_unfinished:
-        yield words["unfinished"]
+        yield texts["unfinished"]
     other_language = "zh" if language == "en" else "en"
     commands = [
-        ("invoke course --list", words["list"]),
-        ("invoke course --exam", words["exam"]),
-        (f"invoke course {LESSONS}", words["lessons"]),
-        (f"invoke course --language {other_language}", words["language"]),
+        ("invoke course --list", texts["list"]),
+        ("invoke course --exam", texts["exam"]),
+        (f"invoke course {LESSONS_ARGUMENT}", texts["lessons"]),
+        (f"invoke course --language {other_language}", texts["language"]),
     ]
-    next_labs = study.upcoming(labs, solved, open_lab)[:_UPCOMING_COUNT]
+    next_labs = study.list_upcoming(labs, solved, open_lab)[:_UPCOMING_COUNT]
     if next_labs:
         yield ""
-        yield words["continue" if solved_count or open_lab else "begin"]
-        yield from pages.contents(next_labs, solved, language)
-        commands.insert(0, (f"invoke course --break {next_labs[0].name}", words["first"]))
+        yield texts["continue" if solved_count or open_lab else "begin"]
+        yield from pages.format_lab_list(next_labs, solved, language)
+        commands.insert(0, (f"invoke course --break {next_labs[0].name}", texts["first"]))
     yield ""
-    yield from _progress(labs, solved, language)
-    yield from pages.next_commands(commands, language)
+    yield from _format_progress(labs, solved, language)
+    yield from pages.format_next_commands(commands, language)
 
 
-def _progress(labs: Sequence[Repair], solved: Mapping[str, float], language: str) -> Iterator[str]:
+def _format_progress(
+    labs: Sequence[Repair], solved: Mapping[str, float], language: str
+) -> Iterator[str]:
     """Yield a line with a progress bar for each domain."""
     domains = curriculum.domains().values()
     width = max(width_of(domain.title[language]) for domain in domains)
@@ -110,14 +112,14 @@ def _progress(labs: Sequence[Repair], solved: Mapping[str, float], language: str
         if solved_count:
             filled = max(filled, 1)  # even a single solved lab must be visible
         bar = ("#" * filled).ljust(_BAR_WIDTH, ".")
-        title = pages.padded(domain.title[language], width)
-        progress = _WORDS[language]["progress"].format(
+        title = pages.pad_to_width(domain.title[language], width)
+        progress = _TEXTS[language]["progress"].format(
             solved_count, len(domain_labs), domain.weight
         )
         yield f"{title}  [{bar}] {progress}"
 
 
-def labs_page(
+def format_labs_page(
     labs: Sequence[Repair],
     solved: Mapping[str, float],
     language: str,
@@ -128,18 +130,17 @@ def labs_page(
     Args:
         only: the name of the one domain to show, with its topics.
     """
-    words = _WORDS[language]
-    shown_domains = [
-        domain for domain in curriculum.domains().values() if only in ("", domain.name)
-    ]
+    texts = _TEXTS[language]
+    all_domains = curriculum.domains().values()
+    shown_domains = [domain for domain in all_domains if not only or domain.name == only]
     for domain in shown_domains:
         if domain is not shown_domains[0]:
             yield ""
-        yield words["domain"].format(domain.title[language], domain.weight)
+        yield texts["domain"].format(domain.title[language], domain.weight)
         if only:
             topics = [topic[language] for topic in domain.topics.values()]
-            yield words["topics"].format("; ".join(topics))
-        domain_labs = [lab for lab in study.ordered(labs) if lab.domain.name == domain.name]
-        yield from pages.contents(domain_labs, solved, language)
-    commands = [("invoke course LAB", words["read"]), ("invoke course --break LAB", words["break"])]
-    yield from pages.next_commands(commands, language)
+            yield texts["topics"].format("; ".join(topics))
+        domain_labs = [lab for lab in study.sort_for_study(labs) if lab.domain.name == domain.name]
+        yield from pages.format_lab_list(domain_labs, solved, language)
+    commands = [("invoke course LAB", texts["read"]), ("invoke course --break LAB", texts["break"])]
+    yield from pages.format_next_commands(commands, language)

@@ -5,8 +5,8 @@ problem as a colleague would describe it, and each `Question` is a check of the 
 is a pair (passed, detail). The "shop" is a sample application whose downtime is measured during the
 lab; a `Gap` is one of its outages.
 
-The parameter `cluster` is the cluster's name, with which `on_cluster` completes node names in a
-text. `hinted` rewrites a suggested command the way the user must type it.
+The parameter `cluster` is the cluster's name. `hinted` rewrites a suggested command the way the
+user must type it.
 """
 
 from __future__ import annotations
@@ -16,14 +16,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
-from kubedrill.course.catalogue import Question, Repair, on_cluster
+from kubedrill.course.catalogue import Question, Repair, expand_node_names
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
 from kubedrill.terminal.program_name import hinted
 from kubedrill.terminal.terminal_text import width_of
 
-_WORDS = {
+# Matches the position after an English or a Chinese full stop.
+_AFTER_FULL_STOP = re.compile(r"(?<=[.。])")
+_TEXTS = {
     "en": {
         "next": "Next:",
         "about": "level {}, {} min",
@@ -116,110 +118,112 @@ _WORDS = {
 }
 
 
-def next_commands(rows: Sequence[tuple[str, str]], language: str) -> Iterator[str]:
+def format_next_commands(rows: Sequence[tuple[str, str]], language: str) -> Iterator[str]:
     """Yield an empty line, and the commands that the learner may type next, each with a comment."""
     width = max(len(hinted(command)) for command, _ in rows)
     yield ""
-    yield _WORDS[language]["next"]
+    yield _TEXTS[language]["next"]
     for command, comment in rows:
         yield f"  {hinted(command):{width}}  # {comment}"
 
 
-def title(repair: Repair, language: str) -> str:
+def find_title(repair: Repair, language: str) -> str:
     """Return the title of a lab, or else the first sentence of its report."""
     if repair.title:
         return repair.title[language]
-    return re.split(r"(?<=[.。])", repair.report[language], maxsplit=1)[0]
+    first_sentence, *_ = _AFTER_FULL_STOP.split(repair.report[language], maxsplit=1)
+    return first_sentence
 
 
-def contents(
+def format_lab_list(
     repairs: Sequence[Repair], solved: Mapping[str, float], language: str
 ) -> Iterator[str]:
     """Yield a line for each lab. `solved` maps solved labs to their best times in seconds."""
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     width = max(len(lab.name) for lab in repairs)
     for lab in repairs:
-        details = words["about"].format(lab.level, lab.minutes)
+        details = texts["about"].format(lab.level, lab.minutes)
         if lab.name in solved:
-            details += f"; {words['solved'].format(duration(solved[lab.name]))}"
-        yield f"  {lab.name:<{width}}  {on_cluster(title(lab, language), '')} ({details})"
+            details += f"; {texts['solved'].format(format_duration(solved[lab.name]))}"
+        title = expand_node_names(find_title(lab, language), cluster="")
+        yield f"  {lab.name:<{width}}  {title} ({details})"
 
 
-def report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
+def format_report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
     """Yield the lines that present a lab: its report or task, and the commands to type next.
 
     Args:
         cluster: the cluster in which the lab is set up; '' if the lab has not begun.
     """
-    words = _WORDS[language]
-    text = on_cluster(repair.report[language], cluster)
-    yield words["task" if repair.task else "report"].format(text)
+    texts = _TEXTS[language]
+    text = expand_node_names(repair.report[language], cluster)
+    yield texts["task" if repair.task else "report"].format(text)
     if repair.checkpoint:
-        yield words["saved"]
+        yield texts["saved"]
     if cluster:
-        yield words["where"]
+        yield texts["where"]
         commands = [
-            ("invoke shell control-plane-1", words["shell"]),
-            ("invoke course --check", words["check"]),
-            ("invoke course --hint", words["stuck"]),
-            ("invoke course --undo", words["give up"]),
+            ("invoke shell control-plane-1", texts["shell"]),
+            ("invoke course --check", texts["check"]),
+            ("invoke course --hint", texts["stuck"]),
+            ("invoke course --undo", texts["give up"]),
         ]
     else:
         yield _describe_needs(repair, language)
-        commands = [(f"invoke course --break {repair.name}", words["begin"])]
-    yield from next_commands(commands, language)
+        commands = [(f"invoke course --break {repair.name}", texts["begin"])]
+    yield from format_next_commands(commands, language)
 
 
 def _describe_needs(repair: Repair, language: str) -> str:
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     planes = repair.needs["controlPlanes"]
     workers = repair.needs["workers"]
     if language == "en":
         planes = several(planes, "control-plane node")
         workers = several(workers, "worker")
-    version = words["previous"] if repair.needs.get("kubernetes") == "previous" else ""
-    return words["needs"].format(planes, workers, version)
+    version = texts["previous"] if repair.needs.get("kubernetes") == "previous" else ""
+    return texts["needs"].format(planes, workers, version)
 
 
-def hint(repair: Repair, number: int, cluster: str, language: str) -> str:
+def format_hint(repair: Repair, number: int, cluster: str, language: str) -> str:
     """Return a hint; numbers begin with 1."""
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     if number > len(repair.hints):
-        return words["no more"]
-    text = on_cluster(repair.hints[number - 1][language], cluster)
-    return words["hint"].format(number, len(repair.hints), text)
+        return texts["no more"]
+    text = expand_node_names(repair.hints[number - 1][language], cluster)
+    return texts["hint"].format(number, len(repair.hints), text)
 
 
-def answers(
+def list_check_rows(
     found: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
 ) -> Iterator[tuple[str, str, str]]:
     """Yield a row for each check: the verdict, what it expects, and what it saw."""
     for question, (has_passed, detail) in found:
         verdict = "PASS" if has_passed else "FAIL"
-        yield verdict, on_cluster(question.says[language], cluster), detail
+        yield verdict, expand_node_names(question.says[language], cluster), detail
 
 
-def checks(
+def format_checks(
     results: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
 ) -> Iterator[str]:
     """Yield one line for each check that passed, and two for each that failed."""
-    for verdict, expectation, detail in answers(results, cluster, language):
+    for verdict, expectation, detail in list_check_rows(results, cluster, language):
         if verdict == "PASS":
             yield f"PASS  {expectation}"
         else:
-            expected_line, seen_line = failure(expectation, detail, language)
+            expected_line, seen_line = format_failure(expectation, detail, language)
             yield f"FAIL  {expected_line}"
             yield f"      {seen_line}"
 
 
-def failure(expectation: str, detail: str, language: str) -> tuple[str, str]:
+def format_failure(expectation: str, detail: str, language: str) -> tuple[str, str]:
     """Return two aligned lines about a failed check: what it expected, and what it saw."""
-    expected_label = _WORDS[language]["expected"]
-    seen_label = padded(_WORDS[language]["saw"], width_of(expected_label))
+    expected_label = _TEXTS[language]["expected"]
+    seen_label = pad_to_width(_TEXTS[language]["saw"], width_of(expected_label))
     return f"{expected_label} {expectation}", f"{seen_label} {detail}"
 
 
-def end(
+def format_solved(
     repair: Repair,
     seconds: float,
     hints: int,
@@ -236,32 +240,32 @@ def end(
         gaps: the shop's outages; None if they are unknown.
         peeked: whether the learner has read the solution.
     """
-    words = _WORDS[language]
-    yield words["peeked" if peeked else "done"].format(duration(seconds), hints)
+    texts = _TEXTS[language]
+    yield texts["peeked" if peeked else "done"].format(format_duration(seconds), hints)
     if gaps:
-        yield words["downtime"].format(sum(gap.measured for gap in gaps))
+        yield texts["downtime"].format(sum(gap.measured for gap in gaps))
         if repair.hurts:
-            yield words["hurt"]
+            yield texts["hurt"]
     elif gaps is not None:
-        yield words["no downtime"]
+        yield texts["no downtime"]
     commands = [
-        ("invoke course --break", words["onward"]),
-        ("invoke course --solution", words["compare"]),
-        ("invoke course --undo", words["undo"]),
+        ("invoke course --break", texts["onward"]),
+        ("invoke course --solution", texts["compare"]),
+        ("invoke course --undo", texts["undo"]),
     ]
     if repair.drill:  # a failure test that measures the same kind of fault
-        commands.append((f"invoke scenario {repair.drill}", words["drill"]))
-    yield from next_commands(commands, language)
+        commands.append((f"invoke scenario {repair.drill}", texts["drill"]))
+    yield from format_next_commands(commands, language)
 
 
-def unsolved(language: str, results: Sequence[tuple[Question, CheckResult]] = ()) -> str:
+def format_unsolved(language: str, results: Sequence[tuple[Question, CheckResult]] = ()) -> str:
     """Return the verdict on a lab that is not solved."""
     failed_count = sum(not has_passed for _, (has_passed, _) in results)
-    template = _WORDS[language]["unsolved" if len(results) > 1 else "unsolved one"]
+    template = _TEXTS[language]["unsolved" if len(results) > 1 else "unsolved one"]
     return template.format(failed_count, len(results))
 
 
-def advice(
+def format_advice(
     repair: Repair,
     results: Sequence[tuple[Question, CheckResult]],
     language: str,
@@ -273,59 +277,71 @@ def advice(
     Args:
         waited: whether the checks have already waited for the fix to take effect (`--wait`).
     """
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     failed_questions = [question for question, (has_passed, _) in results if not has_passed]
     # A check that is not among the lab's own (`ask`) is the one for downtime, which only a new
     # attempt can pass.
     if any(question not in repair.ask for question in failed_questions):
-        yield words["again"].format(repair.name)
+        yield texts["again"].format(repair.name)
     elif repair.settles and not waited:
-        yield words["settles"].format(duration(repair.settles))
+        yield texts["settles"].format(format_duration(repair.settles))
 
 
-def installed(cluster: str, language: str) -> str:
+def format_installed(cluster: str, language: str) -> str:
     """Return the message for a cluster that a learner has successfully installed by hand."""
-    return _WORDS[language]["installed"].format(cluster)
+    return _TEXTS[language]["installed"].format(cluster)
 
 
-def unfinished(language: str) -> str:
+def format_unfinished(language: str) -> str:
     """Return the line that follows the first failed check of a cluster installed by hand."""
-    return _WORDS[language]["unfinished"]
+    return _TEXTS[language]["unfinished"]
 
 
-def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
+def format_solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
     """Yield the commands that find and fix the cause, the reason, and links to documentation."""
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     if repair.find:
-        yield words["find"]
+        yield texts["find"]
     for command, output in repair.find:
-        yield f"    {on_cluster(command, cluster)}"
-        yield f"    #   ... {on_cluster(output, cluster)}"
-    yield words["solution"]
+        yield f"    {expand_node_names(command, cluster)}"
+        yield f"    #   ... {expand_node_names(output, cluster)}"
+    yield texts["solution"]
     for command in repair.solution:
         # Do not indent a here-document: when it is pasted, the shell would not find its end.
         indent = "" if "<<" in command else "    "
-        for line in on_cluster(command, cluster).strip().splitlines():
+        for line in expand_node_names(command, cluster).strip().splitlines():
             yield f"{indent}{line}"
-    yield words["teaches"].format(repair.teaches[language])
+    yield texts["teaches"].format(repair.teaches[language])
     if repair.docs:
-        yield words["docs"]
+        yield texts["docs"]
     for url in repair.docs:
         yield f"    {url}"
 
 
-def padded(text: str, width: int) -> str:
+def pad_to_width(text: str, width: int) -> str:
     """Pad a text with spaces to `width` terminal columns. A Chinese character takes two."""
     return text + " " * (width - width_of(text))
 
 
-def duration(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Return a time such as 7 min 40 s, or 2 min."""
     minutes, rest = divmod(round(seconds), 60)
     if not minutes:
         return f"{rest} s"
     return f"{minutes} min {rest} s" if rest else f"{minutes} min"
 
+
+# Aliases under which earlier releases exported these names.
+contents = format_lab_list
+report = format_report
+hint = format_hint
+answers = list_check_rows
+end = format_solved
+unsolved = format_unsolved
+installed = format_installed
+unfinished = format_unfinished
+solution = format_solution
+duration = format_duration
 
 # A released name that has moved to another module.
 _MOVED = {"for_cluster": "kubedrill._compat.drills"}

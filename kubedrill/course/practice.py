@@ -2,7 +2,8 @@
 
 Terms:
 - A "lab" (class `Repair`) is an exercise. It is "open" from its preparation until its undo.
-- A `Question` is one check of the repair. `ask` runs it, and returns (passed, detail).
+- A `Question` is one check of the repair, and `repair.ask` lists a lab's checks. The result of a
+  check is a pair (passed, detail).
 - The "shop" is a sample application that runs during every lab. Its "customer" is a process that
   sends requests, to measure the downtime. A `Gap` is one outage.
 - A "fault" is a change to the cluster. Its undo is written to the cluster's `Journal` on disk
@@ -29,9 +30,9 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import questions, shop, steps, tools
-from kubedrill.course.belongings import Directory, Reserved
+from kubedrill.course.belongings import Directory, ReservedObjects
 from kubedrill.course.catalogue import Question, Repair
-from kubedrill.course.questions import ask
+from kubedrill.course.questions import run_question
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import heal, inject
@@ -62,15 +63,15 @@ _SETTLE_SECONDS = 20
 _COMPILED_TOOLS = ("metrics-server", "metallb")
 # Deletes the Events of a namespace. Those of earlier labs would mislead the learner, and those of
 # the checks' pods would reveal the cause.
-_DELETE_EVENTS = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
+_DELETE_EVENTS_TEMPLATE = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
 # The additional check of labs that must be solved without downtime.
-UNNOTICED = Question(
+NO_DOWNTIME_CHECK = Question(
     says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"}
 )
 
 
 @dataclass(frozen=True)
-class Unnamed:
+class HiddenFault:
     """Wraps a lab's fault to hide what it is, and to keep it in place until the lab is undone.
 
     An ordinary fault is undone at the end of the `with inject(...)` block, and the journal and all
@@ -104,7 +105,7 @@ class Unnamed:
 
 
 @dataclass(frozen=True)
-class Practice:
+class LabProgress:
     """The learner's progress in the lab that is open in a cluster.
 
     Args:
@@ -122,18 +123,18 @@ class Practice:
     peeked: bool = False
 
 
-def current(cluster: str) -> Practice | None:
-    """Return the lab that is open in a cluster, or None."""
+def load_progress(cluster: str) -> LabProgress | None:
+    """Return the progress in the lab that is open in a cluster; None if no lab is open."""
     file = fault_journals.lab_file(cluster)
-    return Practice(**json.loads(file.read_text())) if file.exists() else None
+    return LabProgress(**json.loads(file.read_text())) if file.exists() else None
 
 
-def note(cluster: str, practice: Practice) -> None:
+def save_progress(cluster: str, practice: LabProgress) -> None:
     """Save the state of a cluster's open lab to its file."""
     paths.write_whole(fault_journals.lab_file(cluster), json.dumps(asdict(practice)))
 
 
-def _as_drill(repair: Repair) -> Scenario:
+def _build_empty_drill(repair: Repair) -> Scenario:
     """Return an empty drill (a failure test) with the lab's requirements for the cluster.
 
     This reuses the code with which drills create a cluster, or check that one fits.
@@ -141,22 +142,28 @@ def _as_drill(repair: Repair) -> Scenario:
     return Scenario(repair.name, "", "", lambda _: None, repair.needs)
 
 
-def spec_of(repair: Repair, name: str) -> ClusterSpec:
+def build_cluster_spec(repair: Repair, name: str) -> ClusterSpec:
     """Return the configuration of a new cluster for a lab."""
-    return _as_drill(repair).spec(name)
+    return _build_empty_drill(repair).spec(name)
 
 
-def needs_another(repair: Repair, spec: ClusterSpec) -> list[str]:
+def list_spec_mismatches(repair: Repair, spec: ClusterSpec) -> list[str]:
     """Return the reasons why a cluster with this configuration does not fit a lab."""
-    return _as_drill(repair).misfits(spec)
+    return _build_empty_drill(repair).misfits(spec)
 
 
-def misfits(repair: Repair, cluster: Cluster) -> list[str]:
+def list_obstacles(repair: Repair, cluster: Cluster) -> list[str]:
     """Return the reasons why a lab cannot begin in a cluster; [] if it can."""
-    return needs_another(repair, cluster.spec) or unhealthy(cluster) or in_use(cluster)
+    mismatches = list_spec_mismatches(repair, cluster.spec)
+    if mismatches:
+        return mismatches
+    health_problems = list_health_problems(cluster)
+    if health_problems:
+        return health_problems
+    return describe_user_pods(cluster)
 
 
-def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
+def describe_user_pods(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
     """Return a reason not to begin a lab if the cluster runs the user's own pods; else [].
 
     Args:
@@ -177,7 +184,7 @@ def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
     return [f"it has pods in {', '.join(users_namespaces)}, and a lab breaks them, too"]
 
 
-def unhealthy(cluster: Cluster) -> list[str]:
+def list_health_problems(cluster: Cluster) -> list[str]:
     """Return what is wrong with a cluster that no lab has broken."""
     if cluster.interrupted:
         return [f"the cluster has an {cluster.interrupted}"]
@@ -185,7 +192,7 @@ def unhealthy(cluster: Cluster) -> list[str]:
     return [] if report.healthy else [f"the cluster is not healthy: {report.summary}"]
 
 
-def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> Practice:
+def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> LabProgress:
     """Break a cluster for a lab, and return as soon as one of the lab's checks fails.
 
     Raises:
@@ -206,32 +213,32 @@ class LabSetup:
 
     cluster: Cluster
     console: Reporter
-    practice: Practice
+    practice: LabProgress
     has_checkpoint: bool
 
     def inject(self, *faults: Fault) -> None:
         """Inject faults that stay until the lab is undone."""
         journal = Journal.of(self.cluster.spec.name)
         for fault in faults:
-            with inject(Unnamed(fault, self.practice.lab), self.cluster, journal) as entry:
+            with inject(HiddenFault(fault, self.practice.lab), self.cluster, journal) as entry:
                 if self.has_checkpoint:
                     journal.remove(entry)
 
-    def equip(self, tool_names: Sequence[str]) -> None:
-        """Install tools."""
+    def install_tools(self, tool_names: Sequence[str]) -> None:
+        """Install the tools of a lab, such as helm."""
         self.inject(*tools.provide(self.cluster, tool_names, self.console))
 
     def set_up(self, repair: Repair, step: str) -> None:
         """Prepare a single lab, and wait for its symptom. `step` is the progress message."""
-        self.equip(repair.tools)
+        self.install_tools(repair.tools)
         with self.console.step(step):
-            self.cause(repair)
+            self.cause_problem(repair)
             _await_symptom(self.cluster, repair)
 
-    def cause(self, repair: Repair) -> None:
+    def cause_problem(self, repair: Repair) -> None:
         """Cause a lab's problem: write its files, inject its faults, and run its steps."""
         if repair.files is not None:
-            self.inject(Directory(tools.FIRST, repair.name, tuple(repair.files.items())))
+            self.inject(Directory(tools.LEARNER_NODE, repair.name, tuple(repair.files.items())))
         self.inject(*repair.faults(self.cluster.spec.name))
         for step in repair.then:
             self.run(step)
@@ -242,7 +249,7 @@ class LabSetup:
             self.cluster,
             self.cluster.spec.name,
             step,
-            first=f"patience=20\n{steps.prelude()}",  # kubectl's request timeout, in seconds
+            first=f"patience=20\n{steps.read_prelude()}",  # kubectl's request timeout, in seconds
             check=check,
             limit=_STEP_TIMEOUT,
         )
@@ -270,15 +277,17 @@ def preparing(
     name = cluster.spec.name
     customer_node = labs[0].customer
     needs_checkpoint = any(repair.checkpoint for repair in labs)
-    setup = LabSetup(cluster, console, Practice(lab, since=0.0), needs_checkpoint)
-    note(name, setup.practice)
+    setup = LabSetup(cluster, console, LabProgress(lab, since=0.0), needs_checkpoint)
+    save_progress(name, setup.practice)
     try:
         if needs_checkpoint:
             _create_checkpoint(cluster, lab, console)
         with console.step("started the web shop whose downtime the lab measures"):
             _start_shop(setup, labs, customer_node)
         yield setup
-        setup.run(_DELETE_EVENTS.format("default"), check=False)  # the lab may have broken the API
+        setup.run(
+            _DELETE_EVENTS_TEMPLATE.format("default"), check=False
+        )  # the lab may have broken the API
     except BaseException as error:
         with console.step(f"undo of what was prepared of {lab}"):
             remove_faults(cluster, lambda _: None, console)
@@ -286,26 +295,30 @@ def preparing(
                 close(name)
         # A fault is refused if an object or a file that its undo would delete already exists.
         if isinstance(error, FaultRefused):
-            todo = ["use a cluster of its own: add --name repair"]
-            message = (
-                f"{name} has something that {lab} would replace, and delete afterwards; "
-                "nothing was changed"
-            )
-            raise KubedrillError(message, evidence=error.evidence, todo=todo) from error
+            raise _build_name_clash_error(name, lab, error) from error
         raise
-    setup.practice = Practice(lab, time.time())
-    note(name, setup.practice)
+    setup.practice = LabProgress(lab, time.time())
+    save_progress(name, setup.practice)
+
+
+def _build_name_clash_error(cluster_name: str, lab: str, refusal: FaultRefused) -> KubedrillError:
+    return KubedrillError(
+        f"{cluster_name} has something that {lab} would replace, and delete afterwards; "
+        "nothing was changed",
+        evidence=refusal.evidence,
+        todo=["use a cluster of its own: add --name repair"],
+    )
 
 
 def _start_shop(setup: LabSetup, labs: Sequence[Repair], customer_node: str) -> None:
     """Run the shop and its customer, and reserve the objects that the labs will create."""
     # Inject the reservations first, so that they are undone after the shop. Until then, the shop's
     # PersistentVolumeClaims would keep reserved volumes from being deleted.
-    reservations = [Reserved(tuple(lab.creates)) for lab in labs if lab.creates]
-    setup.inject(*reservations, shop.application())
-    setup.run(_DELETE_EVENTS.format("kube-system"), check=False)
-    shop_address = shop.open_for_business(setup.cluster)
-    setup.inject(shop.customer(customer_node, shop_address))
+    reservations = [ReservedObjects(tuple(lab.creates)) for lab in labs if lab.creates]
+    setup.inject(*reservations, shop.build_shop_fault())
+    setup.run(_DELETE_EVENTS_TEMPLATE.format("kube-system"), check=False)
+    shop_address = shop.await_service_address(setup.cluster)
+    setup.inject(shop.build_customer_fault(customer_node, shop_address))
     shop.await_customer(setup.cluster, customer_node)
 
 
@@ -329,7 +342,8 @@ def _create_checkpoint(cluster: Cluster, lab: str, console: Reporter) -> None:
     mark = secrets.token_hex(4)
     checkpoint = f"lab-{mark}"
     # The entry has no undo steps or checks for single nodes, only the restore of the whole cluster.
-    journal.write(journal.entry(mark, f"the lab {lab}", "", (), (), PutBack(checkpoint)))
+    restore_checkpoint = PutBack(checkpoint)
+    journal.write(journal.entry(mark, f"the lab {lab}", "", (), (), restore_checkpoint))
     provider = clusters.local_platform(console).provider
     checkpoints.create(provider, cluster, checkpoint, console)
 
@@ -341,7 +355,7 @@ def _await_symptom(cluster: Cluster, repair: Repair) -> None:
         # Checks that start pods are slow, so they come last.
         for question in sorted(repair.ask, key=lambda question: bool(question.pods)):
             within = _NEW_POD_SECONDS if question.pods else 0
-            has_passed, _ = ask(cluster, cluster.spec.name, question, within=within)
+            has_passed, _ = run_question(cluster, cluster.spec.name, question, within=within)
             if not has_passed:
                 return True
         return False
@@ -361,7 +375,7 @@ def _await_symptom(cluster: Cluster, repair: Repair) -> None:
 
 
 def check(
-    cluster: Cluster, repair: Repair, *, within: float = questions.WITHIN
+    cluster: Cluster, repair: Repair, *, within: float = questions.DEFAULT_RETRY_SECONDS
 ) -> Sequence[tuple[Question, CheckResult]]:
     """Run all checks of a lab in parallel, and return each with its result.
 
@@ -370,7 +384,7 @@ def check(
     """
 
     def run_check(question: Question) -> tuple[Question, CheckResult]:
-        has_passed, detail = ask(cluster, cluster.spec.name, question, within=within)
+        has_passed, detail = run_question(cluster, cluster.spec.name, question, within=within)
         # Drop the detail of a passed check. It is the check's duration, which learners would
         # mistake for a measurement.
         return question, (has_passed, "" if has_passed else detail)
@@ -378,26 +392,26 @@ def check(
     with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
         results = list(pool.map(run_check, repair.ask))
     if repair.unnoticed:
-        open_lab = current(cluster.spec.name)
-        if open_lab:
-            results.append((UNNOTICED, _check_no_downtime(cluster, repair, open_lab)))
+        progress = load_progress(cluster.spec.name)
+        if progress:
+            results.append((NO_DOWNTIME_CHECK, _check_no_downtime(cluster, repair, progress)))
     return results
 
 
-def _check_no_downtime(cluster: Cluster, repair: Repair, open_lab: Practice) -> CheckResult:
-    shop_outages = outages(cluster, repair, open_lab)
+def _check_no_downtime(cluster: Cluster, repair: Repair, progress: LabProgress) -> CheckResult:
+    shop_outages = read_outages(cluster, repair, progress)
     if shop_outages is None:
         return False, "the process that measures the shop's downtime was stopped"
     downtime = sum(outage.measured for outage in shop_outages)
     return not shop_outages, f"the shop was down for {downtime:.1f} s"
 
 
-def patience(repair: Repair) -> int:
+def compute_settle_seconds(repair: Repair) -> int:
     """Return the seconds that a correct fix of a lab may need to take effect."""
     return max(repair.settles, _SETTLE_SECONDS)
 
 
-def check_patiently(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question, CheckResult]]:
+def check_until_settled(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question, CheckResult]]:
     """Repeat the checks until they pass, or until a correct fix would have taken effect.
 
     Return the last results.
@@ -411,18 +425,19 @@ def check_patiently(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question
 
     def is_final(failed_checks: Sequence[Question]) -> CheckResult:
         # If the shop has had downtime, waiting cannot help.
-        return not failed_checks or UNNOTICED in failed_checks, "a check fails"
+        return not failed_checks or NO_DOWNTIME_CHECK in failed_checks, "a check fails"
 
-    limit = cluster.limit(patience(repair))
+    limit = cluster.limit(compute_settle_seconds(repair))
     with contextlib.suppress(TimedOut):
         until(list_failed_checks, is_final, within=limit, every=2, what="the fix")
     return last_results
 
 
-def outages(cluster: Cluster, repair: Repair, practice: Practice) -> tuple[Gap, ...] | None:
+def read_outages(cluster: Cluster, repair: Repair, practice: LabProgress) -> tuple[Gap, ...] | None:
     """Return the shop's outages from the fault to the repair; None if its customer has stopped."""
+    end = practice.solved or time.time()  # `solved` is 0 until the lab is solved
     try:
-        return shop.missed(cluster, repair.customer, practice.since, practice.solved or time.time())
+        return shop.find_outages(cluster, repair.customer, practice.since, end)
     except KubedrillError:
         return None
 
@@ -448,8 +463,9 @@ def remove_faults(
     """Undo all faults of the lab, but leave the lab or the exam open."""
     name = cluster.spec.name
     # Stop the clock first, so that a half-undone lab cannot be checked and pass.
-    if open_lab := current(name):
-        note(name, replace(open_lab, since=0.0))
+    progress = load_progress(name)
+    if progress:
+        save_progress(name, replace(progress, since=0.0))
     console = console or Console()
     journal = Journal.of(name)
     heal(cluster, journal, tell, whole_cluster.cluster_undo(name, console), note=console.say)
@@ -466,19 +482,19 @@ def close(cluster: str) -> None:
     fault_journals.lab_file(cluster).unlink(missing_ok=True)
 
 
-def solved() -> Mapping[str, float]:
+def load_best_times() -> Mapping[str, float]:
     """Return the labs that this user has solved, each with the seconds of the fastest repair."""
     file = _solved_labs_file()
     best_times: Mapping[str, float] = json.loads(file.read_text()) if file.exists() else {}
     return best_times
 
 
-def record(practice: Practice) -> None:
+def record_solved(practice: LabProgress) -> None:
     """Remember that a lab was solved, unless its solution was read first."""
     if practice.peeked:
         return
     seconds = practice.solved - practice.since
-    best_times = dict(solved())
+    best_times = dict(load_best_times())
     best_times[practice.lab] = min(seconds, best_times.get(practice.lab, seconds))
     paths.write_whole(_solved_labs_file(), json.dumps(best_times, indent=1))
 
@@ -486,6 +502,18 @@ def record(practice: Practice) -> None:
 def _solved_labs_file() -> Path:
     return paths.state() / "solved-labs.json"
 
+
+# Aliases under which earlier releases exported these names.
+current = load_progress
+note = save_progress
+spec_of = build_cluster_spec
+needs_another = list_spec_mismatches
+misfits = list_obstacles
+outages = read_outages
+solved = load_best_times
+record = record_solved
+Unnamed = HiddenFault
+Practice = LabProgress
 
 # A released name that has moved to another module.
 _MOVED = {"typed": "kubedrill._compat.drills"}

@@ -21,7 +21,7 @@ from functools import partial
 from typing import Any
 
 from kubedrill.course import steps
-from kubedrill.course.catalogue import Question, on_cluster
+from kubedrill.course.catalogue import Question, expand_node_names
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.faults import perform
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
@@ -33,15 +33,16 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal import terminal_text
 
-# The default for `within`: seconds in which a healthy cluster responds, or accepts a new pod.
-WITHIN = 4.0
+# Seconds in which a healthy cluster responds, or accepts a new pod.
+DEFAULT_RETRY_SECONDS = 4.0
 # Seconds for one command, and for a kubelet to start a pod. The limit is generous, so that a busy
 # host is not mistaken for a broken cluster.
 _COMMAND_TIMEOUT = 30.0
 # The label that marks the pods of one check.
-LABEL = "asked-by"
+POD_LABEL = "asked-by"
 _CREATING = "ContainerCreating"
 _NO_SANDBOX = "FailedCreatePodSandBox"
+# Prints a line for each pod: its name, its phase, and why its container waits, if it does.
 _STATES_JSONPATH = (
     "jsonpath={range .items[*]}{.metadata.name} {.status.phase} "
     '{.status.containerStatuses[*].state.waiting.reason}{"\\n"}{end}'
@@ -57,8 +58,8 @@ _NO_RESPONSE = re.compile(
 _SERVER_ERROR_PREFIX = re.compile(r"^Error from server \(\w+\): ")
 
 
-def ask(
-    cluster: ClusterNodes, name: str, question: Question, *, within: float = WITHIN
+def run_question(
+    cluster: ClusterNodes, name: str, question: Question, *, within: float = DEFAULT_RETRY_SECONDS
 ) -> CheckResult:
     """Run a check, and return (True, its duration as text) or (False, what it saw).
 
@@ -68,28 +69,28 @@ def ask(
     """
     began_at = time.monotonic()
     within = speed.limit(within, cluster.slow)
-    # READ_FIRST makes the shell evaluate the prelude from standard input. `on_cluster` completes
-    # node names such as {worker-1}.
-    script = ("sh", "-c", steps.READ_FIRST + on_cluster(question.run, name))
-
-    def run() -> Result:
-        if question.at:
-            node = cluster.node(question.at)
-            return node.run(
-                script, stdin=steps.prelude(), check=False, show=False, timeout=_COMMAND_TIMEOUT
-            )
-        command = Command(ANY_CONTROL_PLANE, script, steps.prelude(), timeout=_COMMAND_TIMEOUT)
-        return perform.on_a_control_plane(cluster, command, check=False)
-
+    # The shell gets the prelude on standard input.
+    script = ("sh", "-c", steps.EVALUATE_STDIN + expand_node_names(question.run, name))
     if question.pods:
         failure = _NewPods(cluster, name, question).find_failure(script, within)
     else:
+        run = partial(_run_on_node, cluster, question.at, script)
         failure = _retry_until_success(run, within)
         if not failure and question.stays:
             failure = _watch_for_relapse(run, question.stays)
     if failure:
         return False, failure
     return True, f"{time.monotonic() - began_at:.1f} s"
+
+
+def _run_on_node(cluster: ClusterNodes, node_name: str, script: tuple[str, ...]) -> Result:
+    """Run a script on a node, or on any control plane if `node_name` is ''."""
+    prelude = steps.read_prelude()
+    if node_name:
+        node = cluster.node(node_name)
+        return node.run(script, stdin=prelude, check=False, show=False, timeout=_COMMAND_TIMEOUT)
+    command = Command(ANY_CONTROL_PLANE, script, prelude, timeout=_COMMAND_TIMEOUT)
+    return perform.on_a_control_plane(cluster, command, check=False)
 
 
 def _run_once(run: Callable[[], Result]) -> str:
@@ -172,12 +173,12 @@ class _NewPods:
     def __init__(self, cluster: ClusterNodes, name: str, question: Question) -> None:
         self._cluster = cluster
         self._question = question
-        self._mark = secrets.token_hex(4)
-        self._selection = ("pods", "--selector", f"{LABEL}={self._mark}")
+        self._check_id = secrets.token_hex(4)
+        self._selection = ("pods", "--selector", f"{POD_LABEL}={self._check_id}")
         self._node_of_pod: dict[str, str] = {}
         for number, short_name in enumerate(question.pods, 1):
-            node = on_cluster("{" + short_name + "}", name)
-            self._node_of_pod[f"ask-{self._mark}-{number}"] = node
+            node = expand_node_names("{" + short_name + "}", name)
+            self._node_of_pod[f"ask-{self._check_id}-{number}"] = node
 
     def find_failure(self, script: tuple[str, ...], within: float) -> str:
         """Start the pods, run the script in each, and delete them.
@@ -185,7 +186,7 @@ class _NewPods:
         Return '' if all of that succeeds, or else what failed on which node.
         """
         began_at = time.monotonic()
-        manifests = to_yaml([self._manifest(pod, within) for pod in self._node_of_pod])
+        manifests = to_yaml([self._build_manifest(pod, within) for pod in self._node_of_pod])
         try:
             apply = partial(self._kubectl, "apply", "-f", "-", stdin=manifests)
             refusal = _retry_until_success(apply, within)
@@ -214,7 +215,9 @@ class _NewPods:
         """Run a script in all pods in parallel, and return the failures by pod."""
 
         def run_in(pod: str) -> str:
-            run = partial(self._kubectl, "exec", "-i", pod, "--", *script, stdin=steps.prelude())
+            run = partial(
+                self._kubectl, "exec", "-i", pod, "--", *script, stdin=steps.read_prelude()
+            )
             return _retry_until_success(run, within)
 
         pods = list(self._node_of_pod)
@@ -231,12 +234,7 @@ class _NewPods:
 
         def list_stuck_pods() -> Mapping[str, str]:
             is_late = time.monotonic() >= deadline
-            listing = self._read("get", *self._selection, "--output", _STATES_JSONPATH)
-            for line in listing.splitlines():
-                pod, *states = line.split()  # the phase, and then why the container waits
-                waiting_pods[pod] = states[-1]
-                if states == ["Running"]:
-                    del waiting_pods[pod]
+            self._update_states(waiting_pods)
             if not is_late:
                 return {}
             for pod, state in list(waiting_pods.items()):
@@ -249,16 +247,25 @@ class _NewPods:
             return until(
                 list_stuck_pods,
                 lambda stuck_pods: (bool(stuck_pods) or not waiting_pods, "starting"),
-                within=seconds_left + self._scale(_COMMAND_TIMEOUT),
+                within=seconds_left + self._stretch_limit(_COMMAND_TIMEOUT),
                 what="new pods",
             )
         return waiting_pods
 
+    def _update_states(self, waiting_pods: dict[str, str]) -> None:
+        """Store each pod's current state in `waiting_pods`, and remove the pods that run."""
+        listing = self._read_kubectl_output("get", *self._selection, "--output", _STATES_JSONPATH)
+        for line in listing.splitlines():
+            pod, *states = line.split()  # the phase, and then why the container waits
+            waiting_pods[pod] = states[-1]
+            if states == ["Running"]:
+                del waiting_pods[pod]
+
     def _has_sandbox_failure(self, pod: str) -> bool:
         selector = f"--field-selector=reason={_NO_SANDBOX},involvedObject.name={pod}"
-        return bool(self._read("get", "events", selector))
+        return bool(self._read_kubectl_output("get", "events", selector))
 
-    def _read(self, *arguments: str) -> str:
+    def _read_kubectl_output(self, *arguments: str) -> str:
         """Return kubectl's output; '' without an API, so that pods keep their last known state."""
         try:
             return self._kubectl(*arguments).stdout.strip()
@@ -268,28 +275,31 @@ class _NewPods:
     def _kubectl(self, verb: str, *arguments: str, stdin: str = "") -> Result:
         flags = ["--namespace", self._question.namespace]
         if verb != "exec":
-            flags.append(f"--request-timeout={self._scale(3):g}s")
+            flags.append(f"--request-timeout={self._stretch_limit(3):g}s")
         argv = ("kubectl", verb, *flags, *arguments)
         command = Command(ANY_CONTROL_PLANE, argv, stdin, timeout=_COMMAND_TIMEOUT)
         return perform.on_a_control_plane(self._cluster, command, check=False)
 
-    def _scale(self, seconds: float) -> float:
+    def _stretch_limit(self, seconds: float) -> float:
         """Return a time limit, stretched if the nodes are slow."""
         return speed.limit(seconds, self._cluster.slow)
 
-    def _manifest(self, pod: str, within: float) -> dict[str, Any]:
+    def _build_manifest(self, pod: str, within: float) -> dict[str, Any]:
         """Return the manifest of a check's pod.
 
         It uses a nodeSelector rather than nodeName, so that the scheduler is tested, too. It exits
         by itself, in case this process is killed before it can delete the pod.
         """
-        lifetime = 2 * within + 4 * self._scale(_COMMAND_TIMEOUT)
+        lifetime = 2 * within + 4 * self._stretch_limit(_COMMAND_TIMEOUT)
         sleep = ["sleep", f"{lifetime:.0f}"]
         container = {"name": "ask", "image": HELLO, "imagePullPolicy": "Never", "command": sleep}
         return {
             "apiVersion": "v1",
             "kind": "Pod",
-            "metadata": {"name": pod, "labels": {**self._question.labels, LABEL: self._mark}},
+            "metadata": {
+                "name": pod,
+                "labels": {**self._question.labels, POD_LABEL: self._check_id},
+            },
             "spec": {
                 "nodeSelector": {"kubernetes.io/hostname": self._node_of_pod[pod]},
                 "restartPolicy": "Never",
@@ -297,3 +307,8 @@ class _NewPods:
                 "containers": [container],
             },
         }
+
+
+# Aliases under which earlier releases exported these names.
+ask = run_question
+WITHIN = DEFAULT_RETRY_SECONDS

@@ -1,7 +1,7 @@
 """Wait until a cluster has recovered after a lab was undone, so that the next lab can begin.
 
 A "lab" is a course exercise that breaks a cluster on purpose. A `Question` is a check that runs a
-script on a control plane, or starts a test pod on some nodes; `ask` runs it.
+script on a control plane, or starts a test pod on some nodes.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
 from kubedrill.course import practice
 from kubedrill.course.catalogue import Question
-from kubedrill.course.questions import ask
+from kubedrill.course.questions import run_question
 from kubedrill.errors import TimedOut
 from kubedrill.providers.base import KUBERNETES
 from kubedrill.providers.nodes import of_role
@@ -39,7 +39,7 @@ def await_health(cluster: Cluster, console: Reporter) -> Cluster:
     # Read the cluster again: the undo may have restored a checkpoint, which replaces the nodes.
     current_cluster = clusters.attach(clusters.local_platform(console).provider, name)
     until(
-        lambda: practice.unhealthy(current_cluster),
+        lambda: practice.list_health_problems(current_cluster),
         lambda problems: (not problems, "; ".join(problems)),
         within=current_cluster.limit(_RECOVERY_TIMEOUT),
         what=f"the recovery of {name} from its last lab",
@@ -82,7 +82,7 @@ def _find_inactive_component(cluster: Cluster) -> str:
     no_text = {"en": "-", "zh": "-"}  # the learner never sees these checks
 
     def passes(question: Question) -> bool:
-        has_passed, _ = ask(cluster, name, question)
+        has_passed, _ = run_question(cluster, name, question)
         return has_passed
 
     if not passes(Question(says=no_text, run=_TEST_CONTROLLER_MANAGER)):

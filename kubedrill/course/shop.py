@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from kubedrill.course.tools import IN_IMAGES
+from kubedrill.course.tools import IMAGE_BINARIES_GLOB
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, Plan
 from kubedrill.faults.perform import on_a_control_plane
@@ -33,41 +33,48 @@ NAMESPACE = "shop"
 WEB = "web"
 CUSTOMER = "customer"
 # Seconds between two requests of the customer.
-_INTERVAL = 0.2
+_REQUEST_INTERVAL_SECONDS = 0.2
 # Each request goes to the Service, over a new connection.
-_PROBE = ProbeInfo("web", "the shop", _INTERVAL, "service", "new")
-# The timeout of a request. A request that is younger may not be in the log yet.
-_OPEN_REQUEST_SECONDS = 1.0
-# An outage counts only if, within _NEAR_SECONDS of it, a request was refused or _MANY_REQUESTS were
+_PROBE = ProbeInfo("web", "the shop", _REQUEST_INTERVAL_SECONDS, "service", "new")
+# A request that is younger than its timeout may not be in the log yet.
+_REQUEST_TIMEOUT_SECONDS = 1.0
+# An outage counts only if, within _NEAR_SECONDS of it, a request was refused, or this many were
 # late. A few late responses say more about the host's load than about the repair.
-_MANY_REQUESTS = 10
+_MIN_LATE_REQUESTS = 10
 _NEAR_SECONDS = 5.0
 _UNIT = "kubedrill-customer"
 _LOG = "/var/log/kubedrill-customer.log"
-# Removes the shop faster than the namespace controller, which waits 5 s before it begins, and then
-# waits for each pod. The script deletes the namespace's objects itself, and finalizes the namespace
-# if the controller has not begun yet. Dynamically provisioned volumes of the shop are deleted with
-# their data; of volumes made by hand, only the PersistentVolume object is deleted.
-_REMOVE_SHOP = f"""set -e
+# The next four pieces of shell code form one script. It removes the shop faster than the namespace
+# controller, which waits 5 s before it begins, and then waits for each pod.
+# 1. Set $k to the kubectl command, and $since to the namespace's creation time. Exit if it is gone.
+_FIND_NAMESPACE = f"""set -e
 k="kubectl --request-timeout=10s --namespace {NAMESPACE}"
 since=$($k get namespace {NAMESPACE} --ignore-not-found --output jsonpath={{.metadata.creationTimestamp}})
-[ -n "$since" ] || exit 0
-$k get persistentvolumes --output json | jq -r --arg since "$since" '.items[]
+[ -n "$since" ] || exit 0"""  # noqa: E501
+# 2. Release the volumes that were created for the shop. Dynamically provisioned volumes are deleted
+# with their data; of volumes made by hand, only the PersistentVolume object is deleted.
+_RELEASE_VOLUMES = f"""$k get persistentvolumes --output json | jq -r --arg since "$since" '.items[]
     | select(.spec.claimRef.namespace == "{NAMESPACE}" and .metadata.creationTimestamp >= $since)
     | "\\(.metadata.name) \\(.metadata.annotations["pv.kubernetes.io/provisioned-by"] // "")"' |
     while read -r volume provisioner; do
         if [ -z "$provisioner" ]; then $k delete persistentvolume "$volume" --wait=false
         else $k patch persistentvolume "$volume" --patch '{{"spec": {{"persistentVolumeReclaimPolicy": "Delete"}}}}'; fi
-    done
-space=$($k delete --raw /api/v1/namespaces/{NAMESPACE})
+    done"""  # noqa: E501
+# 3. Delete the namespace, and keep its JSON in $space. Then delete all objects in the namespace,
+# and fail if any is left.
+_DELETE_OBJECTS = f"""space=$($k delete --raw /api/v1/namespaces/{NAMESPACE})
 kinds=$($k api-resources --namespaced --verbs=list,delete --output name | grep -v ^events | paste -s -d ,)
 $k delete --raw /api/v1/namespaces/{NAMESPACE}/events >/dev/null
 $k delete "$kinds" --all --ignore-not-found --wait=false --force --grace-period=0
 left=$($k get "$kinds" --output name)
-[ -z "$left" ]
-deleted=$(date --date "$(printf %s "$space" | jq -r .metadata.deletionTimestamp)" +%s)
+[ -z "$left" ]"""  # noqa: E501
+# 4. Finalize the namespace, if it was deleted so recently that the controller has not begun yet.
+_FINALIZE_NAMESPACE = f"""deleted=$(date --date "$(printf %s "$space" | jq -r .metadata.deletionTimestamp)" +%s)
 [ $(($(date +%s) - deleted)) -gt 3 ] ||
     printf %s "$space" | jq '.spec = {{}}' | $k replace --raw /api/v1/namespaces/{NAMESPACE}/finalize --filename -"""  # noqa: E501
+_REMOVE_SHOP_SCRIPT = "\n".join(
+    [_FIND_NAMESPACE, _RELEASE_VOLUMES, _DELETE_OBJECTS, _FINALIZE_NAMESPACE]
+)
 
 
 @dataclass(frozen=True)
@@ -75,11 +82,11 @@ class _Shop(Objects):
     """The shop's objects, with an undo that is faster than deleting the namespace."""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        undo = (Command.shell(ANY_CONTROL_PLANE, _REMOVE_SHOP, timeout=90),)
+        undo = (Command.shell(ANY_CONTROL_PLANE, _REMOVE_SHOP_SCRIPT, timeout=90),)
         return tuple(replace(plan, undo=undo) for plan in super().plans(cluster, mark))
 
 
-def application() -> Objects:
+def build_shop_fault() -> Objects:
     """Return the shop: two web servers behind a Service.
 
     The undo removes everything in its namespace.
@@ -93,7 +100,7 @@ def application() -> Objects:
     return _Shop(to_yaml(objects))
 
 
-def open_for_business(cluster: ClusterNodes) -> str:
+def await_service_address(cluster: ClusterNodes) -> str:
     """Wait until the shop serves, and return the address of its Service."""
     kubectl = f"kubectl --namespace {NAMESPACE}"
     script = (
@@ -104,7 +111,7 @@ def open_for_business(cluster: ClusterNodes) -> str:
     return on_a_control_plane(cluster, command).stdout.strip()
 
 
-def customer(node: str, address: str) -> Script:
+def build_customer_fault(node: str, address: str) -> Script:
     """Return the fault that starts the customer on `node`, to request the shop at `address`.
 
     The customer sends five requests a second, for a day at most. It is not a pod, so it needs
@@ -112,15 +119,16 @@ def customer(node: str, address: str) -> Script:
     """
     host = f"[{address}]" if ":" in address else address
     probe = in_pod.PodProbe(_PROBE, f"http://{host}/")
-    arguments = shlex.join(in_pod.arguments([probe], _OPEN_REQUEST_SECONDS))
+    arguments = shlex.join(in_pod.arguments([probe], _REQUEST_TIMEOUT_SECONDS))
     stop = f"! systemctl is-active --quiet {_UNIT} || systemctl stop {_UNIT}; rm -f {_LOG}"
     # The probe binary is taken from the unpacked images in the node.
+    probe_binary = f"$(ls {IMAGE_BINARIES_GLOB}/probe | tail -n 1)"
     start = (
         f"systemd-run --quiet --collect --unit={_UNIT} "
         "--description='Measures downtime for kubedrill course' "
         "--property=RuntimeMaxSec=1d --property=KillSignal=SIGKILL "
         "--property=SuccessExitStatus=SIGKILL "
-        f"--property=StandardOutput=append:{_LOG} $(ls {IN_IMAGES}/probe | tail -n 1) {arguments}"
+        f"--property=StandardOutput=append:{_LOG} {probe_binary} {arguments}"
     )
     return Script(node, f"{stop}; touch {_LOG}; {start}", stop)
 
@@ -141,7 +149,7 @@ def await_customer(cluster: ClusterNodes, node: str) -> None:
     )
 
 
-def missed(cluster: ClusterNodes, node: str, since: float, end: float) -> tuple[Gap, ...]:
+def find_outages(cluster: ClusterNodes, node: str, since: float, end: float) -> tuple[Gap, ...]:
     """Return the shop's outages between two timestamps. Their times are seconds after `since`.
 
     Args:
@@ -150,7 +158,7 @@ def missed(cluster: ClusterNodes, node: str, since: float, end: float) -> tuple[
     Raises:
         KubedrillError: the customer has ended, or its node is not running.
     """
-    last_start = end - since - _OPEN_REQUEST_SECONDS
+    last_start = end - since - _REQUEST_TIMEOUT_SECONDS
     all_samples = _read_samples(cluster, node, since)
     samples = [sample for sample in all_samples if 0 <= sample.start <= last_start]
     bad_samples = [sample for sample in samples if sample.outcome != "ok"]
@@ -161,9 +169,9 @@ def missed(cluster: ClusterNodes, node: str, since: float, end: float) -> tuple[
         last = bisect.bisect_right(bad_starts, gap.end + _NEAR_SECONDS)
         nearby_samples = bad_samples[first:last]
         has_refusal = any(sample.outcome == "failed" for sample in nearby_samples)
-        return has_refusal or len(nearby_samples) >= _MANY_REQUESTS
+        return has_refusal or len(nearby_samples) >= _MIN_LATE_REQUESTS
 
-    gaps = outages.gaps(samples, _INTERVAL, run_end=last_start, began=0.0)
+    gaps = outages.gaps(samples, _REQUEST_INTERVAL_SECONDS, run_end=last_start, began=0.0)
     # A gap without bad requests only means that the customer sent none for a while.
     return tuple(gap for gap in gaps if gap.bad and is_real_outage(gap))
 
@@ -181,3 +189,10 @@ def _read_samples(cluster: ClusterNodes, node: str, since: float) -> Sequence[Sa
     )
     log = cluster.node(node).run(["sh", "-c", script], show=False, timeout=60).stdout
     return in_pod.parse(log.splitlines(keepends=True), since).probes.get(_PROBE.name, ())
+
+
+# Aliases under which earlier releases exported these names.
+application = build_shop_fault
+open_for_business = await_service_address
+customer = build_customer_fault
+missed = find_outages

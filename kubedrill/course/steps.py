@@ -12,7 +12,7 @@ import re
 from itertools import chain
 from pathlib import Path
 
-from kubedrill.course.catalogue import on_cluster
+from kubedrill.course.catalogue import expand_node_names
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.perform import on_a_control_plane
 from kubedrill.providers.base import ClusterNodes
@@ -22,9 +22,9 @@ from kubedrill.system.shell import Result
 _STEP_TIMEOUT = 600.0
 # Prefix for a script: it first evaluates standard input. Shell functions are passed that way, so
 # that errors and logs, which quote the command, stay short.
-READ_FIRST = 'eval "$(cat)"; '
+EVALUATE_STDIN = 'eval "$(cat)"; '
 # A step that begins like "worker-1 # " runs on that node.
-_NODE_PROMPT = re.compile(r"((?:control-plane|worker)-\d+) # ")
+_NODE_PROMPT = re.compile(r"(?P<node>(?:control-plane|worker)-\d+) # ")
 # A step that opens an editor ends with the edit, as a diff in comments. "# ..." separates hunks:
 #
 #     vim /etc/hosts
@@ -34,10 +34,13 @@ _NODE_PROMPT = re.compile(r"((?:control-plane|worker)-\d+) # ")
 _DIFF = re.compile(r"(?:\n# (?:[-+ ] .*|\.\.\.))+$")
 # A Perl program that edits a file in place of a person. $CHANGES holds pairs of an old and a new
 # text, all separated by the character \x1f.
-_EDIT_IN_PERL = (
-    r'open F, "+<", $ARGV[0] or die "$!\n'
-    r'"; local $/; $_ = <F>; @all = split /\x1f/, $ENV{CHANGES}, -1; '
+_PERL_EDITOR = (
+    # Open the file, and read all of it into $_.
+    r'open F, "+<", $ARGV[0] or die "$!\n"; local $/; $_ = <F>; '
+    # Replace each old text by its new text, and fail if an old text is missing.
+    r"@all = split /\x1f/, $ENV{CHANGES}, -1; "
     r'while (($old, $new) = splice @all, 0, 2) { s/\Q$old\E/$new/g or die "not found: $old\n" } '
+    # Write the result over the file.
     "seek F, 0, 0; print F; truncate F, tell F"
 )
 # Makes `vim` and `kubectl edit` run the Perl program, which is in $EDIT.
@@ -45,12 +48,12 @@ _REPLACE_EDITORS = """vim() { perl -e "$EDIT" "$@"; }; export KUBE_EDITOR='perl 
 
 
 @functools.cache
-def prelude() -> str:
+def read_prelude() -> str:
     """Return the shell functions that a lab's checks and preparing steps may call."""
     return Path(__file__).with_name("prelude.sh").read_text()
 
 
-def changes(step: str) -> list[tuple[str, str]]:
+def parse_replacements(step: str) -> list[tuple[str, str]]:
     """Return the old and the new text of each hunk in the diff at the end of a step."""
     diff = _DIFF.search(step)
     if not diff:
@@ -87,14 +90,14 @@ def run(
         check: raise if the step fails.
         limit: the timeout in seconds.
     """
-    step = on_cluster(step.strip(), name)
+    step = expand_node_names(step.strip(), name)
     prompt = _NODE_PROMPT.match(step)
     script = step[prompt.end() :] if prompt else step
     if first:
-        script = READ_FIRST + script
-    argv = _build_argv(script, changes(step))
+        script = EVALUATE_STDIN + script
+    argv = _build_argv(script, parse_replacements(step))
     if prompt:
-        node = cluster.node(prompt[1])
+        node = cluster.node(prompt["node"])
         return node.run(argv, stdin=first or None, timeout=limit, check=check)
     command = Command(ANY_CONTROL_PLANE, argv, first, timeout=limit)
     return on_a_control_plane(cluster, command, check=check)
@@ -105,5 +108,5 @@ def _build_argv(script: str, replacements: list[tuple[str, str]]) -> tuple[str, 
     if not replacements:
         return ("sh", "-c", script)
     texts = "\x1f".join(chain.from_iterable(replacements))
-    variables = (f"EDIT={_EDIT_IN_PERL}", f"CHANGES={texts}")
+    variables = (f"EDIT={_PERL_EDITOR}", f"CHANGES={texts}")
     return ("env", *variables, "sh", "-c", _REPLACE_EDITORS + script)

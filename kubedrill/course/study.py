@@ -28,12 +28,14 @@ one-in-three one-more-loss nothing-changes
 """
 
 
-def ordered(labs: Iterable[Repair]) -> list[Repair]:
+def sort_for_study(labs: Iterable[Repair]) -> list[Repair]:
     """Return labs in the order of study. A lab that is not listed comes last in its level."""
     positions = {name: position for position, name in enumerate(_ORDER.split())}
     return sorted(labs, key=lambda lab: (lab.level, positions.get(lab.name, len(positions))))
 
 
-def upcoming(labs: Iterable[Repair], solved: Collection[str], open_lab: str = "") -> list[Repair]:
+def list_upcoming(
+    labs: Iterable[Repair], solved: Collection[str], open_lab: str = ""
+) -> list[Repair]:
     """Return the unsolved labs in the order of study, except `open_lab`, which is in progress."""
-    return [lab for lab in ordered(labs) if lab.name not in solved and lab.name != open_lab]
+    return [lab for lab in sort_for_study(labs) if lab.name not in solved and lab.name != open_lab]

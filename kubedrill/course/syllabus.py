@@ -29,7 +29,7 @@ _COMMAND_WITH_NAME = re.compile(
 )
 
 
-_WORDS = {
+_TEXTS = {
     "en": {
         "question": "Question",
         "answer": "Answer",
@@ -93,7 +93,7 @@ class Lesson:
     labs: Sequence[str] = ()
 
 
-def lessons(text: str | None = None) -> tuple[Lesson, ...]:
+def load_lessons(text: str | None = None) -> tuple[Lesson, ...]:
     """Return all lessons in order, parsed from the TOML `text`, by default from lessons.toml."""
     data = tomllib.loads(LESSONS.read_text("utf-8") if text is None else text)
     all_lessons = []
@@ -104,9 +104,9 @@ def lessons(text: str | None = None) -> tuple[Lesson, ...]:
     return tuple(all_lessons)
 
 
-def lesson(name: str) -> Lesson:
+def find_lesson(name: str) -> Lesson:
     """Return a lesson by its name."""
-    all_lessons = lessons()
+    all_lessons = load_lessons()
     for lesson in all_lessons:
         if lesson.name == name:
             return lesson
@@ -117,7 +117,7 @@ def lesson(name: str) -> Lesson:
     )
 
 
-def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
+def choose_language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
     """Return the language to use: `asked`, or else that of the locale, or else English."""
     if asked:
         if asked not in LANGUAGES:
@@ -127,12 +127,12 @@ def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
         return asked
     locale = environment.get("LC_ALL") or environment.get("LC_MESSAGES") or environment.get("LANG")
     for code in LANGUAGES:
-        if re.match(rf"{code}(_|\.|$)", locale or ""):
+        if re.match(rf"{code}(_|\.|$)", locale or ""):  # such as zh, zh_CN or zh.UTF-8
             return code
     return "en"
 
 
-def on_cluster(command: str, name: str) -> str:
+def add_name_flag(command: str, name: str) -> str:
     """Add --name to a lesson's command, so that it runs on the cluster `name`, not the default.
 
     Commands that need no cluster, or that choose their own as `scenario` does, are not changed.
@@ -140,14 +140,17 @@ def on_cluster(command: str, name: str) -> str:
     match = _COMMAND_WITH_NAME.match(command)
     if match is None or "--name" in command:
         return command
-    return f"{match.group(0)} --name {name}{command[match.end() :]}"
+    arguments = command[match.end() :]
+    return f"{match.group(0)} --name {name}{arguments}"
 
 
-def for_cluster(lesson: Lesson, name: str) -> Lesson:
+def adapt_to_cluster(lesson: Lesson, name: str) -> Lesson:
     """Return a lesson whose commands work on the cluster of this name."""
     if name == DEFAULT_CLUSTER:
         return lesson
-    commands = [replace(command, run=on_cluster(command.run, name)) for command in lesson.commands]
+    commands = [
+        replace(command, run=add_name_flag(command.run, name)) for command in lesson.commands
+    ]
     return replace(lesson, commands=tuple(commands))
 
 
@@ -184,35 +187,41 @@ def _read_translations(data: Mapping[str, Any], key: str, location: str) -> Mapp
     return {language: translations[language] for language in LANGUAGES}
 
 
-def contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
+def format_contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
     """Yield the lines of the list of lessons, part by part."""
-    words = _WORDS[language]
+    texts = _TEXTS[language]
     width = max(len(lesson.name) for lesson in lessons)
     for part, group in groupby(lessons, key=lambda lesson: lesson.part[language]):
         yield part
         for lesson in group:
-            minutes = words["minutes"].format(f"{lesson.minutes:g}")
+            minutes = texts["minutes"].format(f"{lesson.minutes:g}")
             yield f"  {lesson.name:<{width}}  {lesson.title[language]} ({minutes})"
-    yield words["how"]
+    yield texts["how"]
 
 
-def lesson_page(lesson: Lesson, language: str) -> Iterator[str]:
+def format_lesson(lesson: Lesson, language: str) -> Iterator[str]:
     """Yield the lines of one lesson."""
-    words = _WORDS[language]
-    minutes = words["minutes"].format(f"{lesson.minutes:g}")
+    texts = _TEXTS[language]
+    minutes = texts["minutes"].format(f"{lesson.minutes:g}")
     yield f"{lesson.part[language]}: {lesson.title[language]} ({minutes})"
-    yield f"{words['question']}: {lesson.question[language]}"
+    yield f"{texts['question']}: {lesson.question[language]}"
     if lesson.labs:
         yield ""
-        yield from (words["do"].format(lab) for lab in lesson.labs)
-        yield words["measure"]
+        yield from (texts["do"].format(lab) for lab in lesson.labs)
+        yield texts["measure"]
     for command in lesson.commands:
         yield ""
-        yield f"{words['run']}: {command.run}"
-        yield f"{words['see']}: {command.see[language]}"
+        yield f"{texts['run']}: {command.run}"
+        yield f"{texts['see']}: {command.see[language]}"
     yield ""
-    yield f"{words['answer']}: {lesson.answer[language]}"
+    yield f"{texts['answer']}: {lesson.answer[language]}"
 
 
-# An alias under which earlier releases exported this function.
-page = lesson_page
+# Aliases under which earlier releases exported these names.
+lessons = load_lessons
+lesson = find_lesson
+language = choose_language
+on_cluster = add_name_flag
+contents = format_contents
+lesson_page = format_lesson
+page = format_lesson

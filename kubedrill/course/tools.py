@@ -4,8 +4,8 @@ A "lab" is a course exercise in which the learner repairs a cluster. Binaries an
 to the nodes immediately, and stay there. Tools that run in the cluster must disappear with the lab,
 so they are returned as "faults": changes with an undo, which the caller injects.
 
-The fault `Reserved` deletes objects at the undo, and first creates them if it has a manifest.
-`Directory` puts files below /root on a node, and `Script` runs a command there.
+The fault `ReservedObjects` deletes objects at the undo, and first creates them if it has a
+manifest. `Directory` puts files below /root on a node, and `Script` runs a command there.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from kubedrill.clusters.container_images import spare_images
 from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import versions
 from kubedrill.course import node_ssh
-from kubedrill.course.belongings import Directory, Reserved
+from kubedrill.course.belongings import Directory, ReservedObjects
 from kubedrill.faults.changes import Script
 from kubedrill.faults.model import Fault
 from kubedrill.host import cache
@@ -35,14 +35,16 @@ from kubedrill.system import paths
 from kubedrill.terminal.console import Reporter
 
 # A glob for the directories in a node that hold the binaries of its unpacked container images.
-IN_IMAGES = f"{STORES}/*/containerd/snapshots/*/fs/usr/local/bin"
+IMAGE_BINARIES_GLOB = f"{STORES}/*/containerd/snapshots/*/fs/usr/local/bin"
 # The node on which the learner works.
-FIRST = "control-plane-1"
+LEARNER_NODE = "control-plane-1"
 # Nodes that an older kubedrill created lack the links to etcdctl, etcdutl and vim.
-_LINK_BASIC_TOOLS = f"""for one in {IN_IMAGES}/etcdctl {IN_IMAGES}/etcdutl /usr/bin/vim.tiny; do
+_LINK_BASIC_TOOLS = f"""for one in {IMAGE_BINARIES_GLOB}/etcdctl {IMAGE_BINARIES_GLOB}/etcdutl /usr/bin/vim.tiny; do
     name=$(basename "$one" .tiny); command -v "$name" || [ ! -e "$one" ] || ln -s "$one" "/usr/bin/$name"
 done"""  # noqa: E501
-# Builds an apt repository from the binaries in /srv/packages. $1 is their version.
+# Builds an apt repository from the binaries in /srv/packages. $1 is their version. The loop packs
+# each binary as a .deb, and prints its entry for the index `Packages`. The last lines add the
+# repository to apt's sources, and make apt read only that source.
 _MAKE_APT_REPOSITORY = """set -e
 cd /srv/packages
 for name in kubeadm kubelet kubectl; do
@@ -85,25 +87,27 @@ def _provide_binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[
 
 def _provide_metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     get_api_service = ["kubectl", "get", "apiservice", metrics_server.API_SERVICE]
-    listing = cluster.node(FIRST).run([*get_api_service, "--ignore-not-found", "--output=name"])
+    listing = cluster.node(LEARNER_NODE).run(
+        [*get_api_service, "--ignore-not-found", "--output=name"]
+    )
     if listing.stdout.strip():  # the cluster already has a metrics-server
         return ()
     spare_images.bring(cluster, spare_images.METRICS_SERVER, console.say)  # loads its image
     objects = metrics_server.objects()
-    return (Reserved.of(objects, to_yaml(objects)),)
+    return (ReservedObjects.of(objects, to_yaml(objects)),)
 
 
 def _provide_traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Copy Traefik to a node, and return the faults that deploy it with the Gateway API's CRDs."""
-    node = cluster.node(FIRST)
+    node = cluster.node(LEARNER_NODE)
     conda_tools.send("traefik", traefik.BINARY, [node], console)
     crds = traefik.gateway_kinds(console.say)
     crd_names = tuple(f"customresourcedefinition/{name}" for name in crds)
     objects = traefik.objects(node.name)
     return (
-        Reserved(crd_names, manifest="---\n".join(crds.values())),
-        Script(FIRST, traefik.GATEWAY_CLASS, "true"),  # no undo: deleting the CRD removes it
-        Reserved.of(objects, to_yaml(objects)),
+        ReservedObjects(crd_names, manifest="---\n".join(crds.values())),
+        Script(LEARNER_NODE, traefik.GATEWAY_CLASS, "true"),  # no undo: deleting the CRD removes it
+        ReservedObjects.of(objects, to_yaml(objects)),
     )
 
 
@@ -111,7 +115,9 @@ def _provide_metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Give the learner MetalLB's manifest to apply, and reserve its objects for the undo."""
     manifest = applications.prepare_metallb(cluster, console)
     objects = filter(None, yaml.safe_load_all(manifest))
-    return Reserved.of(objects), Directory(FIRST, "metallb", (("metallb.yaml", manifest),))
+    return ReservedObjects.of(objects), Directory(
+        LEARNER_NODE, "metallb", (("metallb.yaml", manifest),)
+    )
 
 
 def _provide_packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
