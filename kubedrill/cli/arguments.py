@@ -7,7 +7,7 @@ It runs for every command, so it imports nothing slow.
 
 Terms:
 - A "task" is a command. Invoke allows several tasks on one line: `invoke up test`.
-- A "word" is a positional argument. Names like `task_words` mean any tokens of the line.
+- A "token" or "word" is one item of the command line, as the shell has split it.
 - The "core" flags are Invoke's own, such as `--dry` and `--help`.
 - "Our" tasks are those that kubedrill declares. Users may define tasks of their own beside them.
 
@@ -33,14 +33,17 @@ from invoke.tasks import Task
 
 from kubedrill.cli import habits, short_flags
 from kubedrill.cli import help as help_texts
-from kubedrill.cli.invoke_flags import refusal
+from kubedrill.cli.invoke_flags import build_refusal
 from kubedrill.cli.task import CommandTask, DrillNames, MayName, MayNameCluster, TakesCommand
 
 _HELP_FLAGS = ("-h", "--help")
+# kubectl's ways to ask for JSON, such as `-o json`, `-ojson` and `--output=json`.
 _JSON_OUTPUT = re.compile(r"(-o ?=?|--output[ =])json")
 
 
-def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> list[str]:
+def convert_positionals_to_flags(
+    typed: Sequence[str], tasks: Collection, core: ParserContext
+) -> list[str]:
     """Return a command line in which each positional argument is preceded by its flag.
 
     `shell worker-1` gives `shell --node worker-1`. If the line asks for the help of a task, only
@@ -59,23 +62,25 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
         if not name or name not in tasks:
             follows_our_task = previous_name and isinstance(tasks[previous_name], CommandTask)
             if has_only_our_tasks(tasks) or follows_our_task:
-                raise habits.unknown_command(name, list(tasks.task_names), previous_name)
+                raise habits.build_unknown_command_error(
+                    name, list(tasks.task_names), previous_name
+                )
             return [*rewritten, name, *unread]  # Invoke will report the unknown task
         previous_name = name
 
         task = tasks[name]
-        context = _build_context(task)
-        task_words, core_words = _TaskReader(task, context, unread, tasks, core).read()
-        if "--help" in core_words:
+        context = _build_parser_context(task)
+        task_tokens, core_tokens = _TaskReader(task, context, unread, tasks, core).read()
+        if "--help" in core_tokens:
             return _build_help_request(name, context)
         if is_our_task(task) and task.optional and not context.positional_args:
             # Put the core flags first. After `test --host`, Invoke would take `--dry` for the
             # optional value of `--host`.
-            rewritten += [name, *core_words, *task_words]
+            rewritten += [name, *core_tokens, *task_tokens]
         else:
             # Put the core flags last. While a positional argument is missing, Invoke would take
             # even `--dry` for its value.
-            rewritten += [name, *task_words, *core_words]
+            rewritten += [name, *task_tokens, *core_tokens]
     return rewritten
 
 
@@ -92,8 +97,8 @@ def is_our_task(task: Task[Any]) -> TypeGuard[CommandTask]:
     return isinstance(task, CommandTask) and task.declaration.group is not None
 
 
-def _build_context(task: Task[Any]) -> ParserContext:
-    """Return Invoke's description of the flags and words of a task."""
+def _build_parser_context(task: Task[Any]) -> ParserContext:
+    """Return Invoke's description of the flags and positional arguments of a task."""
     help_by_flag = dict(task.help)
     context = ParserContext(args=task.get_arguments(ignore_unknown_help=True))
     task.help = help_by_flag  # get_arguments has emptied task.help
@@ -128,15 +133,16 @@ class _TaskReader:
         self._tasks = tasks
         self._core = core
         # If the task and Invoke have the same flag, the task's wins.
-        self._flags = _index_flags(core) | _index_flags(context)
+        self._argument_by_flag = _index_flags(core) | _index_flags(context)
         # The positional arguments that have no value yet, in their order.
-        self._missing: list[Any] = context.missing_positional_args
+        self._unfilled_positionals: list[Any] = context.missing_positional_args
         if isinstance(task, MayName) and task.word:
-            self._missing = [context.args[task.word]]
+            # `task.word` names the parameter that is the task's optional positional argument.
+            self._unfilled_positionals = [context.args[task.word]]
         self._given_as_flags: list[Argument | None] = []
-        self._given_as_words: list[str] = []
-        self._task_words: list[str] = []
-        self._core_words: list[str] = []
+        self._given_as_positionals: list[str] = []
+        self._task_tokens: list[str] = []
+        self._core_tokens: list[str] = []
         # The node that the line names, and the flag that precedes it, if any. They are kept to
         # detect a cluster's name in place of a node's.
         self._node = ""
@@ -144,48 +150,51 @@ class _TaskReader:
 
     def read(self) -> tuple[list[str], list[str]]:
         """Return the task's rewritten arguments, and the core flags that were among them."""
+        self._read_until_next_task()
+        if "--help" in self._core_tokens:
+            return self._task_tokens, self._core_tokens
+
+        task = self._task
+        if self._node and is_our_task(task):
+            habits.require_node_not_cluster(task.typed_name, self._node, self._node_flag)
+        missing_arguments = [
+            argument
+            for argument in self._unfilled_positionals
+            if argument.positional and argument.kind is not list
+        ]
+        if not missing_arguments:
+            return self._task_tokens, self._core_tokens
+        if not isinstance(task, CommandTask):
+            return self._task_tokens, []  # Invoke reports the missing argument
+        raise _build_missing_arguments_error(task, missing_arguments)
+
+    def _read_until_next_task(self) -> None:
         while self._unread:
             word = self._unread[0]
-            if word == "--" and not self._expects_command():
+            if word == "--" and not self._expects_shell_command():
                 self._read_remainder()
             elif word.startswith("-") and word not in ("-", "--"):
                 self._read_flag()
             elif self._ends_task(word):
                 break
             else:
-                self._read_word()
-        if "--help" in self._core_words:
-            return self._task_words, self._core_words
+                self._read_positional()
 
-        task = self._task
-        if self._node and is_our_task(task):
-            habits.require_node_not_cluster(task.typed_name, self._node, self._node_flag)
-        required = [
-            argument
-            for argument in self._missing
-            if argument.positional and argument.kind is not list
-        ]
-        if not required:
-            return self._task_words, self._core_words
-        if not isinstance(task, CommandTask):
-            return self._task_words, []  # Invoke reports the missing word
-        needed = " and ".join(help_texts.name_value(task, argument) for argument in required)
-        example = help_texts.find_example(task)
-        raise refusal(f"{task.typed_name} needs {needed}", f"for example: {example}")
-
-    def _expects_command(self) -> bool:
+    def _expects_shell_command(self) -> bool:
         """Return whether the rest of the line is a command for a node, as in `exec`."""
         if not isinstance(self._task, TakesCommand):
             return False
-        # The command is the last positional argument. Is that the next one to be filled?
-        return bool(self._missing[:1] == self._context.positional_args[-1:])
+        # The shell command is the task's last positional argument. Both slices may be empty.
+        next_to_fill = self._unfilled_positionals[:1]
+        last_positional = self._context.positional_args[-1:]
+        return bool(next_to_fill == last_positional)
 
     def _ends_task(self, word: str) -> bool:
         """Return whether a word is no argument of this task, and so must be the next task."""
-        if not self._missing:
+        if not self._unfilled_positionals:
             return True
         task_names = self._tasks.task_names
-        takes_list = self._missing[0].kind is list
+        takes_list = self._unfilled_positionals[0].kind is list
         if takes_list and word in task_names and self._may_end_list():
             return True
         if isinstance(self._task, MayNameCluster):
@@ -200,7 +209,7 @@ class _TaskReader:
         A drill may have the name of a task. In `scenario --fresh upgrade`, no drill is chosen yet,
         so `upgrade` is read as a drill.
         """
-        if isinstance(self._task, DrillNames) and not self._given_as_words:
+        if isinstance(self._task, DrillNames) and not self._given_as_positionals:
             flag_names = [flag.name for flag in self._given_as_flags if flag]
             return any(name in ("drill", "all", "list") for name in flag_names)
         return bool(self._given_as_flags)
@@ -208,55 +217,60 @@ class _TaskReader:
     def _read_remainder(self) -> None:
         """Pass on `--` and the rest of the line. Raise for kubedrill's tasks, which take none."""
         has_remainder = len(self._unread) > 1
-        wants_help = "--help" in self._core_words
+        wants_help = "--help" in self._core_tokens
         if isinstance(self._task, CommandTask) and has_remainder and not wants_help:
             raise ParseError(
                 f"kubedrill: nothing may follow '--' here, but '{self._unread[1]}' does; "
                 "nothing was changed"
             )
-        self._task_words += self._unread
+        self._task_tokens += self._unread
         self._unread.clear()
 
-    def _read_word(self) -> None:
+    def _read_positional(self) -> None:
         """Use the next word as the value of the first missing positional argument."""
-        argument = self._missing[0]
-        word = _take_command(self._unread) if self._expects_command() else self._unread.popleft()
-        self._task_words += [to_flag(argument.name), word]
-        self._given_as_words.append(argument.name)
+        argument = self._unfilled_positionals[0]
+        if self._expects_shell_command():
+            value = _take_shell_command(self._unread)
+        else:
+            value = self._unread.popleft()
+        self._task_tokens += [to_flag(argument.name), value]
+        self._given_as_positionals.append(argument.name)
         if argument.name == "node":
-            self._node = word
-        if argument.kind is not list:
-            self._missing = self._missing[1:]
+            self._node = value
+        if argument.kind is not list:  # a list takes further values
+            self._unfilled_positionals = self._unfilled_positionals[1:]
 
     def _read_flag(self) -> None:
         """Read the next flag with its value, and note which argument it fills."""
         flag, words = self._take_checked_flag()
-        argument = self._flags.get(flag)
+        argument = self._argument_by_flag.get(flag)
         is_task_flag = flag in self._context.flags
         if argument is self._core.flags["--help"]:
             words = ["--help"]
         if flag in self._core.flags and not is_task_flag:
-            self._core_words += words
+            self._core_tokens += words
         else:
-            self._task_words += words
+            self._task_tokens += words
 
         self._require_one_cluster(argument)
         if is_task_flag:
-            self._require_once(self._flags[flag])
-            if self._flags[flag].name == "node":
+            self._require_once(self._argument_by_flag[flag])
+            if self._argument_by_flag[flag].name == "node":
                 self._node = _extract_value(flag, words)
                 self._node_flag = flag
         self._given_as_flags.append(argument)
-        if argument in self._missing and self._flags[flag].kind is not list:
-            self._missing = [other for other in self._missing if other is not argument]
+        if argument in self._unfilled_positionals and self._argument_by_flag[flag].kind is not list:
+            self._unfilled_positionals = [
+                other for other in self._unfilled_positionals if other is not argument
+            ]
 
     def _require_one_cluster(self, argument: Argument | None) -> None:
         """Raise if `argument` is `--name`, but a positional argument already named the cluster."""
         task = self._task
         if not isinstance(task, MayNameCluster):
             return
-        if argument is self._context.args["name"] and "name" in self._given_as_words:
-            raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
+        if argument is self._context.args["name"] and "name" in self._given_as_positionals:
+            raise build_refusal(f"{task.typed_name} was given two clusters", "name one of them")
 
     def _require_once(self, argument: Argument) -> None:
         """Raise if a flag with a single value is repeated. Invoke would misread it as a task."""
@@ -264,8 +278,8 @@ class _TaskReader:
             return
         if argument.takes_value and argument.kind is not list:
             flag = to_flag(argument.names[0])
-            value = help_texts.name_value(self._task, argument)
-            raise refusal(f"{flag} was given twice", f"give it once: {flag} {value}")
+            value = help_texts.find_placeholder(self._task, argument)
+            raise build_refusal(f"{flag} was given twice", f"give it once: {flag} {value}")
 
     def _take_checked_flag(self) -> tuple[str, list[str]]:
         """Take a flag off the line. For kubedrill's tasks, accept synonyms and refuse mistakes."""
@@ -282,14 +296,14 @@ class _TaskReader:
         # Skip the checks for `--no-...` flags, which are valid, and if the user only wants help.
         if flag in self._context.inverse_flags or wants_help:
             return flag, words
-        if flag not in self._flags:
-            raise habits.unknown_flag(flag, task.typed_name, self._context.flag_names())
+        if flag not in self._argument_by_flag:
+            raise habits.build_unknown_flag_error(flag, task.typed_name, self._context.flag_names())
         if flag in self._context.flags and self._needs_value(flag):
             self._require_value(task, flag, words)
         return flag, words
 
     def _needs_value(self, flag: str) -> bool:
-        argument = self._flags.get(flag)
+        argument = self._argument_by_flag.get(flag)
         return argument is not None and argument.takes_value and not argument.optional
 
     def _require_value(self, task: CommandTask, flag: str, words: list[str]) -> None:
@@ -297,13 +311,17 @@ class _TaskReader:
         # `--arguments --dry-run` is allowed: that value is passed to the user's own script or
         # playbook, which may have a dry run of its own.
         if is_our_task(task) and words[1:] == ["--dry-run"] and flag != "--arguments":
-            raise refusal(f"{flag} needs a value before --dry-run")
-        argument = self._flags[flag]
+            raise build_refusal(f"{flag} needs a value before --dry-run")
+        argument = self._argument_by_flag[flag]
         value = _extract_value(flag, words)
         is_bad_number = argument.kind is int and not value.isdecimal()
-        if words == [flag] or value in self._context.flags or is_bad_number:
-            usage = f"{to_flag(argument.names[0])} {help_texts.name_value(task, argument)}"
-            raise refusal(f"{flag} needs a value: {usage}", f"see: invoke {task.typed_name} --help")
+        has_no_value = words == [flag]
+        is_value_a_flag = value in self._context.flags
+        if has_no_value or is_value_a_flag or is_bad_number:
+            usage = f"{to_flag(argument.names[0])} {help_texts.find_placeholder(task, argument)}"
+            raise build_refusal(
+                f"{flag} needs a value: {usage}", f"see: invoke {task.typed_name} --help"
+            )
 
     def _take_json_output(self, task: CommandTask) -> bool:
         """Consume kubectl's `-o json` if it means `--json` here; return whether it was consumed."""
@@ -311,7 +329,10 @@ class _TaskReader:
         if "--json" not in task_flags or task_flags["--json"].takes_value:
             return False
         # In some commands, -o is the short form of another flag, whose value may be "json".
-        if self._unread[0].startswith("-o") and task.typed_name in short_flags.JSON_IS_A_VALUE:
+        if (
+            self._unread[0].startswith("-o")
+            and task.typed_name in short_flags.COMMANDS_WITH_OTHER_O_FLAG
+        ):
             return False
         # The flag is one token (`-ojson`) or two (`-o json`).
         for word_count in (1, 2):
@@ -334,9 +355,10 @@ class _TaskReader:
         is_long = word.startswith("--")
         flag = word.partition("=")[0] if is_long else word[:2]
         needs_value = self._needs_value(flag)
-        has_more_letters = not is_long and word[2:3] not in ("", "=")
-        if has_more_letters and flag in self._flags and not needs_value:
-            self._unread.appendleft(f"-{word[2:]}")
+        after_flag = word.removeprefix(flag)
+        has_more_letters = not is_long and after_flag != "" and not after_flag.startswith("=")
+        if has_more_letters and flag in self._argument_by_flag and not needs_value:
+            self._unread.appendleft(f"-{after_flag}")
             return flag, [flag]
 
         is_value_next = needs_value and word == flag and bool(self._unread)
@@ -346,6 +368,12 @@ class _TaskReader:
         if value in ("-R", "--dry"):
             raise ParseError(f"kubedrill: {flag} needs a value before {value}; nothing was changed")
         return flag, [word, value]
+
+
+def _build_missing_arguments_error(task: CommandTask, arguments: Sequence[Argument]) -> ParseError:
+    needed = " and ".join(help_texts.find_placeholder(task, argument) for argument in arguments)
+    example = help_texts.find_example(task)
+    return build_refusal(f"{task.typed_name} needs {needed}", f"for example: {example}")
 
 
 def _index_flags(context: ParserContext) -> dict[str, Argument]:
@@ -360,7 +388,7 @@ def _extract_value(flag: str, words: Sequence[str]) -> str:
     return words[0].removeprefix(flag).removeprefix("=")
 
 
-def _take_command(unread: deque[str]) -> str:
+def _take_shell_command(unread: deque[str]) -> str:
     """Consume the shell command of `exec`, and return it as one command line for bash.
 
     A single token is taken as a complete command line. Several tokens are quoted, so that they

@@ -24,13 +24,13 @@ def choose(rule: DefaultCluster) -> str | None:
     if rule is DefaultCluster.VARIABLE:  # without the variable, the command decides itself
         return None
     if rule is DefaultCluster.ONLY_ONE:  # if exactly one cluster exists, use it
-        names = existing()
+        names = list_existing()
         if len(names) == 1:
             return names[0]
     return DEFAULT_CLUSTER
 
 
-def existing() -> list[str]:
+def list_existing() -> list[str]:
     """Return the names of all clusters.
 
     If Docker does not respond, return none. The command itself then reports the error.

@@ -49,8 +49,8 @@ class SeriesSummary(Summary):
         super().__init__(console, reply)
         self._series = planned
         # The variant of each run, in the order of the runs.
-        self._turns = planned.list_turns()
-        self._seeds = [secrets.randbelow(10**6) for _ in self._turns]
+        self._variant_by_run = planned.list_turns()
+        self._seeds = [secrets.randbelow(10**6) for _ in self._variant_by_run]
         self._attempts: list[Attempt] = []
         self._runs_begun = 0
         self._directory: Path | None = None
@@ -69,7 +69,9 @@ class SeriesSummary(Summary):
         drill = self._series.widen(drills[0].drill)
         parent = drills[0].parent
         assert parent
-        for number, (variant, seed) in enumerate(zip(self._turns, self._seeds, strict=True), 1):
+        for number, (variant, seed) in enumerate(
+            zip(self._variant_by_run, self._seeds, strict=True), 1
+        ):
             name = f"{drill.name}-{number}"
             item = DrillItem.from_parent(parent, name=name, drill=_with_seed(drill, seed))
             item.settings = variant.settings
@@ -86,21 +88,22 @@ class SeriesSummary(Summary):
             item.pool.close()
         if dry_run.is_on():
             return
-        variant = self._turns[earlier_runs]
+        variant = self._variant_by_run[earlier_runs]
         title = f", {self._series.key}={variant.name}" if self._series.key else ""
         minutes = math.ceil(self._estimate_minutes(item.drill))
-        progress = f"run {earlier_runs + 1} of {len(self._turns)}{title}"
+        progress = f"run {earlier_runs + 1} of {len(self._variant_by_run)}{title}"
         self._console.line(printable(f"{progress}; about {several(minutes, 'minute')} left"))
 
     def _estimate_minutes(self, drill: Scenario) -> float:
         """Estimate the remaining minutes from the finished runs, or else from matrix.toml."""
-        run_count = len(self._turns)
+        run_count = len(self._variant_by_run)
         finished_minutes = [attempt.seconds / 60 for attempt in self._attempts]
         if finished_minutes:
             return statistics.mean(finished_minutes) * (run_count - len(finished_minutes))
         names = [shipped.name for shipped in discovery.drills(discovery.own())]
         estimates = matrix.load(drills=names).minutes
-        drill_minutes = estimates.drills.get(drill.name, estimates.drill) * run_count
+        default_minutes = estimates.drill
+        drill_minutes = estimates.drills.get(drill.name, default_minutes) * run_count
         # Add one minute for each new cluster. A drill with a user's runbook needs one for each run.
         cluster_count = run_count if self._series.changes_clusters or drill.runbook else 1
         return drill_minutes * estimates.margin + cluster_count
@@ -120,18 +123,16 @@ class SeriesSummary(Summary):
             self._console.line(printable(f"{outcome.verdict.upper()}: {outcome.reason}") + "\n")
         self._attempts.append(attempt)
         self._save_result(item.drill.name)
-        # The cause "other" means inconclusive for another reason than a busy host. The cluster may
-        # then be broken, so remove it before the next run creates a new one.
-        if not item.ended or item.ended[0].cause == "other":
-            item.pool.close()
-        self._stop_at_mistake(item, outcome, attempt.variant)
+        if _may_have_broken_cluster(item):
+            item.pool.close()  # the next run creates a new cluster
+        self._stop_if_misconfigured(item, outcome, attempt.variant)
 
     def _build_attempt(self, item: DrillItem, outcome: DrillOutcome) -> Attempt:
         index = item.run_number - 1
         # In comparison.json, a crash of the drill has the verdict 'failed'. Readers rely on that.
         verdict = "failed" if outcome.verdict == "error" else outcome.verdict
         attempt = Attempt(
-            self._turns[index].name,
+            self._variant_by_run[index].name,
             verdict,
             outcome.reason,
             seed=self._seeds[index],
@@ -149,7 +150,7 @@ class SeriesSummary(Summary):
         page.write(drill_name, self._series, self._rank(), self._directory)
         self._reply(self._directory / page.JSON)
 
-    def _stop_at_mistake(self, item: DrillItem, outcome: DrillOutcome, variant: str) -> None:
+    def _stop_if_misconfigured(self, item: DrillItem, outcome: DrillOutcome, variant: str) -> None:
         """End the series if a variant has never got as far as a fault, unless the host was busy.
 
         Such a variant is probably misconfigured, and further runs would waste time.
@@ -169,12 +170,13 @@ class SeriesSummary(Summary):
     def _rank(self) -> ranking.Ranking:
         return ranking.rank([variant.name for variant in self._series.variants], self._attempts)
 
-    def _show(self, drills: Sequence[DrillOutcome]) -> None:
+    def _print_summary(self, drills: Sequence[DrillOutcome]) -> None:
         """Print the table of all variants, the conclusion, and the paths of the files."""
         console = self._console
         ranked = self._rank()
-        if len(self._attempts) < len(self._turns):
-            stopped = f"stopped after {len(self._attempts)} of {several(len(self._turns), 'run')}"
+        if len(self._attempts) < len(self._variant_by_run):
+            planned_runs = several(len(self._variant_by_run), "run")
+            stopped = f"stopped after {len(self._attempts)} of {planned_runs}"
             console.line(f"{stopped}: {self._why_stopped}" if self._why_stopped else stopped)
         if self._directory is None:
             return
@@ -185,6 +187,14 @@ class SeriesSummary(Summary):
             console.line(printable(text))
         console.line(f"page: {self._directory / page.PAGE}")
         console.line(f"JSON: {self._directory / page.JSON}")
+
+
+def _may_have_broken_cluster(item: DrillItem) -> bool:
+    """Return whether a run was not recorded, or was inconclusive although the host was not busy."""
+    if not item.ended:
+        return True
+    run, _ = item.ended
+    return run.cause == "other"
 
 
 def _with_seed(drill: Scenario, seed: int) -> Scenario:

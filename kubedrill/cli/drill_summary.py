@@ -34,7 +34,7 @@ from kubedrill.terminal.console import Console, several
 
 # The maximum length of a reason in the summary, in characters. The full reason is printed above the
 # summary, and is in the report.
-_LONGEST_REASON = 120
+_MAX_REASON_LENGTH = 120
 
 
 class Summary:
@@ -66,7 +66,7 @@ class Summary:
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
         """Record a drill as interrupted. Its real outcome replaces that when the drill ends."""
-        self._note(nodeid, replace(self._outcomes[nodeid], verdict=outcomes.INTERRUPTED))
+        self._record_outcome(nodeid, replace(self._outcomes[nodeid], verdict=outcomes.INTERRUPTED))
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
@@ -78,17 +78,17 @@ class Summary:
         if call.when != "call" and report.passed:
             return report
         error = call.excinfo.value if call.excinfo else None
-        outcome = replace(_read_outcome(item, error, report), with_cluster=call.duration)
+        outcome = replace(_convert_result(item, error, report), with_cluster=call.duration)
         if outcome.verdict == outcomes.INCONCLUSIVE and outcome.report is None:
             name = f"{outcome.drill}: " if len(item.session.items) > 1 else ""
             self._console.line(f"{name}INCONCLUSIVE: {error}")
         elif outcome.verdict == outcomes.ERROR and error is not None:
             self._console.line(f"{outcome.drill}:\n{_format_error(item, error, report)}")
-        self._note(item.nodeid, outcome)
+        self._record_outcome(item.nodeid, outcome)
         self._after_drill(item, outcome)
         return report
 
-    def _note(self, nodeid: str, outcome: DrillOutcome) -> None:
+    def _record_outcome(self, nodeid: str, outcome: DrillOutcome) -> None:
         self._outcomes[nodeid] = outcome
         self._reply(outcome)
 
@@ -117,24 +117,27 @@ class Summary:
         try:
             return (yield)
         finally:
-            # Record drills that finished their run, but were interrupted by a signal during the
-            # clean-up, before their outcome was recorded.
-            for item in getattr(session, "items", []):
-                if not isinstance(item, DrillItem) or not item.ended:
-                    continue
-                if not self._outcomes[item.nodeid].report:
-                    self._note(item.nodeid, _read_run(item, *item.ended))
+            self._record_finished_runs(session)
             if not dry_run.is_on():
-                self._show(list(self._outcomes.values()))
+                self._print_summary(list(self._outcomes.values()))
 
-    def _show(self, drills: Sequence[DrillOutcome]) -> None:
+    def _record_finished_runs(self, session: pytest.Session) -> None:
+        """Record each drill that finished its run, but was interrupted during the clean-up."""
+        for item in getattr(session, "items", []):
+            if not isinstance(item, DrillItem) or not item.ended:
+                continue
+            is_recorded = self._outcomes[item.nodeid].report
+            if not is_recorded:
+                self._record_outcome(item.nodeid, _convert_run(item, *item.ended))
+
+    def _print_summary(self, drills: Sequence[DrillOutcome]) -> None:
         """Print the summary, unless the only drill has just printed its verdict."""
         if not drills:
             return
         has_printed_verdict = drills[0].report or drills[0].verdict == outcomes.INCONCLUSIVE
         if len(drills) == 1 and has_printed_verdict:
             return
-        for line in ("", *summary(drills)):
+        for line in ("", *format_summary(drills)):
             self._console.line(line)
         if self._console.on_terminal and any(drill.report for drill in drills):
             self._console.line("to open the reports: invoke report --list")
@@ -153,7 +156,7 @@ def register(config: pytest.Config, plugin: Summary) -> None:
     config.add_cleanup(stack.close)
 
 
-def summary(lines: Sequence[DrillOutcome]) -> list[str]:
+def format_summary(lines: Sequence[DrillOutcome]) -> list[str]:
     """Return the summary: a line for each drill, then the number of drills with each verdict."""
     name_width = max(len(outcome.drill) for outcome in lines)
     verdict_width = max(len(outcome.verdict) for outcome in lines)
@@ -170,7 +173,7 @@ def summary(lines: Sequence[DrillOutcome]) -> list[str]:
 
 def _describe_details(outcome: DrillOutcome) -> str:
     """Return the shortened reason of an outcome, and the path of its report."""
-    reason = textwrap.shorten(outcome.reason, _LONGEST_REASON, placeholder=" ...")
+    reason = textwrap.shorten(outcome.reason, _MAX_REASON_LENGTH, placeholder=" ...")
     report = f"report: {outcome.report}" if outcome.report else ""
     return "; ".join(part for part in (reason, report) if part)
 
@@ -181,7 +184,7 @@ def _build_outcome(item: pytest.Item, verdict: str, reason: str = "") -> DrillOu
     return DrillOutcome(item.name, verdict, reason=reason)
 
 
-def _read_outcome(
+def _convert_result(
     item: pytest.Item, error: BaseException | None, report: pytest.TestReport
 ) -> DrillOutcome:
     """Convert the result of a pytest item to an outcome."""
@@ -189,7 +192,7 @@ def _read_outcome(
         outcome = _build_outcome(item, outcomes.PLANNED, item.plan.change)
         return replace(outcome, notes=item.plan.details)
     if isinstance(item, DrillItem) and item.ended and report.when != "teardown":
-        return _read_run(item, *item.ended)
+        return _convert_run(item, *item.ended)
     if report.skipped:
         return _build_outcome(item, outcomes.SKIPPED, str(error))
     if error is None:
@@ -205,7 +208,7 @@ def _read_outcome(
     return replace(outcome, seconds=report.duration)
 
 
-def _read_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
+def _convert_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
     """Return the outcome of a drill that has finished its run and written a report."""
     return replace(
         _build_outcome(item, run.verdict, sentences.verdict(run)),
@@ -240,5 +243,6 @@ def _write_nothing(*_: object, **__: object) -> None:
     """Write nothing. Replaces the `write` method of pytest's terminal writer."""
 
 
-# An alias under which earlier releases exported this class.
+# Aliases under which earlier releases exported these names.
+summary = format_summary
 Line = DrillOutcome

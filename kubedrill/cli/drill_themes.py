@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 # The drills that a newcomer should run, in this order.
-FIRST = ("drain", "node-failure", "ha-failover", "selfhosting")
+DRILLS_FOR_NEWCOMERS = ("drain", "node-failure", "ha-failover", "selfhosting")
 # Maps each theme to its drills, and each drill to the seconds that one passed run took.
 # docs/drills.md says how the times were measured, and a test checks that its tables agree.
-THEMES: Mapping[str, Mapping[str, int]] = {
+DRILL_SECONDS_BY_THEME: Mapping[str, Mapping[str, int]] = {
     "Workers and their pods": {
         "hello": 24,
         "drain": 49,

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, Declaration
-from kubedrill.cli.exit_status import friendly
+from kubedrill.cli.exit_status import handle_errors
 from kubedrill.system import dry_run
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
@@ -44,8 +44,7 @@ def run(
         return None
 
 
-# `friendly` turns errors, such as a closed pipe, into messages and exit statuses.
-@friendly
+@handle_errors
 def print_plan(change: str, details: Sequence[str]) -> None:
     """Print what a command would change."""
     from kubedrill.terminal.console import Console

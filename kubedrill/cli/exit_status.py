@@ -1,6 +1,6 @@
 """Wrap a command so that errors and signals become readable messages and exit statuses.
 
-Every command runs inside the wrapper `friendly`. Importing this module also tunes the garbage
+Every command runs inside the wrapper `handle_errors`. Importing this module also tunes the garbage
 collector for a short-lived process. The module imports nothing slow, not even Invoke, the task
 runner behind the command line.
 """
@@ -18,7 +18,7 @@ from kubedrill.system import endings, live_line
 
 # The exit status after an error, for commands whose status 1 is a regular result. grep and diff use
 # the same convention.
-ERROR = 2
+GATE_ERROR_STATUS = 2
 # Collect garbage less often. A command mostly creates modules, which never become garbage, and the
 # default threshold of 700 objects costs a twelfth of the import time.
 gc.set_threshold(20_000)
@@ -26,7 +26,7 @@ gc.set_threshold(20_000)
 atexit.register(gc.freeze)
 
 
-def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., None]:
+def handle_errors(body: Callable[..., int | None], failed: int = 1) -> Callable[..., None]:
     """Wrap a command so that it prints known errors without a traceback, and exits with a status.
 
     The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129

@@ -5,8 +5,8 @@ cluster` becomes `up`. Any other foreign command, such as `delete cluster`, is r
 error that shows the equivalent kubedrill command. The module also builds the errors for mistyped
 commands and flags, with suggestions. It imports nothing slow.
 
-`refusal(problem, *advice)` builds such an error, and `program()` is the name under which the user
-started kubedrill: `invoke` or `kubedrill`. A "lab" is an exercise of the command `course`.
+`program()` is the name under which the user started kubedrill: `invoke` or `kubedrill`. A "lab" is
+an exercise of the command `course`.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from pathlib import Path
 from invoke.exceptions import ParseError
 
 from kubedrill.cli import default_cluster
-from kubedrill.cli.invoke_flags import refusal
+from kubedrill.cli.invoke_flags import build_refusal
 from kubedrill.terminal.program_name import program
 
 # Maps each kubedrill command to the phrases of other tools that are translated to it.
-_TRANSLATED = {
+_TRANSLATED_PHRASES = {
     "status": (
         "list",
         "ls",
@@ -51,7 +51,7 @@ _TRANSLATED = {
     "scenario --list": ("scenario list",),
 }
 # Maps each kubedrill command to the phrases that are rejected with the advice to use it.
-_ADVISED = {
+_REJECTED_PHRASES = {
     "down": (
         "delete cluster",
         "delete clusters",
@@ -72,11 +72,11 @@ _ADVISED = {
     "checkpoint": ("snapshot",),
     "--print-completion-script": ("completion",),
 }
-_BEGIN_LAB = "to begin a lab, which undoes the open one: invoke course --break"
+_BEGIN_LAB_ADVICE = "to begin a lab, which undoes the open one: invoke course --break"
 # Words that learners type instead of a flag of `course`, each with advice. No lab or lesson has
 # such a name.
-COURSE_WORDS = {
-    **dict.fromkeys(("start", "begin", "break", "next"), _BEGIN_LAB),
+ADVICE_BY_COURSE_WORD = {
+    **dict.fromkeys(("start", "begin", "break", "next"), _BEGIN_LAB_ADVICE),
     **dict.fromkeys(("list", "ls", "lab", "labs"), "to see all labs: invoke course --list"),
     **dict.fromkeys(("undo", "reset"), "to undo the open lab: invoke course --undo"),
     "check": "to check the open lab: invoke course --check",
@@ -85,7 +85,7 @@ COURSE_WORDS = {
     "solution": "to see the solution, after which the lab does not count: invoke course --solution",
 }
 # Maps flags of other tools to kubedrill's flags.
-_OUR_FLAGS = {
+_OUR_FLAG_BY_FOREIGN_FLAG = {
     "--agents": "--workers",
     "--cluster": "--name",
     "--driver": "--provider",
@@ -129,10 +129,7 @@ def translate(words: Sequence[str], is_valid: Callable[[list[str]], bool] = bool
     if command == "lab" and first_argument != "list":
         return translate(["course", *arguments] if arguments else ["labs"], is_valid)
     if command in ("exam", "solution", "check"):
-        todo = advice_for_course(command, arguments)
-        if command == "check":
-            todo.append("to check manifests or a cluster for causes of downtime: invoke checkup")
-        raise refusal(f"there is no command '{command}'", *todo)
+        raise _build_course_word_error(command, arguments)
 
     # Try the longer phrase first: "delete node" before "delete".
     for word_count in (2, 1):
@@ -140,22 +137,33 @@ def translate(words: Sequence[str], is_valid: Callable[[list[str]], bool] = bool
         translation = _translate_phrase(phrase, list(words[word_count:]), is_valid)
         if translation:
             return translation
-    if command == "course" and first_argument in COURSE_WORDS:
-        todo = advice_for_course(first_argument, arguments[1:])
-        raise refusal(f"course takes a flag for '{first_argument}'", *todo)
+    if command == "course" and first_argument in ADVICE_BY_COURSE_WORD:
+        todo = advise_course_flag(first_argument, arguments[1:])
+        raise build_refusal(f"course takes a flag for '{first_argument}'", *todo)
     return list(words)
 
 
+def _build_course_word_error(word: str, arguments: Sequence[str]) -> ParseError:
+    """Return the error for a word that was typed as a command, but is a flag of `course`."""
+    todo = advise_course_flag(word, arguments)
+    if word == "check":
+        todo.append("to check manifests or a cluster for causes of downtime: invoke checkup")
+    return build_refusal(f"there is no command '{word}'", *todo)
+
+
+def _begins_with_positional(arguments: Sequence[str]) -> bool:
+    return bool(arguments) and not arguments[0].startswith("-")
+
+
 def _names_node(arguments: Sequence[str]) -> bool:
-    begins_with_word = bool(arguments) and not arguments[0].startswith("-")
-    return begins_with_word or "-n" in arguments or "--node" in arguments
+    return _begins_with_positional(arguments) or "-n" in arguments or "--node" in arguments
 
 
 def _require_no_kind_image(words: Sequence[str]) -> None:
     """Raise if the line names a node image of kind, and suggest --kubernetes instead."""
     image = re.search(r"--image[ =]kindest/node:v(\d+\.\d+)", " ".join(words))
     if image:
-        raise refusal(
+        raise build_refusal(
             "kubedrill builds its own node images",
             f"instead of --image, write: --kubernetes {image[1]}",
         )
@@ -167,30 +175,29 @@ def _translate_phrase(
     """Return kubedrill's line for another tool's command; None if the phrase is unknown.
 
     Raises:
-        ParseError: the phrase is in `_ADVISED`.
+        ParseError: the phrase is in `_REJECTED_PHRASES`.
     """
-    for our_command, phrases in _TRANSLATED.items():
+    for our_command, phrases in _TRANSLATED_PHRASES.items():
         if phrase in phrases:
-            begins_with_word = bool(arguments) and not arguments[0].startswith("-")
-            if our_command in ("up", "status") and begins_with_word:
+            if our_command in ("up", "status") and _begins_with_positional(arguments):
                 # `cluster create test` names a cluster, although `test` is a command, too.
                 return [our_command, "--name", *arguments]
             return [*our_command.split(), *arguments]
-    for our_command, phrases in _ADVISED.items():
+    for our_command, phrases in _REJECTED_PHRASES.items():
         if phrase in phrases:
             advice = _advise_command(our_command, arguments, is_valid)
-            raise refusal(f"there is no command '{phrase}'", advice)
+            raise build_refusal(f"there is no command '{phrase}'", advice)
     return None
 
 
-def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
+def advise_course_flag(word: str, rest: Sequence[str]) -> list[str]:
     """Return advice with the flag of `course` that a learner means by `word`, or [] for none.
 
     Args:
         rest: the arguments after the word. The advice keeps them, since they may name the lab or
             the cluster.
     """
-    if word not in COURSE_WORDS:
+    if word not in ADVICE_BY_COURSE_WORD:
         return []
     arguments = list(rest)
     if word == "exam" and arguments[:1] in (["start"], ["begin"]):
@@ -199,7 +206,7 @@ def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
         arguments = [argument for argument in arguments if argument not in ("check", "--check")]
         command = shlex.join(["invoke", "course", "--exam", "--check", *arguments])
         return [f"to hand in the exam: {command}"]
-    return [f"{COURSE_WORDS[word]} {shlex.join(arguments)}".strip()]
+    return [f"{ADVICE_BY_COURSE_WORD[word]} {shlex.join(arguments)}".strip()]
 
 
 def _advise_command(
@@ -219,10 +226,11 @@ def _advise_command(
         return f"{command} takes one cluster at a time; to list them: {program()} status"
     # Suggest these commands only if it is unambiguous which cluster they would affect.
     if command in ("down", "start", "stop"):
-        if words and not words[0].startswith("-"):
+        if _begins_with_positional(words):
             words = ["--name", *words]
         names_one_cluster = len(words) == 2 and words[0] in ("--name", "-n")
-        if not names_one_cluster and words not in ([], ["--all"]):
+        is_unambiguous = names_one_cluster or words in ([], ["--all"])
+        if not is_unambiguous:
             return f"for a cluster, see: {program()} {command} --help"
     line = [*command.split(), *words]
     if not is_valid(line):
@@ -235,11 +243,13 @@ def _translate_flags(arguments: Sequence[str]) -> list[str]:
     words = []
     for argument in arguments:
         parts = argument.split("=", 1) if argument.startswith("-") else [argument]
-        words += [_OUR_FLAGS.get(part, part) for part in parts]
+        words += [_OUR_FLAG_BY_FOREIGN_FLAG.get(part, part) for part in parts]
     return words
 
 
-def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:
+def build_unknown_command_error(
+    word: str, commands: Collection[str], after: str = ""
+) -> ParseError:
     """Return the error for a word that is not a command.
 
     Args:
@@ -253,14 +263,16 @@ def unknown_command(word: str, commands: Collection[str], after: str = "") -> Pa
     if after in ("checkup", "rehearse") and word and Path(word).exists():
         advice = [f"for files: invoke {after} --filename {shlex.quote(word)}"]
     if after:
-        return refusal(
+        return build_refusal(
             f"{after} does not expect '{word}'",
             *advice,
             f"see its arguments: invoke {after} --help",
         )
     if word == "kubectl":
         advice = ["run kubectl itself, or in a node: invoke exec control-plane-1 kubectl get nodes"]
-    return refusal(f"there is no command '{word}'", *advice, f"see all commands: {program()} help")
+    return build_refusal(
+        f"there is no command '{word}'", *advice, f"see all commands: {program()} help"
+    )
 
 
 def is_mistyped(word: str, commands: Collection[str]) -> bool:
@@ -269,9 +281,8 @@ def is_mistyped(word: str, commands: Collection[str]) -> bool:
         has_swapped_letters = command != word and sorted(command) == sorted(word)
         if has_swapped_letters:
             return True
-    # Short words, and words with digits or dashes, are likely cluster names even if they are
-    # similar.
-    if len(word) <= 5 or not word.isalpha():
+    looks_like_cluster_name = len(word) <= 5 or not word.isalpha()
+    if looks_like_cluster_name:
         return False
     return bool(difflib.get_close_matches(word, commands, n=1, cutoff=0.9))
 
@@ -286,29 +297,29 @@ def require_node_not_cluster(command: str, word: str, flag: str) -> None:
         return
     todo = f"to name the cluster, write: --name {shlex.quote(word)}"
     if flag == "-n":
-        raise refusal(f"in {command}, -n names the node, and '{word}' is no node", todo)
-    if word in default_cluster.existing():
-        raise refusal(f"{command} takes a node, but '{word}' is a cluster", todo)
+        raise build_refusal(f"in {command}, -n names the node, and '{word}' is no node", todo)
+    if word in default_cluster.list_existing():
+        raise build_refusal(f"{command} takes a node, but '{word}' is a cluster", todo)
 
 
-def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
+def build_unknown_flag_error(flag: str, command: str, flags: Collection[str]) -> ParseError:
     """Return the error for a flag that a command lacks, suggesting the most similar of `flags`."""
     long_flags = [name for name in flags if name.startswith("--")]
-    if _OUR_FLAGS.get(flag) in long_flags:
-        guesses = [_OUR_FLAGS[flag]]
+    if _OUR_FLAG_BY_FOREIGN_FLAG.get(flag) in long_flags:
+        guesses = [_OUR_FLAG_BY_FOREIGN_FLAG[flag]]
     else:
         guesses = difflib.get_close_matches(flag, long_flags, n=1, cutoff=0.7)
     advice = [f"did you mean: {guess}" for guess in guesses]
     if flag == "--nodes" and guesses == ["--workers"]:
         advice = ["count them by role: --control-planes 1 --workers 2"]
-    if command == "start" and flag in _OUR_FLAGS and not guesses:
+    if command == "start" and flag in _OUR_FLAG_BY_FOREIGN_FLAG and not guesses:
         advice = ["to create a cluster: invoke up"]
     if command == "exec" and flag in ("-i", "-t"):
         advice = ["it needs none for input or a terminal. For a shell: invoke shell NODE"]
     if flag == "--dry-run":
-        return refusal("--dry-run takes no value", "write it alone: --dry-run")
-    if guesses == ["--json"] and flag in _OUR_FLAGS:
-        return refusal(f"{command} prints only text and JSON", "did you mean: --json")
-    return refusal(
+        return build_refusal("--dry-run takes no value", "write it alone: --dry-run")
+    if guesses == ["--json"] and flag in _OUR_FLAG_BY_FOREIGN_FLAG:
+        return build_refusal(f"{command} prints only text and JSON", "did you mean: --json")
+    return build_refusal(
         f"{command} has no flag {flag}", *advice, f"see its flags: invoke {command} --help"
     )

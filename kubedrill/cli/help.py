@@ -1,8 +1,8 @@
 """Build the texts of `kubedrill --help` and `kubedrill COMMAND --help`.
 
 The texts come from each command's docstring and from its `declaration`, the arguments of the
-decorator `task`. A "task" is a command, as in Invoke, the task runner behind the command line. A
-"word" is a positional argument; `task.word` names the optional one, if the command has one.
+decorator `task`. A "task" is a command, as in Invoke, the task runner behind the command line. The
+attribute `task.word` names a command's optional positional argument, if it has one.
 
 `program()` is the name under which the user started kubedrill, `invoke` or `kubedrill`, and
 `hinted` writes that name into the commands in a text. This module imports nothing slow.
@@ -29,10 +29,12 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE, hinted, program
 _Row = tuple[str, str]
 _DRY_ROW = ("    --dry", "change nothing; say what the command would do")
 # A label of this many characters or more gets a line of its own.
-_LONG_LABEL = 30
+_LONG_LABEL_LENGTH = 30
+# A label has two spaces on each side.
+_LABEL_PADDING = 4
 
 
-def overview(tasks: Mapping[str, CommandTask]) -> str:
+def format_overview(tasks: Mapping[str, CommandTask]) -> str:
     """Return the text of `kubedrill --help`, which fits a screen of 80 columns and 24 lines."""
     groups = group_commands(tasks)
     daily = groups.pop(HelpGroup.DAILY)
@@ -41,7 +43,7 @@ def overview(tasks: Mapping[str, CommandTask]) -> str:
         "",
         f"Usage: {program()} COMMAND [FLAGS]",
         "",
-        *(f"  {name:<14}{summary(tasks[name])}" for name in daily),
+        *(f"  {name:<14}{read_summary(tasks[name])}" for name in daily),
         "",
         *(f"  {group.value + ':':<14}{', '.join(names)}" for group, names in groups.items()),
         "",
@@ -61,21 +63,27 @@ def group_commands(tasks: Mapping[str, CommandTask]) -> dict[HelpGroup, list[str
     return groups
 
 
-def summary(task: Task[Any]) -> str:
+def read_summary(task: Task[Any]) -> str:
     """Return the first line of a command's help."""
-    return inspect.cleandoc(task.__doc__ or "").partition("\n")[0].removesuffix(".")
+    first_line, _, _ = inspect.cleandoc(task.__doc__ or "").partition("\n")
+    return first_line.removesuffix(".")
 
 
 def find_example(task: Task[Any]) -> str:
     """Return the first example of a command, without its comment."""
-    examples = (task.__doc__ or "").partition("Examples:")[2].strip()
-    first_line = examples.partition("\n")[0]
-    return first_line.partition("  #")[0].strip()
+    _, _, examples = (task.__doc__ or "").partition("Examples:")
+    first_line, _, _ = examples.strip().partition("\n")
+    command, _, _comment = first_line.partition("  #")
+    return command.strip()
 
 
 def describe_usage(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
     """Return how a command is called: 'kubedrill shell NODE [FLAGS]'."""
-    words = [name_value(task, argument) for argument in arguments if _is_required_word(argument)]
+    words = [
+        find_placeholder(task, argument)
+        for argument in arguments
+        if _is_required_positional(argument)
+    ]
     for argument in arguments:
         if argument.name == task.word:
             dots = "..." if argument.kind is list else ""
@@ -85,14 +93,14 @@ def describe_usage(name: str, task: CommandTask, arguments: Sequence[Argument]) 
     return " ".join([program(), name, *words, "[FLAGS]"])
 
 
-def name_value(task: CommandTask, argument: Argument) -> str:
+def find_placeholder(task: CommandTask, argument: Argument) -> str:
     """Return the placeholder for a flag's value, such as N or FILE."""
     default_word = _long_flag(argument).removeprefix("--").upper()
     return task.declaration.values.get(str(argument.name), default_word)
 
 
 def describe_command(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
-    """Return the help of a command: usage, description, words, flags and examples."""
+    """Return the help of a command: usage, description, arguments, flags and examples."""
     width = min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
     description, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
     lines = [f"Usage: {describe_usage(name, task, arguments)}", ""]
@@ -105,21 +113,21 @@ def describe_command(name: str, task: CommandTask, arguments: Sequence[Argument]
 
 
 def _format_arguments(task: CommandTask, arguments: Sequence[Argument], width: int) -> list[str]:
-    """Return the sections that explain the words and flags of a command, in two columns."""
-    word_rows = []
+    """Return the sections that explain the arguments and flags of a command, in two columns."""
+    positional_rows = []
     flag_rows = {}
     for argument in arguments:
         explanation = _explain(argument)
         if task.is_word(str(argument.name)):
-            word = _show_as_word(task, argument)
-            word_rows.append((word, f"{explanation} (also: {_long_flag(argument)})"))
+            word = _label_positional(task, argument)
+            positional_rows.append((word, f"{explanation} (also: {_long_flag(argument)})"))
         else:
-            flag_rows[str(argument.name)] = (_show_as_flag(task, argument), explanation)
+            flag_rows[str(argument.name)] = (_label_flag(task, argument), explanation)
 
     # The explanations begin after the longest label that is not on a line of its own.
-    labels = [label for label, _ in [*word_rows, *flag_rows.values(), _DRY_ROW]]
-    column = 4 + max(len(label) for label in labels if len(label) < _LONG_LABEL)
-    sections = {"Arguments": word_rows, **_arrange_flags(task, flag_rows)}
+    labels = [label for label, _ in [*positional_rows, *flag_rows.values(), _DRY_ROW]]
+    column = _LABEL_PADDING + max(len(label) for label in labels if len(label) < _LONG_LABEL_LENGTH)
+    sections = {"Arguments": positional_rows, **_arrange_flags(task, flag_rows)}
     lines = []
     for title, rows in sections.items():
         if not rows:
@@ -142,7 +150,7 @@ def _arrange_flags(task: CommandTask, flags: Mapping[str, _Row]) -> dict[str, li
     return arranged
 
 
-def _is_required_word(argument: Argument) -> bool:
+def _is_required_positional(argument: Argument) -> bool:
     return argument.positional and argument.kind is not list
 
 
@@ -158,23 +166,23 @@ def _explain(argument: Argument) -> str:
     return text
 
 
-def _show_as_word(task: CommandTask, argument: Argument) -> str:
+def _label_positional(task: CommandTask, argument: Argument) -> str:
     """Return the label of a positional argument, such as NODE."""
-    if _is_required_word(argument):
-        return name_value(task, argument)
+    if _is_required_positional(argument):
+        return find_placeholder(task, argument)
     return task.word.upper()
 
 
-def _show_as_flag(task: CommandTask, argument: Argument) -> str:
+def _label_flag(task: CommandTask, argument: Argument) -> str:
     """Return the label of a flag: '-f, --filename PATH'. Only familiar short forms are shown."""
     flag = _long_flag(argument)
     if argument.default is True:  # the flag is on by default, so show how to turn it off
         return "    " + flag.replace("--", "--no-", 1)
     if argument.takes_value:
-        flag += f" {name_value(task, argument)}"
+        flag += f" {find_placeholder(task, argument)}"
     parameters = task.argspec(task.body).parameters
     is_users_task = task.declaration.group is None
-    for letter in argument.names[1:]:
+    for letter in argument.names[1:]:  # the first name is the long flag
         if is_users_task or short_flags.is_shown(letter, str(argument.name), parameters):
             return f"-{letter}, {flag}"
     return f"    {flag}"
@@ -188,7 +196,7 @@ def _format_row(label: str, explanation: str, column: int, width: int) -> list[s
     """Return the lines of one flag. Its explanation begins at `column`."""
     wrapped = _wrap(explanation, max(width - column, 30))
     lines = [" " * column + line for line in wrapped] or [""]
-    if len(label) + 4 > column:  # the label and two spaces on each side do not fit
+    if len(label) + _LABEL_PADDING > column:
         return [f"  {label}", *lines]
     first_line = f"  {label}".ljust(column) + lines[0].lstrip()
     return [first_line, *lines[1:]]

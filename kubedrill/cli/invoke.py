@@ -22,11 +22,9 @@ from invoke.tasks import Task
 from kubedrill._renamed import moved_names
 from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
-from kubedrill.cli.arguments import flagged as flagged
-from kubedrill.cli.arguments import has_only_our_tasks, is_our_task
-from kubedrill.cli.exit_status import ERROR
-from kubedrill.cli.exit_status import friendly as friendly
-from kubedrill.cli.task import CommandTask, Gating
+from kubedrill.cli.arguments import convert_positionals_to_flags, has_only_our_tasks, is_our_task
+from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
+from kubedrill.cli.task import CommandTask, GateTask
 from kubedrill.system import endings
 
 
@@ -37,14 +35,12 @@ def _parse_tasks(self: Program) -> None:
     if has_only_our_tasks(self.collection):
         typed = _handle_version_and_help(self, typed)
         typed = habits.translate(typed, lambda line: _is_valid_line(self, line))
-        # `--help WORD` with an unknown word gets the same advice as an unknown command.
-        topic = self.args.help.value
-        if isinstance(topic, str) and topic not in self.collection:
-            raise habits.unknown_command(topic, list(self.collection.task_names))
+        _require_known_help_topic(self)
 
     try:
-        # `flagged` turns each positional argument into a flag, which Invoke can parse.
-        self.core.unparsed = flagged(typed, self.collection, self.initial_context)
+        self.core.unparsed = convert_positionals_to_flags(
+            typed, self.collection, self.initial_context
+        )
         _original_parse_tasks(self)
     except ParseError as error:
         # With --json, even a parse error must be printed as a JSON document.
@@ -52,11 +48,8 @@ def _parse_tasks(self: Program) -> None:
             from kubedrill.cli.drill_runs import document
 
             document.print_refusal(typed, str(error))
-        # For a `Gating` task, such as `checkup`, status 1 means findings, so errors need another
-        # one.
-        begins_with_task = bool(typed) and typed[0] in self.collection.task_names
-        if begins_with_task and isinstance(self.collection[typed[0]], Gating):
-            raise Exit(str(error), code=ERROR) from None
+        if _begins_with_gate_task(self, typed):
+            raise Exit(str(error), code=GATE_ERROR_STATUS) from None
         raise
 
     has_our_task = any(isinstance(self.collection[task.name], CommandTask) for task in self.tasks)
@@ -64,11 +57,25 @@ def _parse_tasks(self: Program) -> None:
         invoke_flags.check(self)
 
 
+def _require_known_help_topic(program: Program) -> None:
+    """Raise the error for an unknown command if the line is `--help WORD` with such a word."""
+    topic = program.args.help.value
+    if isinstance(topic, str) and topic not in program.collection:
+        raise habits.build_unknown_command_error(topic, list(program.collection.task_names))
+
+
+def _begins_with_gate_task(program: Program, typed: list[str]) -> bool:
+    """Return whether the first task, like `checkup`, reserves the exit status 1 for findings."""
+    begins_with_task = bool(typed) and typed[0] in program.collection.task_names
+    return begins_with_task and isinstance(program.collection[typed[0]], GateTask)
+
+
 def _accept_leading_dry_run(program: Program) -> None:
     """Replace each `--dry-run` before the command by `--dry`, and parse the core flags again."""
     # Invoke does not know `--dry-run`: it is left unparsed, or taken for another core flag's value.
     core_values = [argument.value for argument in program.args.values()]
-    if "--dry-run" in (*program.core.unparsed[:1], *core_values):
+    has_leading_dry_run = program.core.unparsed[:1] == ["--dry-run"] or "--dry-run" in core_values
+    if has_leading_dry_run:
         words = list(program.argv)
         words[words.index("--dry-run")] = "--dry"
         program.parse_core(words)
@@ -90,7 +97,7 @@ def _read_typed_words(program: Program) -> list[str]:
 def _is_valid_line(program: Program, line: list[str]) -> bool:
     """Return whether a line has only known commands and flags, and all required words."""
     try:
-        flagged(line, program.collection, program.initial_context)
+        convert_positionals_to_flags(line, program.collection, program.initial_context)
     except ParseError:
         return False
     return True
@@ -102,7 +109,7 @@ def _handle_version_and_help(program: Program, typed: list[str]) -> list[str]:
         print_version()
         raise Exit
     if typed == ["help"]:
-        _print(help_texts.overview(program.collection.tasks))
+        _print(help_texts.format_overview(program.collection.tasks))
         raise Exit
     if typed[:1] == ["help"]:
         return [*typed[1:], "--help"]
@@ -132,9 +139,12 @@ def _show_requested_help(program: Program) -> None:
     """Print kubedrill's help and exit, if the line is empty or asks for help on our tasks."""
     # True for a plain `--help`, and the task's name for `TASK --help`.
     topic = program.args.help.value
-    has_request = topic or program.tasks or program.args.list.value or program.args.complete.value
-    if (topic is True or not has_request) and has_only_our_tasks(program.collection):
-        _print(help_texts.overview(program.collection.tasks))
+    is_empty_line = not (
+        topic or program.tasks or program.args.list.value or program.args.complete.value
+    )
+    wants_overview = topic is True or is_empty_line
+    if wants_overview and has_only_our_tasks(program.collection):
+        _print(help_texts.format_overview(program.collection.tasks))
         raise Exit
     if isinstance(topic, str) and topic in program.collection:
         task = program.collection[topic]
@@ -167,7 +177,7 @@ def print_version() -> None:
     _print(f"kubedrill {version.describe()}\n")
 
 
-@friendly
+@handle_errors
 def _print(text: str) -> None:
     from kubedrill.terminal.console import raw
 
@@ -182,16 +192,20 @@ _original_parse_cleanup = Program.parse_cleanup
 Program.parse_tasks = _parse_tasks  # type: ignore[method-assign]
 Program.parse_cleanup = _parse_cleanup  # type: ignore[method-assign]
 
+# Aliases under which earlier releases exported these names.
+flagged = convert_positionals_to_flags
+friendly = handle_errors
+
 # Released names that have moved to other modules.
 _MOVED = {
-    "ANY_CLUSTER": "kubedrill.cli.task",
+    "ANY_CLUSTER": "kubedrill.cli.task:ANY_CLUSTER_HELP",
     "DrillNames": "kubedrill.cli.task",
     "MayName": "kubedrill.cli.task",
     "MayNameCheckpoint": "kubedrill.cli.task",
     "MayNameLesson": "kubedrill.cli.task",
     "MayNameNode": "kubedrill.cli.task",
     "MustName": "kubedrill.cli.task",
-    "NAME": "kubedrill.cli.task",
+    "NAME": "kubedrill.cli.task:NAME_HELP",
     "TakesCommand": "kubedrill.cli.task",
     "console": "kubedrill.cli.task",
 }

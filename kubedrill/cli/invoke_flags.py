@@ -25,7 +25,7 @@ from kubedrill.cli.task import CommandTask, MayNameCluster
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
 # Invoke. Each maps to the advice that is appended to its warning.
-_NO_EFFECT = {
+_ADVICE_BY_INEFFECTIVE_FLAG = {
     "command-timeout": "; to limit the time, put `timeout SECONDS` in front",
     "hide": "",
     "prompt-for-sudo-password": "; kubedrill never calls sudo",
@@ -55,24 +55,33 @@ def check(program: Program) -> None:
         program.print_version()
         raise Exit
     _require_no_misplaced_flag(program)
+    _require_valid_config_flag(program)
+    _require_no_cluster_as_command(program)
+    if flags_after_command["debug"].value:
+        enable_logging()
+    _warn_of_ineffective_flags(program)
+    # Keep Invoke from prompting for a password that nothing would use.
+    program.args["prompt-for-sudo-password"].value = False
+
+
+def _require_valid_config_flag(program: Program) -> None:
+    """Raise if Invoke's flag --config names a file that holds no settings of Invoke."""
     config_file = program.args["config"].value
     if config_file and not _configures_invoke(Path(config_file)):
-        raise refusal(
+        raise build_refusal(
             "-f and --config name a file with Invoke's own settings here, "
             f"and {config_file} is none",
             "create a cluster from a file: invoke up --config FILE",
             "other commands take the cluster's name: --name NAME",
         )
-    _require_no_cluster_as_command(program)
-    if flags_after_command["debug"].value:
-        enable_logging()
-    for name, advice in _NO_EFFECT.items():
+
+
+def _warn_of_ineffective_flags(program: Program) -> None:
+    for name, advice in _ADVICE_BY_INEFFECTIVE_FLAG.items():
         if program.args[name].value:
             from kubedrill.terminal.console import note
 
             note(f"Invoke's flag --{name} has no effect on kubedrill's commands{advice}")
-    # Keep Invoke from prompting for a password that nothing would use.
-    program.args["prompt-for-sudo-password"].value = False
 
 
 def _require_no_misplaced_flag(program: Program) -> None:
@@ -82,13 +91,13 @@ def _require_no_misplaced_flag(program: Program) -> None:
     for name in _ONLY_BEFORE_COMMAND:
         if name in flags_after_command and flags_after_command[name].got_value:
             spellings = ", ".join(to_flag(alias) for alias in flags_after_command[name].names)
-            raise refusal(
+            raise build_refusal(
                 f"{spellings} is a flag of Invoke, and belongs before the command",
                 "name a cluster: --name NAME",
             )
 
 
-def refusal(problem: str, *todo: str) -> ParseError:
+def build_refusal(problem: str, *todo: str) -> ParseError:
     """Return the error that rejects a command line. Each `todo` is a line of advice."""
     from kubedrill.errors import InvalidSpec
     from kubedrill.terminal.program_name import hinted
@@ -120,8 +129,8 @@ def _require_no_cluster_as_command(program: Program) -> None:
         if any(flag.got_value for flag in cluster_flags):
             continue
         is_ambiguous = _may_be_followed_by_cluster(program.collection[first.name])
-        if is_ambiguous and second.name in default_cluster.existing():
-            raise refusal(
+        if is_ambiguous and second.name in default_cluster.list_existing():
+            raise build_refusal(
                 f"'{second.name}' is both a cluster and a command",
                 f"say which cluster {first.name} is meant for: --name {second.name}",
             )
@@ -129,7 +138,7 @@ def _require_no_cluster_as_command(program: Program) -> None:
         uses_default_cluster = "name" in second.args and not second.args["name"].got_value
         needs_cluster = _needs_cluster(program.collection[second.name])
         if first.name == "down" and uses_default_cluster and needs_cluster:
-            raise refusal(
+            raise build_refusal(
                 f"'{second.name}' is a command, which cannot follow down",
                 f"to delete a cluster of that name: invoke down --name {second.name}",
             )

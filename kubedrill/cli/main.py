@@ -71,17 +71,17 @@ def main() -> None:
     # Run a plain `status` without Invoke: scripts poll it, and Invoke would take a quarter of its
     # CPU time.
     if sys.argv[1:] in (["status"], ["status", "--json"]):
-        from kubedrill.cli.exit_status import friendly
+        from kubedrill.cli.exit_status import handle_errors
 
-        # `friendly` turns errors into messages, and the result into the exit status.
-        friendly(_status)(as_json=len(sys.argv) > 2)
+        print_status = handle_errors(_print_status)
+        print_status(as_json="--json" in sys.argv[1:])
     elif len(sys.argv) == 3 and sys.argv[1] == "--complete-line":
-        _complete(sys.argv[2])
+        _print_completions(sys.argv[2])
     else:
         program().run([NAME, *sys.argv[1:]])
 
 
-def _complete(line: str) -> None:
+def _print_completions(line: str) -> None:
     """Print the tab completions for a command line, as the completion scripts request."""
     from invoke.collection import Collection
 
@@ -91,7 +91,7 @@ def _complete(line: str) -> None:
     raw(candidates.respond_to_script(line, Collection.from_module(tasks()).tasks))
 
 
-def _status(*, as_json: bool) -> int:
+def _print_status(*, as_json: bool) -> int:
     from kubedrill.cli.commands.status import status
     from kubedrill.terminal.console import Console
 

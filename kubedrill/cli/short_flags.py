@@ -180,10 +180,10 @@ LETTERS: Mapping[str, Mapping[str, str]] = {
     "upgrade": {"d": "delete_data", "n": "name", "s": "show_commands", "t": "to"},
 }
 # The letters that users of kubectl and kind would guess. Only these appear in the help.
-_FAMILIAR = {"filename": "f", "format": "o", "name": "n", "verbose": "v"}
+_FAMILIAR_LETTERS = {"filename": "f", "format": "o", "name": "n", "verbose": "v"}
 # In these commands, `-o` is the short form of a flag that takes a value. So `-o json` must not be
 # read as `--json`, as it is elsewhere.
-JSON_IS_A_VALUE = ("measure", "rehearse")
+COMMANDS_WITH_OTHER_O_FLAG = ("measure", "rehearse")
 
 
 def find_letter(command: str, parameter: str) -> str | None:
@@ -202,4 +202,4 @@ def is_shown(letter: str, parameter: str, parameters: Collection[str]) -> bool:
     """
     if letter == "n" and "namespace" in parameters:  # in kubectl, -n is the namespace
         return False
-    return _FAMILIAR.get(parameter) == letter
+    return _FAMILIAR_LETTERS.get(parameter) == letter

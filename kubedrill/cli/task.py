@@ -28,7 +28,7 @@ from kubedrill.cli.declaration import (
     HelpGroup,
     InvalidDeclaration,
 )
-from kubedrill.cli.exit_status import ERROR, friendly
+from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
 from kubedrill.terminal import command_line, program_name
 
 if TYPE_CHECKING:
@@ -37,20 +37,20 @@ if TYPE_CHECKING:
 # The default value of --name, which `CommandTask` replaces by the chosen cluster. No cluster can
 # have this name.
 UNNAMED = "(default)"
-# Shared help texts: for --name, for --name in commands that delete data, and for --verbose.
-NAME = "which cluster (default: $KUBEDRILL_NAME, else 'lab' if it exists, else the only one)"
-NO_GUESS = "which cluster (default: $KUBEDRILL_NAME, else lab)"
-VERBOSE = "also print phases, every requirement, and all figures"
+NAME_HELP = "which cluster (default: $KUBEDRILL_NAME, else 'lab' if it exists, else the only one)"
+# For commands that delete data, which never fall back to the only cluster.
+STRICT_NAME_HELP = "which cluster (default: $KUBEDRILL_NAME, else lab)"
+VERBOSE_HELP = "also print phases, every requirement, and all figures"
 # Help texts for commands that work both on kubedrill's clusters and on any other cluster.
-ANY_CLUSTER = {
+ANY_CLUSTER_HELP = {
     "context": "context of your kubeconfig, for a cluster that kubedrill did not create",
     "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
-    "name": NAME,
+    "name": NAME_HELP,
     "image": "name of the image with the probes, as the cluster's nodes pull it",
     "pull_secret": "name of the Secret in the namespace kubedrill with which nodes pull the image",
 }
-# The placeholders for the values of those flags in the help.
-ANY_CLUSTER_VALUES = {"kubeconfig": "FILE", "pull_secret": "NAME"}
+# The placeholders that the help shows for the values of the flags in ANY_CLUSTER_HELP.
+ANY_CLUSTER_PLACEHOLDERS = {"kubeconfig": "FILE", "pull_secret": "NAME"}
 
 
 class CommandTask(Task):  # type: ignore[type-arg]
@@ -93,10 +93,10 @@ class CommandTask(Task):  # type: ignore[type-arg]
         arguments = super().get_arguments(ignore_unknown_help)
         self.help = help_texts  # get_arguments has emptied self.help
         for argument in arguments:
-            argument.names = (argument.names[0], *self._find_letters(argument))
+            argument.names = (argument.names[0], *self._find_short_forms(argument))
         return arguments
 
-    def _find_letters(self, argument: Argument) -> list[str]:
+    def _find_short_forms(self, argument: Argument) -> list[str]:
         """Return a flag's short forms: fixed ones for kubedrill's tasks, Invoke's for a user's."""
         if self.declaration.group is None:
             # Invoke takes the first unused character of a name, even a dash or the h of -h.
@@ -109,32 +109,36 @@ class CommandTask(Task):  # type: ignore[type-arg]
         # Invoke turns off the writing of .pyc files. Restore the setting, for faster starts.
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
         invoke_context = args[0]
-        settings = invoke_context.config.run
+        run_settings = invoke_context.config.run
         call = inspect.signature(self.body).bind(*args, **kwargs)
         call.apply_defaults()
+        self._fill_in_flags(call, is_echo=run_settings.echo, is_dry=run_settings.dry)
         flags = call.arguments
-        # `flags` is a view of `call`, so the command receives the values that are set below.
-        if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
-            rule = self.declaration.cluster.choose(flags)
-            flags["name"] = default_cluster.choose(rule) or flags["name"]
-        if settings.echo and "show_commands" in flags:
-            flags["show_commands"] = True
-        if settings.dry and "dry_run" in flags:
-            flags["dry_run"] = True
         # While the command runs, messages can name its cluster and repeat its command line.
         program_name.about(flags.get("name") or "")
-        command_line.remember(command_line.CommandLine(self.typed_name, _select_given(call)))
+        command_line.remember(command_line.CommandLine(self.typed_name, _select_given_flags(call)))
         try:
             run = functools.partial(super().__call__, *call.args, **call.kwargs)
-            if not settings.dry:
+            if not run_settings.dry:
                 return run()
             return dry.run(run, self.declaration, flags)
         finally:
             program_name.about("")
             command_line.remember(command_line.CommandLine())
 
+    def _fill_in_flags(self, call: inspect.BoundArguments, *, is_echo: bool, is_dry: bool) -> None:
+        """Change a call's arguments: choose its cluster, and pass on `--echo` and `--dry`."""
+        flags = call.arguments
+        if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
+            rule = self.declaration.cluster.choose(flags)
+            flags["name"] = default_cluster.choose(rule) or flags["name"]
+        if is_echo and "show_commands" in flags:
+            flags["show_commands"] = True
+        if is_dry and "dry_run" in flags:
+            flags["dry_run"] = True
 
-def _select_given(call: inspect.BoundArguments) -> dict[str, object]:
+
+def _select_given_flags(call: inspect.BoundArguments) -> dict[str, object]:
     """Return the flags of a call that differ from their defaults.
 
     The first argument is skipped: it is Invoke's context.
@@ -146,10 +150,10 @@ def _select_given(call: inspect.BoundArguments) -> dict[str, object]:
     return given_flags
 
 
-class Gating(CommandTask):
+class GateTask(CommandTask):
     """Task for CI gates, whose status 1 means findings. Errors therefore exit with status 2."""
 
-    error_status = ERROR
+    error_status = GATE_ERROR_STATUS
 
 
 class MustName(CommandTask):
@@ -243,7 +247,7 @@ def task(
 
     def declare(body: Callable[..., int | None]) -> CommandTask:
         command = klass(
-            friendly(body, klass.error_status),
+            handle_errors(body, klass.error_status),
             declaration=declaration,
             name=name,
             help=dict(help),
@@ -261,7 +265,23 @@ def task(
 def _find_problems(command: CommandTask) -> Iterator[str]:
     """Yield what a declaration omits, and where it contradicts the command's function."""
     declaration = command.declaration
-    flags = command.argspec(command.body).parameters
+    parameters = command.argspec(command.body).parameters
+    yield from _find_unknown_parameters(command, parameters)
+    for name, parameter in parameters.items():
+        yield from _find_problems_of_flag(command, name, parameter)
+    if not all(declaration.effect.choices()):
+        yield "has an empty effect: write READS_ONLY if it changes nothing"
+    yield from _find_problems_of_cluster(declaration.cluster, parameters.get("name"))
+    has_docstrings = sys.flags.optimize < 2  # `python -OO` removes them
+    if has_docstrings and "Examples:" not in (command.__doc__ or ""):
+        yield "needs a docstring with 'Examples:'"
+
+
+def _find_unknown_parameters(
+    command: CommandTask, parameters: Mapping[str, inspect.Parameter]
+) -> Iterator[str]:
+    """Yield a problem for each name in the declaration that is no parameter of the function."""
+    declaration = command.declaration
     names_by_option = {
         "help": command.help,
         "values": declaration.values,
@@ -274,22 +294,22 @@ def _find_problems(command: CommandTask) -> Iterator[str]:
     }
     for option, names in names_by_option.items():
         for name in names:
-            if name not in flags:
+            if name not in parameters:
                 yield f"has no parameter '{name}', which {option}= names"
-    for name, flag in flags.items():
-        if not command.help.get(name):
-            yield f"has no help for '{name}'"
-        if name in declaration.values and isinstance(flag.default, bool):
-            yield f"names a value for '{name}', which takes none"
-        count = declaration.flags_in_sections().count(name)
-        if declaration.sections and count != 1 and not command.is_word(name):
-            yield f"must name '{name}' once in sections=, not {count} times"
-    if not all(declaration.effect.choices()):
-        yield "has an empty effect: write READS_ONLY if it changes nothing"
-    yield from _find_problems_of_cluster(declaration.cluster, flags.get("name"))
-    has_docstrings = sys.flags.optimize < 2
-    if has_docstrings and "Examples:" not in (command.__doc__ or ""):
-        yield "needs a docstring with 'Examples:'"
+
+
+def _find_problems_of_flag(
+    command: CommandTask, name: str, parameter: inspect.Parameter
+) -> Iterator[str]:
+    """Yield what is wrong with one flag's help text, placeholder and section."""
+    declaration = command.declaration
+    if not command.help.get(name):
+        yield f"has no help for '{name}'"
+    if name in declaration.values and isinstance(parameter.default, bool):
+        yield f"names a value for '{name}', which takes none"
+    count = declaration.flags_in_sections().count(name)
+    if declaration.sections and count != 1 and not command.is_word(name):
+        yield f"must name '{name}' once in sections=, not {count} times"
 
 
 def _find_problems_of_cluster(

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from kubedrill.bench import compare, images, machine, measure, peer, user_commands
 from kubedrill.bench.compare import Bench
-from kubedrill.bench.figures import Figure, percent
+from kubedrill.bench.figures import Figure, format_percent
 from kubedrill.bench.kind import clusters, image
 from kubedrill.clusters import cluster
 from kubedrill.clusters.cluster import Platform
@@ -51,7 +51,7 @@ def bench(
             and saved.
     """
     _require_valid_flags(runs, against, beside)
-    groups = tuple(peer.sizes(only)) if beside else measure.groups(only)
+    groups = tuple(peer.choose_groups(only)) if beside else measure.choose_groups(only)
     saved_benches = [compare.load(Path(file)) for file in against]
     if len(saved_benches) == 2:
         _print_comparison(console, saved_benches[0], saved_benches[1])
@@ -74,11 +74,7 @@ def bench(
         if beside:
             _measure_beside_kind(platform, console, commands, sheet, groups, runs)
         else:
-            # `prepare` builds what the groups need, and returns the exact Kubernetes version.
-            sheet.machine["kubernetes"] = measure.prepare(platform, console, groups)
-            for group in groups:
-                sheet.add(group, partial(measure.take, group, commands, runs, sheet.left_out))
-            _print_figures(console, sheet.bench())
+            _measure_kubedrill(platform, console, commands, sheet, groups, runs)
     if saved_benches:
         _print_comparison(console, saved_benches[0], sheet.bench())
     else:
@@ -106,9 +102,9 @@ def _require_valid_flags(runs: int, files: Sequence[str], peer_name: str) -> Non
 
 def _require_writable(file: Path) -> None:
     if not os.access(file.absolute().parent, os.W_OK):
-        raise compare.unwritable(file, "its directory cannot be written to")
+        raise compare.build_unwritable_error(file, "its directory cannot be written to")
     if file.is_dir():
-        raise compare.unwritable(file, "it is a directory")
+        raise compare.build_unwritable_error(file, "it is a directory")
 
 
 class Sheet:
@@ -129,7 +125,7 @@ class Sheet:
         self.machine = dict(described)
         self.figures: list[Figure] = []
         self.missing: list[str] = []
-        self._to_do = list(wanted)
+        self._unmeasured_groups = list(wanted)
         self._file = file
 
     def add(self, group: str, take: Callable[[], Sequence[Figure]]) -> None:
@@ -139,7 +135,7 @@ class Sheet:
         except KubedrillError as error:
             fail(error)
             self.left_out(f"the group {group}: {error.what}")
-        self._to_do.remove(group)
+        self._unmeasured_groups.remove(group)
         if self._file is not None:
             compare.save(self.bench(), self._file)
 
@@ -149,8 +145,26 @@ class Sheet:
 
     def bench(self) -> Bench:
         """Return all figures so far. Groups that are not measured yet are listed as missing."""
-        unmeasured = [f"the group {group}: the run ended before it" for group in self._to_do]
+        unmeasured = [
+            f"the group {group}: the run ended before it" for group in self._unmeasured_groups
+        ]
         return Bench(self.machine, tuple(self.figures), (*self.missing, *unmeasured))
+
+
+def _measure_kubedrill(
+    platform: Platform,
+    console: Console,
+    commands: user_commands.UserCommands,
+    sheet: Sheet,
+    groups: Sequence[str],
+    runs: int,
+) -> None:
+    """Measure kubedrill alone, and print its figures."""
+    # `prepare` builds what the groups need, and returns the exact Kubernetes version.
+    sheet.machine["kubernetes"] = measure.prepare(platform, console, groups)
+    for group in groups:
+        sheet.add(group, partial(measure.measure_group, group, commands, runs, sheet.left_out))
+    _print_figures(console, sheet.bench())
 
 
 def _measure_beside_kind(
@@ -162,8 +176,7 @@ def _measure_beside_kind(
     runs: int,
 ) -> None:
     """Measure kubedrill and kind alternately, and print their figures side by side."""
-    sizes = [measure.SIZES[group] for group in groups]
-    most_control_planes = max(control_planes for control_planes, _workers, _goal in sizes)
+    most_control_planes = max(measure.SIZES[group].control_planes for group in groups)
     needs_balancer = most_control_planes > 1
     our_figures: list[Figure] = []
     kind_figures: list[Figure] = []
@@ -176,10 +189,12 @@ def _measure_beside_kind(
         }
 
         def measure_group(group: str) -> list[Figure]:
-            ours, theirs = peer.in_turn(peer.Ours(commands), kind, group, runs, console)
+            ours, theirs = peer.measure_alternately(
+                peer.KubedrillSide(commands), kind, group, runs, console
+            )
             our_figures.extend(ours)
             kind_figures.extend(theirs)
-            return [*ours, *peer.named("kind", theirs)]
+            return [*ours, *peer.prefix_names("kind", theirs)]
 
         for group in groups:
             sheet.add(group, partial(measure_group, group))
@@ -187,6 +202,12 @@ def _measure_beside_kind(
     _print_machine(console, sheet.machine)
     for workaround in workarounds:
         console.line(f"kind needed help here: {workaround}")
+    _print_side_by_side(console, our_figures, kind_figures)
+
+
+def _print_side_by_side(
+    console: Console, our_figures: Sequence[Figure], kind_figures: Sequence[Figure]
+) -> None:
     titles = (
         "figure",
         "kubedrill",
@@ -198,9 +219,9 @@ def _measure_beside_kind(
         "goal for the ratio",
         "hypervisor took over 5 %",
     )
-    _print_table(console, titles, peer.rows(our_figures, kind_figures))
+    _print_table(console, titles, peer.list_rows(our_figures, kind_figures))
     # If there were too few runs to rule out chance, say how many are needed.
-    for line in compare.explained(compare.compare(kind_figures, our_figures)):
+    for line in compare.explain_perhaps(compare.compare(kind_figures, our_figures)):
         console.line(line)
 
 
@@ -217,8 +238,8 @@ def _print_figures(console: Console, bench: Bench) -> None:
             f"{figure.median:.1f} {figure.unit}",
             f"{figure.low:.1f} to {figure.high:.1f}",
             str(len(figure.values)),
-            percent(figure.busy),
-            percent(figure.taken),
+            format_percent(figure.busy),
+            format_percent(figure.taken),
             figure.goal,
         )
         for figure in bench.figures
@@ -255,9 +276,9 @@ def _print_comparison(console: Console, old: Bench, new: Bench) -> None:
     _print_table(console, titles, rows)
     for line in compare.list_machine_differences(old.machine, new.machine):
         console.line(f"the machines differ, so ratios say little: {line}")
-    for line in compare.explained(comparisons):
+    for line in compare.explain_perhaps(comparisons):
         console.line(line)
-    for name in compare.only_in_one(old.figures, new.figures):
+    for name in compare.list_unmatched_figures(old.figures, new.figures):
         console.line(f"not in both: {name}")
     for when, bench in (("before", old), ("now", new)):
         for name in bench.missing:

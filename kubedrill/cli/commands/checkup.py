@@ -23,7 +23,7 @@ from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
 from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
-from kubedrill.cli.commands.remote import STATUS, require_one_cluster
+from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT, require_one_cluster
 from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.nodes.store import HELLO
@@ -31,7 +31,7 @@ from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login
-from kubedrill.scenario import runner
+from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.output.result_screen import cluster_flags
 from kubedrill.system import dry_run
@@ -39,7 +39,7 @@ from kubedrill.terminal.console import Console
 
 
 @dataclass(frozen=True)
-class _Commands:
+class _CommandBuilder:
     """Builds command lines that the user can paste into a shell.
 
     Every argument is quoted, since most arguments are names read from the cluster.
@@ -92,7 +92,7 @@ def checkup(
 
     login = _log_in(name, context, kubeconfig)
     gate = gate or CheckupGate()
-    target_namespace = prove.partition("/")[0]
+    target_namespace, _, _ = prove.partition("/")
     inventory = _read_inventory(login, target_namespace or namespace)
     # Mark the objects whose findings the user accepts. The notes report names that match no object.
     gate_notes = gate.annotate(inventory)
@@ -101,10 +101,7 @@ def checkup(
     if prove:
         target = live.find_workload(inventory.serving, prove)
         findings = [finding for finding in findings if finding.subject is target.item]
-        proof.victim(target, delete_data=delete_data)  # raises if no pod may be evicted
-        # Raise if the user lacks a permission for the drill, or the cluster would refuse the drill.
-        rights.require(login.kubectl, rights.CHECKUP)
-        obstacles.require_none(login.kubectl, rights.CHECKUP)
+        _require_possible_drill(login, target, delete_data=delete_data)
     elif not all_findings and not inventory.serving:
         raise _build_no_workloads_error(login, inventory, namespace)
 
@@ -115,20 +112,37 @@ def checkup(
             console.line(line)
         drill = proof.proof(prove, findings, delete_data=delete_data)
         cluster = foreign.attach(login, image or HELLO, pull_secret)
-        dry_run.stop_before_change()
-        run, _ = runner.run(
-            drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=our_flags
-        )
-        return STATUS[run.verdict]
+        return _run_drill(console, drill, cluster, our_flags)
 
-    kubectl_flags = ["--context", login.context]
-    if kubeconfig:
-        kubectl_flags += ["--kubeconfig", kubeconfig]
-    commands = _Commands(our_flags, kubectl_flags)
+    commands = _CommandBuilder(our_flags, _list_kubectl_flags(login, kubeconfig))
     advice = [*backup_notes, *_list_advice(findings, commands, patch, namespace, gate), *gate_notes]
     proofs = _list_proofs(findings, inventory, commands)
-    checkup_files.show(console, formats.Checked(inventory, all_findings, advice, proofs), form)
+    result = formats.Checked(inventory, all_findings, advice, proofs)
+    checkup_files.print_result(console, result, form)
     return gate.status(findings)
+
+
+def _require_possible_drill(login: Login, workload: Workload, *, delete_data: bool) -> None:
+    """Raise if no pod may be evicted, a permission is missing, or the cluster would refuse."""
+    proof.victim(workload, delete_data=delete_data)
+    rights.require(login.kubectl, rights.CHECKUP)
+    obstacles.require_none(login.kubectl, rights.CHECKUP)
+
+
+def _run_drill(
+    console: Console, drill: Scenario, cluster: foreign.ForeignCluster, our_flags: Sequence[str]
+) -> int:
+    """Run the drill of `--prove`, and return its exit status."""
+    dry_run.stop_before_change()
+    run, _ = runner.run(drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=our_flags)
+    return EXIT_STATUS_BY_VERDICT[run.verdict]
+
+
+def _list_kubectl_flags(login: Login, kubeconfig: str) -> list[str]:
+    flags = ["--context", login.context]
+    if kubeconfig:
+        flags += ["--kubeconfig", kubeconfig]
+    return flags
 
 
 def _require_valid_flags(prove: str, form: str, *, delete_data: bool) -> None:
@@ -180,7 +194,7 @@ def _read_inventory(login: Login, namespace: str) -> Inventory:
 
 
 def _list_proofs(
-    findings: Sequence[Finding], inventory: Inventory, commands: _Commands
+    findings: Sequence[Finding], inventory: Inventory, commands: _CommandBuilder
 ) -> dict[str, list[str]]:
     """Return, for each workload, lines with the commands that demonstrate its findings."""
     workload_by_object = {id(workload.item): workload for workload in inventory.serving}
@@ -190,8 +204,9 @@ def _list_proofs(
         if not workload or finding.note:
             continue
         lines = lines_by_workload.setdefault(finding.workload, [])
-        steps = _build_proof_commands(finding, workload, inventory, commands)
-        for label, command in zip(("to see it", "and in another terminal"), steps, strict=False):
+        proof_commands = _build_proof_commands(finding, workload, inventory, commands)
+        labels = ("to see it", "and in another terminal")
+        for label, command in zip(labels, proof_commands, strict=False):
             line = f"{label}: {command}"
             if line not in lines:
                 lines.append(line)
@@ -199,7 +214,7 @@ def _list_proofs(
 
 
 def _build_proof_commands(
-    finding: Finding, workload: Workload, inventory: Inventory, commands: _Commands
+    finding: Finding, workload: Workload, inventory: Inventory, commands: _CommandBuilder
 ) -> list[str]:
     """Return the commands that demonstrate a finding: one, or two that run side by side.
 
@@ -226,7 +241,11 @@ def _build_proof_commands(
 
 
 def _list_advice(
-    findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str, gate: CheckupGate
+    findings: Sequence[Finding],
+    commands: _CommandBuilder,
+    patch: str,
+    namespace: str,
+    gate: CheckupGate,
 ) -> Iterator[str]:
     """Yield advice on how to write or apply the patches, and on their side effects."""
     problems = [finding for finding in findings if not finding.note]

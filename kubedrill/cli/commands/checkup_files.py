@@ -44,26 +44,15 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
         form: the value of `--format`.
         gate: decides which findings are accepted, and which fail the command.
     """
-    formats.writer(form)  # raises for an unknown format
-    if Path(patch).suffix in (".yaml", ".yml", ".json"):
-        raise InvalidSpec(
-            "with --filename, --patch names a new directory for a kustomize component; "
-            "nothing was changed",
-            todo=["for example: --patch fixes"],
-        )
+    _require_valid_flags(patch, form)
     application = versions.read(sources)
-    namespace = application.namespace
-    # With an old version, examine the chart as Helm renders it for an upgrade.
-    inventory = _build_inventory(application.upgraded or application.new, namespace)
-    if application.old:
-        inventory = replace(inventory, previous=_build_inventory(application.old, namespace))
+    inventory = _build_inventory_with_previous(application)
     # Mark the objects whose findings the user accepts. The notes report names that match no object.
     gate_notes = gate.annotate(inventory)
     all_findings = rules.findings_of(inventory)
     findings = [finding for finding in all_findings if not finding.accepted]
-    component_files = component.files(findings, inventory) if patch else None
-    if component_files:
-        component.write(Path(patch), component_files)
+    if patch:
+        _write_component(Path(patch), findings, inventory)
 
     shown_findings = [finding for finding in findings if not (finding.known and gate.only_new)]
     fixes = _find_chart_value_fixes(application, gate, findings)
@@ -79,8 +68,48 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
         advice.append("to fail only on findings that the old version does not have: --only-new")
 
     status = gate.status(findings)
-    # A check that compared or examined nothing must not pass, here and below.
-    if status == 0 and application.old and not scope.count_common(inventory):
+    would_pass = status == 0
+    if would_pass and application.old:
+        _require_common_objects(inventory)
+    result = Checked(inventory, all_findings, advice, only_new=gate.only_new, values=fixes.settings)
+    print_result(console, result, form)
+    if would_pass and gate.fail_on != NEVER:
+        _require_examined_workloads(inventory, application.namespace)
+    return status
+
+
+def _require_valid_flags(patch: str, form: str) -> None:
+    formats.writer(form)  # raises for an unknown format
+    if Path(patch).suffix in (".yaml", ".yml", ".json"):
+        raise InvalidSpec(
+            "with --filename, --patch names a new directory for a kustomize component; "
+            "nothing was changed",
+            todo=["for example: --patch fixes"],
+        )
+
+
+def build_cluster_flags_error(*, has_filename: bool, has_name: bool) -> InvalidSpec:
+    """Return the error for a command line that has both files and flags for a cluster."""
+    todo = [
+        "leave out the flags for clusters",
+        "to measure manifests: invoke rehearse --filename PATH",
+    ]
+    if has_name:
+        todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")
+    flag = "--filename" if has_filename else "--chart"
+    return InvalidSpec(f"{flag} examines files, and no cluster", todo=todo)
+
+
+def _write_component(directory: Path, findings: Sequence[Finding], inventory: Inventory) -> None:
+    """Write the patches as a kustomize component, if there are any."""
+    files = component.files(findings, inventory)
+    if files:
+        component.write(directory, files)
+
+
+def _require_common_objects(inventory: Inventory) -> None:
+    """Raise if the two versions share no object. A check that compared nothing must not pass."""
+    if not scope.count_common(inventory):
         raise InvalidSpec(
             "nothing could be compared: the two versions have no object in common",
             todo=[
@@ -88,20 +117,31 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
                 "for a first release, leave out --from",
             ],
         )
-    result = Checked(inventory, all_findings, advice, only_new=gate.only_new, values=fixes.settings)
-    show(console, result, form)
-    has_examined = inventory.serving or (inventory.previous and inventory.workloads)
-    if status == 0 and not has_examined and gate.fail_on != NEVER:
-        in_namespace = f" in the namespace {namespace}" if namespace else ""
-        raise InvalidSpec(
-            "nothing could be examined: "
-            f"these files have no workload behind a Service{in_namespace}",
-            todo=[
-                "see what was left out",
-                "name all files of the application, and its chart with --chart",
-            ],
-        )
-    return status
+
+
+def _require_examined_workloads(inventory: Inventory, namespace: str) -> None:
+    """Raise if no workload was examined. A check that examined nothing must not pass."""
+    has_compared_workloads = inventory.previous and inventory.workloads
+    if inventory.serving or has_compared_workloads:
+        return
+    in_namespace = f" in the namespace {namespace}" if namespace else ""
+    raise InvalidSpec(
+        f"nothing could be examined: these files have no workload behind a Service{in_namespace}",
+        todo=[
+            "see what was left out",
+            "name all files of the application, and its chart with --chart",
+        ],
+    )
+
+
+def _build_inventory_with_previous(application: Versions) -> Inventory:
+    """Return the inventory of the new version, with that of the old version, if any."""
+    namespace = application.namespace
+    # With an old version, examine the chart as Helm renders it for an upgrade.
+    inventory = _build_inventory(application.upgraded or application.new, namespace)
+    if application.old:
+        return replace(inventory, previous=_build_inventory(application.old, namespace))
+    return inventory
 
 
 def _build_inventory(version: Installation, namespace: str) -> Inventory:
@@ -144,7 +184,7 @@ def _parse_minor(version: str) -> int:
     return int(version.split(".")[1])
 
 
-def show(console: Console, result: Checked, form: str) -> None:
+def print_result(console: Console, result: Checked, form: str) -> None:
     """Print a result in the format `form`. Only the format `text` is wrapped and colored."""
     text = formats.writer(form)(result)
     if form != "text":
@@ -163,7 +203,7 @@ def list_warnings(findings: Sequence[Finding]) -> Iterator[str]:
     problems = [finding for finding in findings if not finding.note]
     if problems:
         new_problems = [finding for finding in problems if not finding.known]
-        example = (new_problems or problems)[-1]
+        example = new_problems[-1] if new_problems else problems[-1]
         yield (
             f"to ignore a finding: --accept {example.rule}:{example.workload}, "
             f"or annotate its object: {ACCEPT}={example.rule}"

@@ -91,7 +91,7 @@ def up(
     if bare:
         _hand_over_bare_nodes(console, new_cluster)
     else:
-        _say_how_to_use(console, new_cluster)
+        _print_how_to_use(console, new_cluster)
 
 
 def _require_compatible_flags(
@@ -196,7 +196,7 @@ def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
     console.line("invoke course --check")
 
 
-def _say_how_to_use(console: Console, ready_cluster: Cluster) -> None:
+def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     """Print that a cluster is up, and the commands to use and to remove it."""
     name = ready_cluster.spec.name
     nodes = several(len(ready_cluster.nodes), "node")
@@ -325,7 +325,8 @@ def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
     for key, value in flags.items():
         values[key] = value
         field = ClusterSpec.model_fields.get(key)
-        if value is not None and field is not None and field.annotation is int:
+        is_count = field is not None and field.annotation is int
+        if value is not None and is_count:
             try:
                 values[key] = int(value)
             except ValueError:

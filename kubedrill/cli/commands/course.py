@@ -4,7 +4,7 @@ A "lab" is an exercise: `--break` breaks a cluster on purpose, the learner repai
 verifies the repair, and `--undo` removes the lab. From `--break` to `--undo` the lab is "open".
 Labs are grouped by the "domains" of the CKA curriculum. An exam is a timed set of labs.
 
-The class `Repair` describes a lab, and `Practice` is the learner's progress in the open lab.
+The class `Repair` describes a lab, and `LabProgress` is the learner's progress in the open lab.
 `progress.since` is the timestamp at which the lab began; it is 0 while the lab is being prepared or
 undone. Except in the function `course`, the parameter `name` is the name of the cluster.
 """
@@ -38,7 +38,7 @@ from kubedrill.course import (
     syllabus,
 )
 from kubedrill.course.catalogue import Question, Repair
-from kubedrill.course.practice import Practice
+from kubedrill.course.practice import LabProgress
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import kubectl
 from kubedrill.system import dry_run, live_line
@@ -58,33 +58,47 @@ def course(
             overview.
         language: 'en' or 'zh'; '' for the language of the locale.
     """
-    language = syllabus.language(language)
-    lessons = syllabus.lessons()
-    labs = {lab.name: lab for lab in catalogue.repairs()}
+    language = syllabus.choose_language(language)
+    lessons = syllabus.load_lessons()
+    labs = {lab.name: lab for lab in catalogue.load_labs()}
     lesson_names = [lesson.name for lesson in lessons]
-    page_names = [*lesson_names, *labs, *curriculum.domains(), overview.LESSONS]
-    progress = practice.current(cluster_name)
-    open_lab = progress.lab if progress and progress.since and progress.lab in labs else ""
+    page_names = [*lesson_names, *labs, *curriculum.domains(), overview.LESSONS_ARGUMENT]
+    progress = practice.load_progress(cluster_name)
+    open_lab_name = ""
+    if progress and progress.since and progress.lab in labs:
+        open_lab_name = progress.lab
     if not name:
         is_unfinished = progress is not None and not progress.since
-        lines = overview.first_page(
-            list(labs.values()), practice.solved(), language, open_lab, is_unfinished=is_unfinished
+        lines = overview.format_start_page(
+            list(labs.values()),
+            practice.load_best_times(),
+            language,
+            open_lab_name,
+            is_unfinished=is_unfinished,
         )
     elif name not in page_names:
         raise _build_no_page_error(name, page_names, labs.values())
     elif name in labs:
-        lines = pages.report(labs[name], cluster_name if name == open_lab else "", language)
+        lines = pages.format_report(
+            labs[name], cluster_name if name == open_lab_name else "", language
+        )
     elif name in curriculum.domains():
-        lines = overview.labs_page(list(labs.values()), practice.solved(), language, name)
-    elif name == overview.LESSONS:
-        lines = syllabus.contents(lessons, language)
+        lines = overview.format_labs_page(
+            list(labs.values()), practice.load_best_times(), language, name
+        )
+    elif name == overview.LESSONS_ARGUMENT:
+        lines = syllabus.format_contents(lessons, language)
     else:
-        lesson = syllabus.lesson(name)
-        # The lesson's commands need --name, unless the environment already selects this cluster.
-        if cluster_name != os.environ.get(CLUSTER_VARIABLE):
-            lesson = syllabus.for_cluster(lesson, cluster_name)
-        lines = syllabus.lesson_page(lesson, language)
-    show(console, lines)
+        lines = _format_lesson(name, cluster_name, language)
+    print_lines(console, lines)
+
+
+def _format_lesson(lesson_name: str, cluster_name: str, language: str) -> Iterator[str]:
+    lesson = syllabus.find_lesson(lesson_name)
+    # The lesson's commands need --name, unless the environment already selects this cluster.
+    if cluster_name != os.environ.get(CLUSTER_VARIABLE):
+        lesson = syllabus.adapt_to_cluster(lesson, cluster_name)
+    return syllabus.format_lesson(lesson, language)
 
 
 def list_labs(console: Console, domain: str | None, language: str) -> None:
@@ -93,12 +107,14 @@ def list_labs(console: Console, domain: str | None, language: str) -> None:
         domains = f"domains: {', '.join(curriculum.domains())}"
         todo = ["see all labs: invoke course --list"]
         raise InvalidSpec(f"there is no domain '{domain}'", evidence=[domains], todo=todo)
-    language = syllabus.language(language)
-    lines = overview.labs_page(catalogue.repairs(), practice.solved(), language, domain or "")
-    show(console, lines)
+    language = syllabus.choose_language(language)
+    lines = overview.format_labs_page(
+        catalogue.load_labs(), practice.load_best_times(), language, domain or ""
+    )
+    print_lines(console, lines)
 
 
-def show(console: Console, lines: Iterable[str]) -> None:
+def print_lines(console: Console, lines: Iterable[str]) -> None:
     """Print the lines of a page."""
     for line in lines:
         console.line(line)
@@ -111,13 +127,13 @@ def _build_no_page_error(name: str, page_names: list[str], labs: Iterable[Repair
     guesses = difflib.get_close_matches(name, page_names, n=1, cutoff=0.5)
     if labs_of_topic:
         problem += f"; this topic has the labs: {', '.join(labs_of_topic)}"
-    elif guesses and name not in habits.COURSE_WORDS:
+    elif guesses and name not in habits.ADVICE_BY_COURSE_WORD:
         problem += f"; did you mean '{guesses[0]}'?"
-    todo = habits.advice_for_course(name, []) or ["see all labs: invoke course --list"]
+    todo = habits.advise_course_flag(name, []) or ["see all labs: invoke course --list"]
     return InvalidSpec(problem, todo=todo)
 
 
-def require_one(*flags: bool) -> None:
+def require_at_most_one_mode(*flags: bool) -> None:
     """Raise if more than one of the mutually exclusive flags of `course` is set."""
     if sum(flags) > 1:
         raise InvalidSpec(
@@ -132,25 +148,28 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
         lab: the name of a lab, or of a lesson, which stands for its first lab. None for the next
             lab in the order of study.
     """
-    language = syllabus.language(language)
-    lab_by_lesson = {lesson.name: lesson.labs[0] for lesson in syllabus.lessons() if lesson.labs}
+    language = syllabus.choose_language(language)
+    lab_by_lesson = {
+        lesson.name: lesson.labs[0] for lesson in syllabus.load_lessons() if lesson.labs
+    }
     if lab in curriculum.domains():
         raise InvalidSpec(
             f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"]
         )
-    named_lab = catalogue.find(lab_by_lesson.get(lab, lab)) if lab else None
+    named_lab = catalogue.find_lab(lab_by_lesson.get(lab, lab)) if lab else None
 
     def choose_lab(spec: ClusterSpec) -> Repair:
         return named_lab or _choose_next_lab(spec)
 
     purpose = f"the lab {named_lab.name}" if named_lab else "your next lab"
+    # If a dry run stops inside this block, it reports this change, with no further details.
     with dry_run.preparing(lambda: (f"break {name} for {purpose}", ())):
-        first_lab = named_lab or catalogue.repairs()[0]
+        first_lab = named_lab or catalogue.load_labs()[0]
         with prepare_cluster(console, name, first_lab, choose_lab) as (lab_cluster, chosen_lab):
             dry_run.stop_before_change()
             practice.begin(lab_cluster, chosen_lab, console)
     console.line()
-    show(console, pages.report(chosen_lab, name, language))
+    print_lines(console, pages.format_report(chosen_lab, name, language))
 
 
 @contextlib.contextmanager
@@ -176,22 +195,22 @@ def prepare_cluster(
     platform = cluster.local_platform(console)
     platform.provider.check()
     if name not in platform.provider.clusters():
-        up.up(platform, practice.spec_of(first_lab, name), console)
+        up.up(platform, practice.build_cluster_spec(first_lab, name), console)
         kubectl.offer()  # links kubectl into the virtual environment if the machine has none
     with lock_cluster(console, name) as (_, lab_cluster):
         _require_no_exam(name)
         lab = choose_lab(lab_cluster.spec)
-        progress = practice.current(name)
+        progress = practice.load_progress(name)
         if progress is None:
             require_healed(name)
-            obstacles = practice.misfits(lab, lab_cluster)
+            obstacles = practice.list_obstacles(lab, lab_cluster)
         else:
             # The open lab makes the cluster unhealthy, so check only its settings before the undo,
             # and look for the user's own pods afterwards.
-            obstacles = practice.needs_another(lab, lab_cluster.spec)
+            obstacles = practice.list_spec_mismatches(lab, lab_cluster.spec)
             if not obstacles:
-                lab_cluster = _undo_lab(console, lab_cluster, progress, for_next=True)
-                obstacles = practice.in_use(lab_cluster, after_lab=True)
+                lab_cluster = _undo_lab(console, lab_cluster, progress, has_next_lab=True)
+                obstacles = practice.describe_user_pods(lab_cluster, after_lab=True)
         if obstacles:
             raise _build_unfit_error(name, lab, obstacles, exam_flags)
         yield lab_cluster, lab
@@ -202,7 +221,7 @@ def _build_unfit_error(
 ) -> KubedrillError:
     if exam_flags:
         purpose = "an exam"
-        command = f"invoke course {exam_flags} --name {exam.NAME}"
+        command = f"invoke course {exam_flags} --name {exam.OPEN_LAB_NAME}"
     else:
         purpose = f"the lab {lab.name}"
         command = f"invoke course --break {lab.name} --name {lab.name}"
@@ -214,23 +233,23 @@ def _build_unfit_error(
 
 
 def _undo_lab(
-    console: Console, lab_cluster: Cluster, progress: Practice, *, for_next: bool
+    console: Console, lab_cluster: Cluster, progress: LabProgress, *, has_next_lab: bool
 ) -> Cluster:
     """Undo the open lab or exam, and return an up-to-date object for the cluster.
 
     Args:
-        for_next: another lab follows, so wait until the cluster is healthy in any case.
+        has_next_lab: another lab follows, so wait until the cluster is healthy in any case.
     """
-    open_exam = exam.current(lab_cluster.spec.name)
+    open_exam = exam.load_open_exam(lab_cluster.spec.name)
     lab_names = open_exam.labs if open_exam else [progress.lab]
-    labs = [lab for lab in catalogue.repairs() if lab.name in lab_names]
+    labs = [lab for lab in catalogue.load_labs() if lab.name in lab_names]
     # A lab whose fix takes time to show (`settles`), and that cannot share a cluster with others in
     # an exam, has usually stopped a part of the control plane.
     has_broken_control_plane = any(lab.settles and lab.exam is None for lab in labs)
     dry_run.stop_before_change(f"undo {progress.lab} in {lab_cluster.spec.name}")
     with console.step(f"undo of {progress.lab}"):
         practice.undo(lab_cluster, tell=lambda _: None, console=console)
-        if for_next or has_broken_control_plane:
+        if has_next_lab or has_broken_control_plane:
             lab_cluster = recovery.await_health(lab_cluster, console)
         if has_broken_control_plane:
             recovery.await_control_plane(lab_cluster, console)
@@ -244,10 +263,10 @@ def _undo_lab(
 
 def _require_no_exam(name: str) -> None:
     """Raise if an exam is running in the cluster. An exam with a result has ended."""
-    open_exam = exam.current(name)
+    open_exam = exam.load_open_exam(name)
     if not open_exam or open_exam.result:
         return
-    is_at_once = open_exam.form == exam.AT_ONCE
+    is_at_once = open_exam.form == exam.FORM_AT_ONCE
     hand_in = "hand it in, which ends it" if is_at_once else "hand in the open task"
     raise KubedrillError(
         f"an exam is running in {name}: "
@@ -262,14 +281,14 @@ def _require_no_exam(name: str) -> None:
 
 def hint(console: Console, name: str, language: str) -> None:
     """Print the next hint of a cluster's lab."""
-    language = syllabus.language(language)
+    language = syllabus.choose_language(language)
     repair, progress = _read_open_lab(name)
     # A number beyond the last hint prints that there are no more hints.
     hint_number = min(progress.hints + 1, len(repair.hints) + 1)
     dry_run.stop_before_change()
-    console.line(pages.hint(repair, hint_number, name, language))
+    console.line(pages.format_hint(repair, hint_number, name, language))
     hints_used = min(hint_number, len(repair.hints))
-    practice.note(name, replace(progress, hints=hints_used))
+    practice.save_progress(name, replace(progress, hints=hints_used))
 
 
 def check(console: Console, name: str, language: str, *, wait: bool = False) -> int:
@@ -278,37 +297,45 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
     Args:
         wait: repeat the checks of a lab for as long as a correct fix may need to take effect.
     """
-    language = syllabus.language(language)
+    language = syllabus.choose_language(language)
     _require_cluster_or_lab(console, name)
     with lock_cluster(console, name) as (platform, lab_cluster):
         if lab_cluster.installing:  # created by `up --bare`, for the learner to run kubeadm
             return _check_installation(console, platform, lab_cluster, language)
         repair, progress = _read_open_lab(name)
         dry_run.stop_before_change()
-        if wait:
-            time_limit = pages.duration(practice.patience(repair))
-            with live_line.running(f"the checks to pass, up to {time_limit}"):
-                results = practice.check_patiently(lab_cluster, repair)
-        else:
-            with live_line.running("the checks of the lab"):
-                results = practice.check(lab_cluster, repair)
-        show(console, pages.checks(results, name, language))
+        results = _run_checks(lab_cluster, repair, wait=wait)
+        print_lines(console, pages.format_checks(results, name, language))
         console.line()
         if not all(has_passed for _, (has_passed, _) in results):
-            console.line(pages.unsolved(language, results))
-            show(console, pages.advice(repair, results, language, waited=wait))
+            console.line(pages.format_unsolved(language, results))
+            print_lines(console, pages.format_advice(repair, results, language, waited=wait))
             return 1
         # Read the progress again: hints and the solution change it without the lock.
         _, progress = _read_open_lab(name)
         if not progress.solved:
             progress = replace(progress, solved=time.time())
-        outages = practice.outages(lab_cluster, repair, progress)
-        practice.note(name, progress)  # saves the state of the open lab
-        practice.record(progress)  # adds the lab to the user's solved labs
+        outages = practice.read_outages(lab_cluster, repair, progress)
+        practice.save_progress(name, progress)
+        practice.record_solved(progress)
     seconds = progress.solved - progress.since
-    lines = pages.end(repair, seconds, progress.hints, outages, language, peeked=progress.peeked)
-    show(console, lines)
+    lines = pages.format_solved(
+        repair, seconds, progress.hints, outages, language, peeked=progress.peeked
+    )
+    print_lines(console, lines)
     return 0
+
+
+def _run_checks(
+    lab_cluster: Cluster, repair: Repair, *, wait: bool
+) -> Sequence[tuple[Question, CheckResult]]:
+    """Run a lab's checks while the terminal shows a progress line."""
+    if not wait:
+        with live_line.running("the checks of the lab"):
+            return practice.check(lab_cluster, repair)
+    time_limit = pages.format_duration(practice.compute_settle_seconds(repair))
+    with live_line.running(f"the checks to pass, up to {time_limit}"):
+        return practice.check_until_settled(lab_cluster, repair)
 
 
 def _require_cluster_or_lab(console: Console, name: str) -> None:
@@ -330,14 +357,16 @@ def _check_installation(
     dry_run.stop_before_change()
 
     def print_result(question: Question, result: CheckResult) -> None:
-        show(console, pages.checks([(question, result)], lab_cluster.spec.name, language))
+        print_lines(
+            console, pages.format_checks([(question, result)], lab_cluster.spec.name, language)
+        )
 
     is_installed = by_hand.check(lab_cluster, print_result)
     if not is_installed:
-        console.line(pages.unfinished(language))
+        console.line(pages.format_unfinished(language))
         return 1
-    by_hand.take_in(platform, lab_cluster, console)
-    console.line(pages.installed(lab_cluster.spec.name, language))
+    by_hand.adopt_cluster(platform, lab_cluster, console)
+    console.line(pages.format_installed(lab_cluster.spec.name, language))
     return 0
 
 
@@ -347,23 +376,23 @@ def solution(console: Console, name: str, lab: str | None, language: str) -> Non
     Args:
         lab: the name of a lab, or the number of a task of the exam; None for the open lab.
     """
-    language = syllabus.language(language)
+    language = syllabus.choose_language(language)
     _require_no_exam(name)
     if lab and lab.isdecimal():
         lab = _find_lab_of_task(name, lab)
     if lab:
-        repair = catalogue.find(lab)
+        repair = catalogue.find_lab(lab)
     else:
         repair, _ = _read_open_lab(name)
-    progress = practice.current(name)
+    progress = practice.load_progress(name)
     if progress and progress.lab == repair.name and not progress.solved:
         dry_run.stop_before_change()
-        practice.note(name, replace(progress, peeked=True))
-    show(console, pages.solution(repair, name, language))
+        practice.save_progress(name, replace(progress, peeked=True))
+    print_lines(console, pages.format_solution(repair, name, language))
 
 
 def _find_lab_of_task(name: str, number: str) -> str:
-    open_exam = exam.current(name)
+    open_exam = exam.load_open_exam(name)
     if open_exam is None:
         problem = f"{number} would be a task of an exam, but no exam is open in {name}"
         raise InvalidSpec(
@@ -385,11 +414,11 @@ def undo(console: Console, name: str) -> None:
     """Undo the lab or the exam of a cluster."""
     progress = _read_progress(name)
     with lock_cluster(console, name) as (_, lab_cluster):
-        _undo_lab(console, lab_cluster, progress, for_next=False)
+        _undo_lab(console, lab_cluster, progress, has_next_lab=False)
 
 
-def _read_progress(name: str) -> Practice:
-    progress = practice.current(name)
+def _read_progress(name: str) -> LabProgress:
+    progress = practice.load_progress(name)
     if progress is None:
         raise KubedrillError(
             f"no lab is open in the cluster '{name}'",
@@ -398,7 +427,7 @@ def _read_progress(name: str) -> Practice:
     return progress
 
 
-def _read_open_lab(name: str) -> tuple[Repair, Practice]:
+def _read_open_lab(name: str) -> tuple[Repair, LabProgress]:
     """Return the open lab, and the learner's progress in it. Raise unless a single lab is open."""
     progress = _read_progress(name)
     _require_no_exam(name)
@@ -410,24 +439,30 @@ def _read_open_lab(name: str) -> tuple[Repair, Practice]:
         raise KubedrillError(
             f"the last --break, --exam or --undo in {name} has not finished", todo=todo
         )
-    if progress.lab == exam.NAME:
+    if progress.lab == exam.OPEN_LAB_NAME:
         todo = [
             f"see the result: invoke course --exam --check --name {name}",
             "or: invoke course --solution NUMBER",
         ]
         raise KubedrillError(f"the exam in {name} is handed in", todo=todo)
-    return catalogue.find(progress.lab), progress
+    return catalogue.find_lab(progress.lab), progress
 
 
 def _choose_next_lab(spec: ClusterSpec) -> Repair:
     """Return the next unsolved lab that fits the cluster; a random one if all are solved."""
-    progress = practice.current(spec.name)
-    solved_labs = practice.solved()
-    fitting_labs = [lab for lab in catalogue.repairs() if not practice.needs_another(lab, spec)]
+    progress = practice.load_progress(spec.name)
+    solved_labs = practice.load_best_times()
+    fitting_labs = [
+        lab for lab in catalogue.load_labs() if not practice.list_spec_mismatches(lab, spec)
+    ]
     if not fitting_labs:
         raise KubedrillError(
             f"no lab fits {spec.name}",
             todo=["use a new cluster: invoke course --break --name repair"],
         )
-    upcoming = study.upcoming(fitting_labs, solved_labs, progress.lab if progress else "")
+    upcoming = study.list_upcoming(fitting_labs, solved_labs, progress.lab if progress else "")
     return upcoming[0] if upcoming else random.choice(fitting_labs)
+
+
+# An alias under which earlier releases exported this name.
+require_one = require_at_most_one_mode

@@ -1,9 +1,9 @@
 """Print the list of drills for `scenario --list`, as text or as JSON.
 
 A drill (class `Scenario`) is a test that breaks a cluster and measures the downtime. The list
-begins with the drills recommended to newcomers (`FIRST`). The other built-in drills follow, grouped
-by theme, and the user's own drills come last. Each line shows a drill's name, its typical duration,
-the cluster that it needs, and its title.
+begins with the drills recommended to newcomers. The other built-in drills follow, grouped by theme,
+and the user's own drills come last. Each line shows a drill's name, its typical duration, the
+cluster that it needs, and its title.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.cli.drill_themes import FIRST, THEMES
+from kubedrill.cli.drill_themes import DRILL_SECONDS_BY_THEME, DRILLS_FOR_NEWCOMERS
 from kubedrill.config.node_kinds import VMS
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.terminal.console import Console, raw
@@ -24,7 +24,7 @@ from kubedrill.terminal.terminal_text import printable
 
 # The version of the JSON format.
 SCHEMA = 1
-_FIRST_HEADING = "Begin with these"
+_NEWCOMERS_HEADING = "Begin with these"
 _USERS_HEADING = "Your drills"
 _LEGEND = (
     "1+2: one control-plane node and two workers. slow: --all skips it without --slow",
@@ -32,7 +32,7 @@ _LEGEND = (
     "Run one: invoke scenario NAME",
 )
 # The minimum width of a title in columns, even if its line must then wrap.
-_SHORTEST_TITLE = 20
+_MIN_TITLE_WIDTH = 20
 
 
 @dataclass(frozen=True)
@@ -46,8 +46,8 @@ class _ListedDrill:
     @property
     def heading(self) -> str:
         """The heading above this drill."""
-        is_first = self.theme != _USERS_HEADING and self.drill.name in FIRST
-        return _FIRST_HEADING if is_first else self.theme
+        is_for_newcomers = self.theme != _USERS_HEADING and self.drill.name in DRILLS_FOR_NEWCOMERS
+        return _NEWCOMERS_HEADING if is_for_newcomers else self.theme
 
 
 def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool = False) -> int:
@@ -74,18 +74,22 @@ def _arrange(drills: Sequence[Scenario]) -> list[_ListedDrill]:
     """
     built_in = {drill.name: drill for drill in drills if not discovery.is_users(drill)}
     themed_entries = {}
-    for theme, seconds_by_name in THEMES.items():
+    for theme, seconds_by_name in DRILL_SECONDS_BY_THEME.items():
         for name, seconds in seconds_by_name.items():
             if name in built_in:
                 themed_entries[name] = _ListedDrill(built_in[name], theme, seconds)
-    first_entries = [themed_entries[name] for name in FIRST if name in themed_entries]
-    other_entries = [entry for entry in themed_entries.values() if entry.heading != _FIRST_HEADING]
+    newcomer_entries = [
+        themed_entries[name] for name in DRILLS_FOR_NEWCOMERS if name in themed_entries
+    ]
+    other_entries = [
+        entry for entry in themed_entries.values() if entry.heading != _NEWCOMERS_HEADING
+    ]
     user_entries = [
         _ListedDrill(drill, _USERS_HEADING, None)
         for drill in drills
         if drill.name not in themed_entries
     ]
-    return [*first_entries, *other_entries, *user_entries]
+    return [*newcomer_entries, *other_entries, *user_entries]
 
 
 def _to_json(entry: _ListedDrill) -> dict[str, object]:
@@ -111,7 +115,7 @@ def _print_rows(console: Console, entries: Sequence[_ListedDrill]) -> None:
         title = entry.drill.title
         if console.on_terminal:
             room = shutil.get_terminal_size().columns - len(start)
-            title = _shorten(title, max(room, _SHORTEST_TITLE))
+            title = _shorten(title, max(room, _MIN_TITLE_WIDTH))
         console.line(printable(start + title).rstrip())
 
 

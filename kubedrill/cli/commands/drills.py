@@ -46,7 +46,9 @@ from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
 # A glob for the date and time with which the name of a run's directory begins.
-_TIMESTAMP = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
+_TIMESTAMP_GLOB = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
+# Matches all of a run directory's name but the drill: the date, the time, and perhaps a counter.
+_RUN_NAME_PREFIX = re.compile(r".*-\d{6}-(\d+-)?")
 
 
 def heal(console: Console, name: str) -> None:
@@ -57,24 +59,23 @@ def heal(console: Console, name: str) -> None:
             cluster that can be reached.
     """
     names = [name] if name else fault_journals.clusters()
-    if len(names) > 1:
-        dry_run.stop_before_change(f"undo the faults that are left in {', '.join(names)}")
-    if len(names) == 1:
-        _heal(console, names[0])
-        return
-    for_each(
-        names,
-        lambda cluster_name: _heal(console, cluster_name),
-        "some clusters could not be healed",
-        lambda cluster_name: (
-            f"when {cluster_name} can be reached, run: invoke heal --name {cluster_name}"
-        ),
-    )
     if not names:
         console.say("nothing to undo in any cluster")
+    elif len(names) == 1:
+        _heal_cluster(console, names[0])
+    else:
+        dry_run.stop_before_change(f"undo the faults that are left in {', '.join(names)}")
+        for_each(
+            names,
+            act=lambda cluster_name: _heal_cluster(console, cluster_name),
+            what="some clusters could not be healed",
+            todo=lambda cluster_name: (
+                f"when {cluster_name} can be reached, run: invoke heal --name {cluster_name}"
+            ),
+        )
 
 
-def _heal(console: Console, name: str) -> None:
+def _heal_cluster(console: Console, name: str) -> None:
     """Undo the faults in one cluster's journal, whether or not kubedrill created the cluster."""
     try:
         journal = Journal.of(name)
@@ -85,8 +86,7 @@ def _heal(console: Console, name: str) -> None:
     if not remote_login:
         _heal_own_cluster(console, name, journal)
         return
-    # `naming_entries` adds to a failure the commands with which the user can give up an undo.
-    with locks.only_one(name), dropping.naming_entries(name):
+    with locks.only_one(name), dropping.advising_drop_commands(name):
         remote_cluster = foreign.attach(*remote_login)
         _stop_dry_run(name, journal)
         nodes = RemoteNodes.of(remote_cluster, {})
@@ -107,7 +107,7 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
         caretaker.tell_of_probes(healthy_cluster, console)
         return
     platform.provider.check()
-    with locks.only_one(name), dropping.naming_entries(name):
+    with locks.only_one(name), dropping.advising_drop_commands(name):
         if name not in platform.provider.clusters():
             dry_run.stop_before_change(f"forget the faults of {name}, which no longer exists")
             fault_journals.forget(name)
@@ -223,7 +223,7 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
 def _find_newest_report(console: Console, runs: Path, drill: str) -> Path:
     """Return the directory of the newest run with a report. Mention a newer run without one."""
     # The search is recursive: CI collects the runs of several machines, each in its own directory.
-    pattern = f"{_TIMESTAMP}{drill or '*'}"
+    pattern = f"{_TIMESTAMP_GLOB}{drill or '*'}"
     begun_runs = [log.parent for log in runs.rglob(f"{pattern}/log.txt")]
     runs_with_page = [page.parent for page in runs.rglob(f"{pattern}/index.html")]
     reported_runs = [run for run in runs_with_page if (run / "report.json").exists()]
@@ -245,9 +245,8 @@ def _open_page(console: Console, page: Path) -> None:
 
 
 def _build_no_report_error(runs: Path, drill: str) -> NotFound:
-    directories = [file.parent for file in runs.rglob(f"{_TIMESTAMP}*/report.json")]
-    # A directory's name is the date, the time, perhaps a counter, and the drill.
-    drill_names = {re.sub(r".*-\d{6}-(\d+-)?", "", directory.name) for directory in directories}
+    directories = [file.parent for file in runs.rglob(f"{_TIMESTAMP_GLOB}*/report.json")]
+    drill_names = {_RUN_NAME_PREFIX.sub("", directory.name) for directory in directories}
     problem = f"there is no report of {drill}" if drill else "there is no report"
     if drill and drill_names:
         problem += nearest(drill, sorted(drill_names))
@@ -297,7 +296,12 @@ def show_trends(console: Console) -> None:
     dry_run.stop_before_change(f"write and open {file}")
     for change in trends.write(records, file):
         console.line(f"beyond the noise: {change}")
-    # A series is the values of one figure over time. Say which series could not be judged.
+    _print_unjudged_series(console, records)
+    _open_page(console, file)
+
+
+def _print_unjudged_series(console: Console, records: Sequence[history.Record]) -> None:
+    """Say how many series could not be judged. A series is the values of one figure over time."""
     count = changes.counted(records)
     if count.short:
         console.line(
@@ -309,7 +313,6 @@ def show_trends(console: Console) -> None:
             f"not judged: {count.disturbed} newest values, since the hypervisor took more than "
             f"{DISTURBED:.0%} of the cores"
         )
-    _open_page(console, file)
 
 
 def _build_no_history_error(skipped_count: int) -> NotFound:

@@ -50,7 +50,7 @@ def drop(console: Console, name: str, entry_id: str) -> None:
 
 
 @contextlib.contextmanager
-def naming_entries(name: str) -> Iterator[None]:
+def advising_drop_commands(name: str) -> Iterator[None]:
     """If healing fails in the block, add each entry's `heal --drop` command to the error."""
     try:
         yield
@@ -58,7 +58,10 @@ def naming_entries(name: str) -> Iterator[None]:
         todo = []
         for advice in error.todo:
             # DROP is generic advice to drop an entry. Replace it by the exact commands.
-            todo += _list_drop_commands(name) if advice == DROP else [advice]
+            if advice == DROP:
+                todo += _list_drop_commands(name)
+            else:
+                todo.append(advice)
         error.todo = tuple(todo)
         raise
 

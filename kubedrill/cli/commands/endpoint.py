@@ -23,7 +23,7 @@ from kubedrill.scenario import settings as cluster_settings
 from kubedrill.terminal.terminal_text import printable
 
 # The only drill that accepts `--fault`.
-_DRILL = "endpoint-failover"
+_DRILL_WITH_FAULT_FLAG = "endpoint-failover"
 
 
 def check(
@@ -49,8 +49,10 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
     Args:
         setups: the names of the set-ups; '' stands for the default one.
     """
-    if set(drills) != {_DRILL}:
-        raise InvalidSpec(f"--fault works only with {_DRILL}", todo=["name that drill alone"])
+    if set(drills) != {_DRILL_WITH_FAULT_FLAG}:
+        raise InvalidSpec(
+            f"--fault works only with {_DRILL_WITH_FAULT_FLAG}", todo=["name that drill alone"]
+        )
     for name in setups:
         setup_layout = layout.arrange(directory.read(name or directory.DEFAULT))
         faults = causes.list_faults(setup_layout)

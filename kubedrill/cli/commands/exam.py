@@ -1,9 +1,8 @@
 """The command `course --exam`: begin a mock CKA exam, show its tasks, and hand it in.
 
 Each task of an exam is a "lab": an exercise in which the learner repairs or changes a cluster. A
-"seed" determines which labs are chosen. An exam has one of two "forms": in `tasks` (AT_ONCE) all
-tasks are open together, and in `repairs` (IN_TURN) they come one after another. `exam.MINUTES` maps
-each form to its time limit.
+"seed" determines which labs are chosen. An exam has one of two "forms": in `tasks` all tasks are
+open at once, and in `repairs` they come in turn.
 
 `exam.result` is empty until the last task is handed in. `progress.since` is the timestamp at which
 the open tasks were first shown; it is 0 between two tasks. The parameter `name` is always the name
@@ -17,7 +16,7 @@ import random
 import re
 import time
 
-from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, show
+from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, print_lines
 from kubedrill.cli.commands.operations import lock_cluster
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, exam, exam_pages, practice, recovery, syllabus
@@ -26,8 +25,11 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console, raw
 
+# Up to 40 letters, digits, '.', '_' and '-', beginning with a letter or a digit.
+_SEED_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,39}")
 
-def require_valid(
+
+def require_valid_flags(
     *, is_exam: bool, check: bool, seed: str, as_json: bool, lab: str | None, form: str = ""
 ) -> None:
     """Raise if the flags of `course` conflict with --exam, or need --exam and lack it.
@@ -35,15 +37,16 @@ def require_valid(
     Args:
         lab: the positional argument. With --exam, it must be the number of a task.
     """
-    if seed and (check or lab or not is_exam):
+    begins_exam = is_exam and not check and not lab
+    if seed and not begins_exam:
         raise InvalidSpec(
             "--seed chooses the tasks of a new exam", todo=["invoke course --exam --seed WORD"]
         )
-    if form and (check or lab or not is_exam):
+    if form and not begins_exam:
         raise InvalidSpec(
             "--form chooses the form of a new exam", todo=["invoke course --exam --form repairs"]
         )
-    if form and form not in exam.MINUTES:
+    if form and form not in exam.MINUTES_BY_FORM:
         todo = [
             "for twelve tasks at once: --form tasks",
             "for four repairs in turn: --form repairs",
@@ -53,24 +56,30 @@ def require_valid(
         raise InvalidSpec(
             "--json is for the result of an exam", todo=["invoke course --exam --check --json"]
         )
-    if is_exam and lab and not lab.isdecimal():
-        todo = ["for a certain set: invoke course --exam --seed WORD"]
-        if lab in exam.MINUTES:
-            todo = [f"for that form: invoke course --exam --form {lab}"]
-        raise InvalidSpec("an exam chooses its labs itself", todo=todo)
-    if is_exam and lab and check:
-        todo = ["to hand in all open tasks, leave the number out"]
-        raise InvalidSpec("an exam has no check of a single task; nothing was handed in", todo=todo)
-    if seed and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,39}", seed):
+    if is_exam and lab:
+        _require_task_number(lab, check=check)
+    if seed and not _SEED_PATTERN.fullmatch(seed):
         raise InvalidSpec(
             f"{seed[:50]!r} is no seed", todo=["use up to 40 letters, digits, '.', '_' and '-'"]
         )
 
 
+def _require_task_number(argument: str, *, check: bool) -> None:
+    """Raise unless the positional argument of `--exam` asks to show one task by its number."""
+    if not argument.isdecimal():
+        todo = ["for a certain set: invoke course --exam --seed WORD"]
+        if argument in exam.MINUTES_BY_FORM:
+            todo = [f"for that form: invoke course --exam --form {argument}"]
+        raise InvalidSpec("an exam chooses its labs itself", todo=todo)
+    if check:
+        todo = ["to hand in all open tasks, leave the number out"]
+        raise InvalidSpec("an exam has no check of a single task; nothing was handed in", todo=todo)
+
+
 def begin(console: Console, name: str, seed: str, language: str, form: str = "") -> None:
     """Begin an exam, or show the one that is running."""
-    language = syllabus.language(language)
-    open_exam = exam.current(name)
+    language = syllabus.choose_language(language)
+    open_exam = exam.load_open_exam(name)
     if open_exam is None or not _can_continue(open_exam, seed, form):
         open_exam = _begin_new_exam(console, name, seed, form)
         console.line()
@@ -80,12 +89,17 @@ def begin(console: Console, name: str, seed: str, language: str, form: str = "")
             open_exam = _read_exam(name)
             if _is_between_tasks(name):  # another process may have prepared the task meanwhile
                 _prepare_next_task(console, exam_cluster, open_exam)
-    show(console, exam_pages.tasks(open_exam, name, _elapsed_seconds(name), language))
+    print_lines(
+        console,
+        exam_pages.format_open_tasks(open_exam, name, _count_elapsed_seconds(name), language),
+    )
 
 
 def _can_continue(open_exam: Exam, seed: str, form: str) -> bool:
     """Return whether an exam is still running, and the flags ask for no other seed or form."""
-    return not open_exam.result and seed in ("", open_exam.seed) and form in ("", open_exam.form)
+    is_same_seed = not seed or seed == open_exam.seed
+    is_same_form = not form or form == open_exam.form
+    return not open_exam.result and is_same_seed and is_same_form
 
 
 def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
@@ -93,8 +107,8 @@ def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
     flags = f"--exam --seed {seed}"
     if form:
         flags += f" --form {form}"
-    form = form or exam.AT_ONCE
-    labs = exam.choose(seed, form)
+    form = form or exam.FORM_AT_ONCE
+    labs = exam.choose_labs(seed, form)
     # A missing cluster is created to fit the first lab, and an existing one is checked against it.
     with (
         dry_run.preparing(lambda: (f"break {name} for an exam", ())),
@@ -106,7 +120,7 @@ def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
 
 def show_task(console: Console, name: str, word: str, language: str) -> None:
     """Print one task of the open exam. `word` is the task's number as the user typed it."""
-    language = syllabus.language(language)
+    language = syllabus.choose_language(language)
     open_exam = _read_exam(name)
     number = parse_task_number(open_exam, word)
     if not open_exam.result and (number not in open_exam.open_numbers or _is_between_tasks(name)):
@@ -114,10 +128,10 @@ def show_task(console: Console, name: str, word: str, language: str) -> None:
         raise InvalidSpec(
             f"task {number} is not open: this exam has one task after another", todo=todo
         )
-    show(console, exam_pages.task(open_exam, number, name, language))
+    print_lines(console, exam_pages.format_task(open_exam, number, name, language))
     if not open_exam.result:
         console.line()
-        console.line(exam_pages.clock(open_exam, _elapsed_seconds(name), language))
+        console.line(exam_pages.format_time_left(open_exam, _count_elapsed_seconds(name), language))
 
 
 def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int:
@@ -125,10 +139,10 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
 
     Return 1 for a failed exam, else 0.
     """
-    language = syllabus.language(language)
+    language = syllabus.choose_language(language)
     with lock_cluster(console, name) as (_, exam_cluster):
         open_exam = _read_exam(name)
-        progress = practice.current(name)
+        progress = practice.load_progress(name)
         is_last_task = len(open_exam.labs) in open_exam.open_numbers and not _is_between_tasks(name)
         if as_json and not (open_exam.result or is_last_task):
             todo = [f"hand in this task without --json: invoke course --exam --check --name {name}"]
@@ -137,28 +151,38 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
             )
         if not open_exam.result and progress is not None and progress.since:
             dry_run.stop_before_change(f"hand in the open tasks of the exam in {name}")
-            if open_exam.form == exam.IN_TURN and not as_json:
-                console.line(exam_pages.handing_in(open_exam, language))
+            if open_exam.form == exam.FORM_IN_TURN and not as_json:
+                console.line(exam_pages.format_handing_in(open_exam, language))
             with live_line.running("the checks"):
                 open_exam = exam.hand_in(exam_cluster, open_exam, progress)
         if not open_exam.result:
             _prepare_next_task(console, exam_cluster, open_exam)
-            show(console, exam_pages.tasks(open_exam, name, _elapsed_seconds(name), language))
+            print_lines(
+                console,
+                exam_pages.format_open_tasks(
+                    open_exam, name, _count_elapsed_seconds(name), language
+                ),
+            )
             return 0
     if as_json:
         raw(json.dumps(open_exam.result, indent=1) + "\n")
     else:
-        show(console, exam_pages.verdicts(open_exam.result, name, language))
-        console.line()
-        console.table(("", "", ""), list(exam_pages.domains(open_exam.result, language)))
-        console.line()
-        show(console, exam_pages.end(open_exam, language))
+        _print_result(console, open_exam, name, language)
     return 0 if open_exam.result["passed"] else 1
+
+
+def _print_result(console: Console, ended_exam: Exam, name: str, language: str) -> None:
+    print_lines(console, exam_pages.format_verdicts(ended_exam.result, name, language))
+    console.line()
+    no_headings = ("", "", "")
+    console.table(no_headings, list(exam_pages.list_domain_rows(ended_exam.result, language)))
+    console.line()
+    print_lines(console, exam_pages.format_result(ended_exam, language))
 
 
 def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam) -> None:
     """Undo the task that was handed in last, and prepare the next one. Safe to call again."""
-    last_lab = catalogue.find(open_exam.labs[len(open_exam.done) - 1])
+    last_lab = catalogue.find_lab(open_exam.labs[len(open_exam.done) - 1])
     dry_run.stop_before_change(f"prepare the next task of the exam in {exam_cluster.spec.name}")
     with console.step(f"undo of task {len(open_exam.done)}"):
         practice.remove_faults(exam_cluster, tell=lambda _: None, console=console)
@@ -169,19 +193,19 @@ def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam)
     console.line()
 
 
-def _elapsed_seconds(name: str) -> float:
+def _count_elapsed_seconds(name: str) -> float:
     """Return the seconds since the open tasks were shown first."""
-    progress = practice.current(name)
+    progress = practice.load_progress(name)
     return time.time() - progress.since if progress and progress.since else 0
 
 
 def _is_between_tasks(name: str) -> bool:
-    progress = practice.current(name)
+    progress = practice.load_progress(name)
     return progress is not None and not progress.since
 
 
 def _read_exam(name: str) -> Exam:
-    open_exam = exam.current(name)
+    open_exam = exam.load_open_exam(name)
     if open_exam is None:
         raise KubedrillError(
             f"no exam is open in {name}", todo=[f"begin one: invoke course --exam --name {name}"]

@@ -44,8 +44,8 @@ _PYTEST_OPTIONS = (
     "-rfE",
 )
 # pytest's exit statuses for a failed test, and for Ctrl-C.
-_FAILED = 1
-_INTERRUPTED = 2
+_EXIT_FAILED = 1
+_EXIT_INTERRUPTED = 2
 
 
 def run(console: Console) -> int:
@@ -62,7 +62,7 @@ def run(console: Console) -> int:
     if status == 0:
         status, drill = _run_drill(console)
     else:
-        ending = "were interrupted" if status == _INTERRUPTED else "did not pass"
+        ending = "were interrupted" if status == _EXIT_INTERRUPTED else "did not pass"
         drill = DrillOutcome(DRILL, outcomes.NOT_RUN, reason=f"the unit tests {ending}")
     if drill.verdict != outcomes.NOT_RUN:
         counts[drill.verdict] += 1
@@ -74,13 +74,13 @@ def run(console: Console) -> int:
     return status
 
 
-def in_parallel() -> list[str]:
+def list_parallel_options() -> list[str]:
     """Return the options with which pytest spreads unit tests over the cores."""
     # Many tests wait for a timeout, so one more process keeps the cores busy.
     return [f"--numprocesses={facts.cores() + 1}", "--dist=worksteal"]
 
 
-def pytest_command(*arguments: str | Path) -> list[str]:
+def build_pytest_command(*arguments: str | Path) -> list[str]:
     """Return the command that runs pytest in this checkout."""
     return [sys.executable, "-m", "pytest", f"--rootdir={paths.repository()}", *map(str, arguments)]
 
@@ -89,7 +89,9 @@ def _run_unit_tests(result_file: Path) -> tuple[int, Counter[str]]:
     """Return pytest's exit status, and the number of tests with each outcome."""
     tests = paths.repository() / "tests" / "unit"
     # --counts is an option of this repository's tests: it writes the totals to a JSON file.
-    command = pytest_command(tests, *in_parallel(), f"--counts={result_file}", *_PYTEST_OPTIONS)
+    command = build_pytest_command(
+        tests, *list_parallel_options(), f"--counts={result_file}", *_PYTEST_OPTIONS
+    )
     status = shell.interactive(command)
     counts = json.loads(result_file.read_text()) if result_file.exists() else {}
     return status, Counter(counts)
@@ -103,10 +105,11 @@ def _run_drill(console: Console) -> tuple[int, DrillOutcome]:
     launch.run_drills(request, ledger, ledger.expect([DRILL]), console)
     (drill,) = ledger.outcomes
     if ledger.is_interrupted:
-        return _INTERRUPTED, drill
+        return _EXIT_INTERRUPTED, drill
     # The cause "busy" means that the host was too loaded for a verdict.
     is_acceptable = drill.verdict == outcomes.PASSED or drill.cause == "busy"
-    return 0 if is_acceptable else _FAILED, drill
+    status = 0 if is_acceptable else _EXIT_FAILED
+    return status, drill
 
 
 def _describe_total(counts: Mapping[str, int], seconds: float) -> str:

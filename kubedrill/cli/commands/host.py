@@ -63,10 +63,7 @@ def doctor(
     wanted_spec = spec_loader.load(None, convert_flags(flags))
     dry_run.stop_before_change()
     platform = cluster.local_platform(console)
-    try:
-        is_built = building.is_built(platform.docker, wanted_spec.wanted_kubernetes())
-    except (DaemonUnavailable, MissingPrerequisite):
-        is_built = False  # the findings below report the missing prerequisite
+    is_built = _is_built(platform.docker, wanted_spec)
     try:
         # If Docker runs on another host, this builds the image that examines that host.
         surroundings.require_image(platform.docker, wanted_spec, console)
@@ -90,10 +87,18 @@ def doctor(
         from kubedrill.scenario import support
 
         advice = support.advise(platform, wanted_spec)
-        findings += playable.findings(
+        findings += playable.list_findings(
             docker_host.kernel_features(), examination.why_no_vms(), advice
         )
     return show_findings(console, findings, as_json)
+
+
+def _is_built(docker: Docker, wanted_spec: spec.ClusterSpec) -> bool:
+    """Return whether the images for a cluster exist; False if that cannot be checked."""
+    try:
+        return building.is_built(docker, wanted_spec.wanted_kubernetes())
+    except (DaemonUnavailable, MissingPrerequisite):
+        return False  # `doctor` reports the missing prerequisite in its findings
 
 
 def setup(console: Console, provider: str) -> None:
@@ -217,14 +222,7 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
         everything: also remove the builds that the next `invoke up` would use.
     """
     docker = cluster.local_platform(console).docker
-    # Builds are identified by content address: a hash of their inputs that is part of their names.
-    # `pruning.addresses` extracts these hashes from names.
-    needed = pruning.in_use(docker, paths.state() / "vagrant")
-    # Keep the loaded builds of existing clusters. Without them, repairing a cluster or adding a
-    # node would need a new build.
-    needed |= pruning.addresses(" ".join(loaded_builds.needed_by(needed)))
-    if not everything:
-        needed |= pruning.addresses(" ".join(_list_current_builds(docker)))
+    needed = _find_needed_builds(docker, keep_current=not everything)
     locations = pruning.shelves(
         docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh_libvirt
     )
@@ -240,6 +238,21 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     else:
         console.say("there are no unused builds")
     return 1 if failures else 0
+
+
+def _find_needed_builds(docker: Docker, *, keep_current: bool) -> frozenset[str]:
+    """Return the builds to keep, by content address: the hash of its inputs in a build's name.
+
+    Args:
+        keep_current: include the builds that the next `invoke up` would use.
+    """
+    needed = pruning.in_use(docker, paths.state() / "vagrant")
+    # Keep the loaded builds of existing clusters. Without them, repairing a cluster or adding a
+    # node would need a new build. `addresses` extracts the content addresses from a text.
+    needed |= pruning.addresses(" ".join(loaded_builds.needed_by(needed)))
+    if keep_current:
+        needed |= pruning.addresses(" ".join(_list_current_builds(docker)))
+    return needed
 
 
 def _refresh_libvirt() -> None:

@@ -57,7 +57,7 @@ def components(
     platform = cluster.local_platform(console)
     named_cluster = cluster.attach(platform.provider, name)
     all_components = inspect.components_of(named_cluster, node)
-    selected = [item for item in all_components if component in ("", item.name)]
+    selected = [item for item in all_components if not component or item.name == component]
     if as_json:
         document = {
             "cluster": name,

@@ -4,7 +4,7 @@ The nightly run executes drills (failure tests) on many kinds of clusters. Terms
 - The "table" is the content of matrix.toml: the axes of the matrix, and estimated durations.
 - A "cell" is one combination of the axes, and so the settings of one cluster.
 - A "job" is the drills of one cell that one CI runner executes. A "plan" is all jobs.
-- Not all jobs fit into one night. The `Rota` spreads them over a cycle of numbered "nights".
+- Not all jobs fit into one night. The `Rotation` spreads them over a cycle of numbered "nights".
 - A "slice" is a part of the slow pytest tests. Slices rotate through the nights, too.
 - A "shard" K/N is one of N parts of the jobs that take about equally long.
 - A "minor" is a minor version of Kubernetes, such as 1.37.
@@ -29,8 +29,8 @@ from kubedrill.images.compiled import components
 from kubedrill.matrix import config, durations, last_runs
 from kubedrill.matrix import plan as planning
 from kubedrill.matrix.config import Table
-from kubedrill.matrix.night import Night, Rota
-from kubedrill.matrix.plan import SCHEMA, Job, MatrixPlan, Measured, Skipped
+from kubedrill.matrix.night import Night, Rotation
+from kubedrill.matrix.plan import SCHEMA, DurationLookup, Job, MatrixPlan, Skipped
 from kubedrill.report import combinations
 from kubedrill.results import history
 from kubedrill.scenario import Scenario, discovery
@@ -39,6 +39,9 @@ from kubedrill.terminal.console import Console, raw
 
 # The value of --night that selects the jobs of all nights.
 _ALL_NIGHTS = "all"
+_NIGHT_NUMBER_PATTERN = re.compile(r"[0-9]{1,18}")
+# The value of --shard: K/N, with two positive numbers.
+_SHARD_PATTERN = re.compile(r"(?P<part>[1-9][0-9]*)/(?P<count>[1-9][0-9]*)")
 
 
 def check_flags(*, plan: str, night: str | None, runs: bool) -> None:
@@ -64,24 +67,24 @@ def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = 
     planned = _plan_for_this_host(table, drills)
     jobs = _select_jobs(planned.jobs, shard, job)
     if as_json:
-        data = as_data(jobs, planned.skipped, _find_go_version(), table.builds)
+        data = plan_as_data(jobs, planned.skipped, _find_go_version(), table.builds)
         raw(json.dumps(data, indent=1) + "\n")
         return 0
     _print_jobs(console, jobs)
     if not shard and not job:
-        console.line(_describe_cycle(Rota(table, drills)))
+        console.line(_describe_cycle(Rotation(table, drills)))
         console.line("\nWhat does not run, and why:")
-        console.table(("drill", "where", "why"), skipped_rows(planned.skipped))
+        console.table(("drill", "where", "why"), list_skipped_rows(planned.skipped))
     return 0
 
 
 def _show_night(console: Console, night_flag: str, *, shard: str, job: str, as_json: bool) -> None:
     table, drills = _load_table_and_drills()
-    night = _choose_night(Rota(table, drills), night_flag)
+    night = _choose_night(Rotation(table, drills), night_flag)
     jobs = _select_jobs(night.jobs, shard, job)
     if as_json:
-        skipped = planning.plan(table, drills).skipped
-        data = as_data(jobs, skipped, _find_go_version(), table.builds)
+        skipped = planning.build_plan(table, drills).skipped
+        data = plan_as_data(jobs, skipped, _find_go_version(), table.builds)
         data |= {"slices": night.slices, "hours": round(night.hours, 2)}
         raw(json.dumps(data, indent=1) + "\n")
         return
@@ -104,11 +107,11 @@ def _print_jobs(console: Console, jobs: Sequence[Job]) -> None:
     console.line(f"{len(jobs)} jobs, {hours:.1f} hours one after another")
 
 
-def _describe_cycle(rota: Rota) -> str:
-    longest = max(rota.night(number).hours for number in range(rota.nights))
+def _describe_cycle(rotation: Rotation) -> str:
+    longest = max(rotation.night(number).hours for number in range(rotation.nights))
     return (
-        f"With builds and slow tests: {rota.everything().hours:.1f} runner hours at once, "
-        f"or {rota.nights} nights of up to {longest:.1f}"
+        f"With builds and slow tests: {rotation.everything().hours:.1f} runner hours at once, "
+        f"or {rotation.nights} nights of up to {longest:.1f}"
     )
 
 
@@ -140,7 +143,7 @@ def run(
     if plan:
         jobs = _read_plan(Path(plan))
     elif night:
-        jobs = _choose_night(Rota(*_load_table_and_drills()), night).jobs
+        jobs = _choose_night(Rotation(*_load_table_and_drills()), night).jobs
     else:
         jobs = _plan_for_this_host(*_load_table_and_drills()).jobs
     selected_jobs = _select_jobs(jobs, shard, job)
@@ -155,7 +158,7 @@ def run(
     return matrix_jobs.run_jobs(console, selected_jobs, ledger or Ledger())
 
 
-def as_data(
+def plan_as_data(
     jobs: Sequence[Job], skipped: Sequence[Skipped], compiler: str, further: Mapping[str, str]
 ) -> dict[str, Any]:
     """Return the plan as data for CI: the jobs, the builds with cache keys, and skipped drills.
@@ -169,7 +172,7 @@ def as_data(
     minors = {str(job.cell["kubernetes"]) for job in jobs}
     minors.update(minor for minor in second_minors.values() if minor)
     sorted_minors = sorted(minors, key=versions.number)
-    cache_keys = {minor: build_key(minor, compiler) for minor in sorted_minors}
+    cache_keys = {minor: compute_cache_key(minor, compiler) for minor in sorted_minors}
     newest = versions.newest_minor()
     builds = [
         {"kubernetes": minor, "cache": key, "newest": minor == newest}
@@ -203,27 +206,32 @@ def _job_as_data(job: Job, second_minor: str, cache_keys: Mapping[str, str]) -> 
     }
 
 
-def build_key(minor: str, compiler: str) -> str:
+def compute_cache_key(minor: str, compiler: str) -> str:
     """Return the cache key of a Kubernetes minor's builds: a digest of their inputs and of Go."""
     images = paths.repository() / "images"
-    other_minors = {
-        f"kubernetes-{other}" for other in versions.kubernetes_minors() if other != minor
-    }
-    component_directories = sorted(
-        path
-        for path in (images / "components").iterdir()
-        if path.is_dir() and path.name not in other_minors
-    )
+    directories = [*_list_component_directories(images, minor), images / "files"]
     recipes = sorted(path for path in images.iterdir() if path.is_file())
     inputs: list[str | bytes] = [minor, compiler]
-    for directory in [*component_directories, images / "files"]:
+    for directory in directories:
         inputs.append(digest.content_address(directory.name, digest.of_tree(directory)))
     for recipe in recipes:
         inputs += [recipe.name, recipe.read_bytes()]
     return digest.content_address(*inputs)
 
 
-def skipped_rows(skipped: Sequence[Skipped]) -> list[tuple[str, str, str]]:
+def _list_component_directories(images: Path, minor: str) -> list[Path]:
+    """Return the directories of all compiled components, except other minors of Kubernetes."""
+    other_minors = {
+        f"kubernetes-{other}" for other in versions.kubernetes_minors() if other != minor
+    }
+    return sorted(
+        path
+        for path in (images / "components").iterdir()
+        if path.is_dir() and path.name not in other_minors
+    )
+
+
+def list_skipped_rows(skipped: Sequence[Skipped]) -> list[tuple[str, str, str]]:
     """Return table rows that say which drills do not run, on which clusters, and why.
 
     Drills that are skipped on the same clusters for the same reason share a row.
@@ -267,7 +275,7 @@ def _find_second_minor(job: Job, minor_by_drill: Mapping[str, str]) -> str:
 
 def _read_plan(file: Path) -> Sequence[Job]:
     try:
-        return planning.from_data(json.loads(file.read_text()))
+        return planning.parse_jobs(json.loads(file.read_text()))
     except (OSError, ValueError) as error:
         raise InvalidSpec(
             f"{file} is no plan",
@@ -278,7 +286,7 @@ def _read_plan(file: Path) -> Sequence[Job]:
 
 def write_combinations(runs: Path) -> Path:
     """Write the page that shows when each combination last ran, and return its path."""
-    jobs = planning.plan(*_load_table_and_drills()).jobs
+    jobs = planning.build_plan(*_load_table_and_drills()).jobs
     return combinations.write(last_runs.find(jobs, history.read()), runs)
 
 
@@ -287,26 +295,26 @@ def _load_table_and_drills() -> tuple[Table, Sequence[Scenario]]:
     return config.load(drills=[drill.name for drill in drills]), drills
 
 
-def _read_durations() -> Measured:
+def _read_durations() -> DurationLookup:
     """Return how long drills took in earlier runs on this kind of machine."""
-    return durations.measured(history.read(), history.kind_of_machine(facts.machine()))
+    return durations.build_duration_lookup(history.read(), history.kind_of_machine(facts.machine()))
 
 
 def _plan_for_this_host(table: Table, drills: Sequence[Scenario]) -> MatrixPlan:
     """Return the plan of all jobs that this host can run."""
     why_no_vms = setup_vms.unavailable()
     unavailable_providers = {node_settings.VMS: why_no_vms} if why_no_vms else {}
-    return planning.plan(table, drills, _read_durations(), unavailable_providers)
+    return planning.build_plan(table, drills, _read_durations(), unavailable_providers)
 
 
-def _choose_night(rota: Rota, night_flag: str) -> Night:
+def _choose_night(rotation: Rotation, night_flag: str) -> Night:
     """Return the night that `--night` names, including jobs in VMs, which other hosts may run."""
     if night_flag == _ALL_NIGHTS:
-        return rota.everything(_read_durations())
-    if not re.fullmatch(r"[0-9]{1,18}", night_flag):
+        return rotation.everything(_read_durations())
+    if not _NIGHT_NUMBER_PATTERN.fullmatch(night_flag):
         todo = [f"write a number, such as --night 1, or --night {_ALL_NIGHTS}"]
         raise InvalidSpec(f"'{night_flag}' is not a night", todo=todo)
-    return rota.night(int(night_flag), _read_durations())
+    return rotation.night(int(night_flag), _read_durations())
 
 
 def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job]:
@@ -319,9 +327,15 @@ def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job
         jobs = [job for job in jobs if job.name == job_name]
     if not shard:
         return jobs
-    match = re.fullmatch(r"(?P<part>[1-9][0-9]*)/(?P<count>[1-9][0-9]*)", shard)
+    match = _SHARD_PATTERN.fullmatch(shard)
     if not match or int(match["part"]) > int(match["count"]):
         raise InvalidSpec(
             f"'{shard}' is not a part of the matrix", todo=["write K/N, such as 1/4 to 4/4"]
         )
-    return planning.shard(jobs, int(match["part"]), int(match["count"]))
+    return planning.select_shard(jobs, int(match["part"]), int(match["count"]))
+
+
+# Aliases under which earlier releases exported these names.
+as_data = plan_as_data
+build_key = compute_cache_key
+skipped_rows = list_skipped_rows

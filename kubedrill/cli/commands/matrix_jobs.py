@@ -28,7 +28,7 @@ from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console, fail, several
 
 # The maximum length of a reason in the table, in characters.
-_LONGEST_REASON = 300
+_MAX_REASON_LENGTH = 300
 
 
 def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
@@ -80,7 +80,7 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
         fail(error)
         for indexes in indexes_by_group:
             # Record an error for each drill of the job.
-            ledger.close_open(indexes, outcomes.ERROR, f"invoke setup failed: {error.what}")
+            ledger.end_unfinished(indexes, outcomes.ERROR, f"invoke setup failed: {error.what}")
         return
     for group, indexes in zip(job.groups, indexes_by_group, strict=True):
         if not group.drills:  # a request without names would run all drills
@@ -89,7 +89,7 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
         if ledger.is_interrupted:
             raise KeyboardInterrupt
         # A drill that still has no outcome was not found, as in a plan of another version.
-        ledger.close_open(indexes, outcomes.ERROR, "this kubedrill has no such drill")
+        ledger.end_unfinished(indexes, outcomes.ERROR, "this kubedrill has no such drill")
 
 
 def _build_request(group: Group) -> DrillRequest:
@@ -121,7 +121,7 @@ def _print_table(console: Console, judged: Sequence[DrillOutcome]) -> None:
     rows = []
     for outcome in judged:
         reason = "" if outcome.verdict == outcomes.PASSED else outcome.reason
-        short_reason = textwrap.shorten(reason, _LONGEST_REASON, placeholder=" ...")
+        short_reason = textwrap.shorten(reason, _MAX_REASON_LENGTH, placeholder=" ...")
         duration = f"{outcome.with_cluster:.0f} s"
         rows.append((outcome.job, outcome.drill, outcome.verdict, duration, short_reason))
     console.line()

@@ -87,7 +87,8 @@ def checkpoint(
     console: Console, checkpoint: str | None, name: str, *, listing: bool, remove: str
 ) -> None:
     """Create a checkpoint of a cluster, list its checkpoints, or remove one."""
-    if [bool(checkpoint), listing, bool(remove)].count(True) != 1:
+    mode_count = sum([bool(checkpoint), listing, bool(remove)])
+    if mode_count != 1:
         raise InvalidSpec(
             "name a new checkpoint, or use one of --list and --remove",
             todo=[
@@ -99,19 +100,25 @@ def checkpoint(
     if listing:
         _list_checkpoints(console, name)
     elif remove:
-        with lock_cluster(console, name) as (platform, target):
-            require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
-            checkpoints.remove(platform.provider, target, remove)
-        console.say(f"removed checkpoint {remove} of {name}")
+        _remove_checkpoint(console, remove, name)
     elif checkpoint:
-        with lock_cluster(console, name) as (platform, target):
-            require_healed(name)
-            created = checkpoints.create(platform.provider, target, checkpoint, console)
-        nodes = several(len(created.nodes), "node")
-        console.say(f"checkpoint {created.name}: {nodes}, {created.mebibytes} MiB")
-        console.line(
-            f"invoke restore {created.name} --name {name}    # undoes all changes from now on"
-        )
+        _create_checkpoint(console, checkpoint, name)
+
+
+def _create_checkpoint(console: Console, checkpoint: str, name: str) -> None:
+    with lock_cluster(console, name) as (platform, target):
+        require_healed(name)
+        created = checkpoints.create(platform.provider, target, checkpoint, console)
+    nodes = several(len(created.nodes), "node")
+    console.say(f"checkpoint {created.name}: {nodes}, {created.mebibytes} MiB")
+    console.line(f"invoke restore {created.name} --name {name}    # undoes all changes from now on")
+
+
+def _remove_checkpoint(console: Console, checkpoint: str, name: str) -> None:
+    with lock_cluster(console, name) as (platform, target):
+        require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
+        checkpoints.remove(platform.provider, target, checkpoint)
+    console.say(f"removed checkpoint {checkpoint} of {name}")
 
 
 def restore(console: Console, checkpoint: str, name: str) -> None:
@@ -154,12 +161,9 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     """Remove a node from a cluster."""
     with lock_cluster(console, name) as (platform, before):
-        # Allow the removal if the only remaining faults are nodes that a drill added (their undo is
-        # ShrinkBack). `invoke heal` refuses to remove such a node if it holds user data, so this
-        # command is the only way to get rid of it.
-        faults, unreadable = Journal.of(name).read()
-        only_added_nodes = faults and all(isinstance(fault.whole, ShrinkBack) for fault in faults)
-        if unreadable or not only_added_nodes:
+        # `invoke heal` refuses to remove a node that a drill added if it holds user data, so this
+        # command is the only way to get rid of such a node.
+        if not _are_all_faults_added_nodes(name):
             require_healed(name)
         after = scaling.remove(platform.provider, before, node, console, delete_data=delete_data)
         if after.server != before.server:
@@ -171,6 +175,15 @@ def remove_node(console: Console, node: str, name: str, *, delete_data: bool = F
     )
     if after.server != before.server:
         console.say(f"the API no longer has a load balancer: {after.server}")
+
+
+def _are_all_faults_added_nodes(name: str) -> bool:
+    """Return whether a cluster has faults, and each is only a node that a drill has added."""
+    faults, unreadable = Journal.of(name).read()
+    if unreadable or not faults:
+        return False
+    # `whole` is a fault's undo for the whole cluster, and ShrinkBack removes added nodes.
+    return all(isinstance(fault.whole, ShrinkBack) for fault in faults)
 
 
 def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) -> None:
@@ -213,15 +226,18 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
                 fallback_note = loading.distribute(archive, target.nodes, push)
             if fallback_note:
                 console.line(fallback_note)
-            # Warn about names of the form NAME@DIGEST whose digest the archive does not match.
-            for unproven in archive.unproven_names():
-                console.line(
-                    f"{image} does not have the digest of {unproven}; "
-                    "pods get it under that name anyway"
-                )
+            _warn_of_wrong_digests(console, image, archive.unproven_names())
             if not registry:
                 loaded_images.remove_replaced(platform.provider, target, console)
                 _warn_of_latest_tag(console, archive.names)
+
+
+def _warn_of_wrong_digests(console: Console, image: str, names: Iterable[str]) -> None:
+    """Warn about names of the form NAME@DIGEST whose digest the image does not match."""
+    for name in names:
+        console.line(
+            f"{image} does not have the digest of {name}; pods get it under that name anyway"
+        )
 
 
 def _provide_source(

@@ -22,7 +22,7 @@ _EVENTS_CONSEQUENCE = "rehearse leaves them out, and refuses them in --event"
 _DRILLS_CONSEQUENCE = "scenario --all skips them, and they are refused by name"
 
 
-def findings(
+def list_findings(
     features: Sequence[Feature], no_vms: str, advice: Sequence[str]
 ) -> list[DoctorFinding]:
     """Return the row for the events, and the row for the built-in drills.
@@ -65,28 +65,34 @@ def _build_row(
         impossible: other drills that cannot run here, each with its reason.
         consequence: what kubedrill does with those that lack a kernel feature.
     """
-    refused = {}
+    reason_by_refused_name = {}
     undecided = []
     for name, kernel_needs in needs_by_name.items():
         missing_features = needs.lacks_of_kernel(features, kernel_needs)
         if missing_features:
-            refused[name] = needs.describe(missing_features)
+            reason_by_refused_name[name] = needs.describe(missing_features)
         elif any(_is_unknown(need, features) for need in kernel_needs):
             undecided.append(name)
 
+    reason_by_name = {**reason_by_refused_name, **impossible}
+    summary = _summarize(reason_by_name, undecided)
+    if not reason_by_name:
+        return DoctorFinding(title, summary or "the kernel has all that they need", "ok")
+    next_steps = "; ".join([consequence, *advice]) if reason_by_refused_name else ""
+    return DoctorFinding(title, summary, "warn", next_steps)
+
+
+def _summarize(reason_by_name: Mapping[str, str], undecided: Sequence[str]) -> str:
+    """List the events or drills that cannot run, grouped by reason, and then the undecided ones."""
     names_by_reason: dict[str, list[str]] = {}
-    for name, reason in {**refused, **impossible}.items():
+    for name, reason in reason_by_name.items():
         names_by_reason.setdefault(reason, []).append(name)
     remarks = []
     for reason, names in names_by_reason.items():
         remarks.append(f"not possible: {', '.join(names)} ({reason})")
     if undecided:
         remarks.append(f"unknown until nodes run: {', '.join(undecided)}")
-    summary = "; ".join(remarks)
-    if not names_by_reason:
-        return DoctorFinding(title, summary or "the kernel has all that they need", "ok")
-    next_steps = "; ".join([consequence, *advice]) if refused else ""
-    return DoctorFinding(title, summary, "warn", next_steps)
+    return "; ".join(remarks)
 
 
 def _is_unknown(need: str, features: Sequence[Feature]) -> bool:

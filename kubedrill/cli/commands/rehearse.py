@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from kubedrill.cli.commands import drills
-from kubedrill.cli.commands.remote import STATUS
+from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
@@ -60,8 +60,8 @@ def rehearse(
         # The user asked to rehearse a release, but the files show that it cannot be measured.
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
         ledger.outcomes.append(DrillOutcome(rehearsal_plan.NAME, "inconclusive", reason=error.what))
-        return STATUS["inconclusive"]
-    return STATUS[result.run.verdict]
+        return EXIT_STATUS_BY_VERDICT["inconclusive"]
+    return EXIT_STATUS_BY_VERDICT[result.run.verdict]
 
 
 def _describe_events() -> str:

@@ -31,10 +31,10 @@ from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 
 # The exit status for each verdict.
-STATUS = {"passed": 0, "failed": 1, "inconclusive": 3}
+EXIT_STATUS_BY_VERDICT = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
-def image(console: Console, target: str) -> None:
+def export_probe_image(console: Console, target: str) -> None:
     """Export the image of the probe pods to `target`: an archive file, or a name in a registry."""
 
     def write_archive(file: Path) -> None:
@@ -104,4 +104,9 @@ def measure(
     )
     if ledger:
         ledger.add_run(run, directory)
-    return STATUS[run.verdict]
+    return EXIT_STATUS_BY_VERDICT[run.verdict]
+
+
+# Aliases under which earlier releases exported these names.
+STATUS = EXIT_STATUS_BY_VERDICT
+image = export_probe_image

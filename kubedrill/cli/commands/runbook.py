@@ -62,7 +62,7 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     for path, reason in runbook_files.left_out.items():
         lines.append(f"  left out: {path} ({reason})")
     try:
-        lines += _load(console, runbook, runbook_files, spec, expected_work)
+        lines += _load_runbook(console, runbook, runbook_files, spec, expected_work)
         if runbook.upgrade_to:
             _warn(console, _fetch_upgrade_version(console, runbook))
     except dry_run.Stopped as step:
@@ -74,7 +74,7 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     return [printable(line) for line in lines]
 
 
-def _load(
+def _load_runbook(
     console: Console,
     runbook: Runbook,
     runbook_files: files.RunbookFiles,

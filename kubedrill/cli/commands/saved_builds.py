@@ -20,7 +20,7 @@ from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
 
 
-def require_without(flag: str, other_flags: Mapping[str, object]) -> None:
+def require_not_combined(flag: str, other_flags: Mapping[str, object]) -> None:
     """Raise if `flag` is combined with any of `other_flags`, which maps flag names to values."""
     conflicts = [f"--{name}" for name, value in other_flags.items() if value]
     if conflicts:

@@ -59,7 +59,7 @@ def run(
     _require_known_drills(request, [drill.name for drill in all_drills], everything=everything)
     if like is None:
         return _check_and_run(console, request, ledger, all_drills)
-    if request.config or request.cluster or request.checkpoint or request.elsewhere:
+    if request.config or _names_existing_cluster(request):
         todo = ["leave out --config, --name, --context and --kubeconfig"]
         raise InvalidSpec("--like describes a cluster that the drill creates", todo=todo)
     with saving.save_temporarily(like, console.say) as directory:
@@ -70,7 +70,8 @@ def _check_and_run(
     console: Console, request: DrillRequest, ledger: Ledger, all_drills: Sequence[Scenario]
 ) -> int:
     """Check the flags against the named drills, run the drills, and return the exit status."""
-    drills = [drill for drill in all_drills if drill.name in request.names] or all_drills
+    named_drills = [drill for drill in all_drills if drill.name in request.names]
+    drills = named_drills or all_drills  # with --all, no drill is named
     _check_cluster_flags(console, request, drills)
     _check_drill_flags(console, request, all_drills)
     runbook_plan = []
@@ -153,21 +154,7 @@ def _check_cluster_flags(
     if not request.cluster and not request.elsewhere:
         _check_plugin(drills[0], cluster_settings.merge(file_settings, flag_settings))
     if request.elsewhere:
-        own_cluster_flags = (
-            request.cluster,
-            request.checkpoint,
-            request.settings,
-            request.endpoint,
-        )
-        if any(own_cluster_flags) or request.compare or request.fresh:
-            todo = ["leave out the flags for new clusters"]
-            raise InvalidSpec("--context names a cluster that exists", todo=todo)
-        if request.delete_emptydir_data:
-            todo = ["leave out --delete-emptydir-data"]
-            raise InvalidSpec("with --context, a drain evicts only the drill's own pods", todo=todo)
-        # Raise if a drill is not safe on a shared cluster, or needs more than --allow permits.
-        require_shared(drills, request.elsewhere.allow)
-        request.elsewhere.check(request.watching)
+        _check_context_flags(request, request.elsewhere, drills)
     if request.cluster and request.fresh and not request.checkpoint:
         cluster = f"the existing cluster '{request.cluster}'"
         raise InvalidSpec(
@@ -176,10 +163,37 @@ def _check_cluster_flags(
         )
 
 
+def _check_context_flags(
+    request: DrillRequest, other_cluster: Elsewhere, drills: Sequence[Scenario]
+) -> None:
+    """Raise if the flags or the drills do not fit a cluster that kubedrill did not create."""
+    own_cluster_flags = (
+        request.cluster,
+        request.checkpoint,
+        request.settings,
+        request.endpoint,
+        request.compare,
+        request.fresh,
+    )
+    if any(own_cluster_flags):
+        todo = ["leave out the flags for new clusters"]
+        raise InvalidSpec("--context names a cluster that exists", todo=todo)
+    if request.delete_emptydir_data:
+        todo = ["leave out --delete-emptydir-data"]
+        raise InvalidSpec("with --context, a drain evicts only the drill's own pods", todo=todo)
+    # Raise if a drill is not safe on a shared cluster, or needs more than --allow permits.
+    require_shared(drills, other_cluster.allow)
+    other_cluster.check(request.watching)
+
+
+def _names_existing_cluster(request: DrillRequest) -> bool:
+    return bool(request.cluster or request.checkpoint or request.elsewhere)
+
+
 def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> dict[str, Any]:
     """Return the settings in the file of `--config`, and print which of its keys are ignored."""
     assert request.config
-    if request.cluster or request.checkpoint or request.elsewhere:
+    if _names_existing_cluster(request):
         todo = ["leave out --name and --context"]
         raise InvalidSpec("--config is for a cluster that the drill creates", todo=todo)
     path = request.config

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 from dataclasses import asdict
+from typing import NamedTuple
 
 from kubedrill.clusters import cluster, fault_journals
 from kubedrill.clusters.cluster import Cluster
@@ -18,6 +19,13 @@ from kubedrill.clusters.health.status import ANSWERS, ClusterStatus, cluster_sta
 from kubedrill.errors import KubedrillError
 from kubedrill.terminal.console import Console, fail, raw
 from kubedrill.terminal.program_name import hinted
+
+
+class _StatusReport(NamedTuple):
+    """The state of a cluster, and its LoadBalancer Services that will get no address."""
+
+    status: ClusterStatus
+    pending_services: list[str]
 
 
 def status(console: Console, name: str | None, *, as_json: bool) -> int:
@@ -41,7 +49,7 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
             fail(error)
             has_error = True
 
-    statuses = [status for status, _ in reports]
+    statuses = [report.status for report in reports]
     if as_json:
         document = json.dumps([asdict(status) for status in statuses], indent=1)
         # `hinted` adapts the commands suggested in the text to the program's name.
@@ -49,20 +57,19 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     elif not cluster_names:
         console.line("there is no cluster; create one with: invoke up")
     else:
-        for status, pending_services in reports:
-            _print_status(console, status, pending_services)
+        for report in reports:
+            _print_status(console, report.status, report.pending_services)
     is_healthy = not has_error and all(status.healthy for status in statuses)
     return 0 if is_healthy else 1
 
 
-def _read_status(named_cluster: Cluster) -> tuple[ClusterStatus, list[str]]:
-    """Return the state of a cluster, and its LoadBalancer Services that will get no address."""
+def _read_status(named_cluster: Cluster) -> _StatusReport:
     pending_services: list[str] = []
     # The callback runs with an API client, if the API responds.
     status = cluster_status(
         named_cluster, lambda api: pending_services.extend(without_address(named_cluster, api))
     )
-    return status, pending_services
+    return _StatusReport(status, pending_services)
 
 
 def _print_status(console: Console, status: ClusterStatus, pending_services: list[str]) -> None:
@@ -83,6 +90,14 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
     else:
         for line in _list_next_steps(status):
             console.line(line)
+    _print_remarks(console, status)
+    if pending_services:
+        console.line(f"without an address: {', '.join(pending_services)}")
+        console.line(f"to give them one: invoke up --load-balancer --name {status.name}")
+
+
+def _print_remarks(console: Console, status: ClusterStatus) -> None:
+    """Print the state of volumes, of the network plugin, and of simulated nodes."""
     for claim in status.lost_claims:  # PersistentVolumeClaims whose data is gone
         console.line("\n".join(claim.lines()))
     if status.plugin:
@@ -95,9 +110,6 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
         console.line(status.waits)
     if status.hollow:  # the number of simulated nodes
         console.line(status.of_hollow)
-    if pending_services:
-        console.line(f"without an address: {', '.join(pending_services)}")
-        console.line(f"to give them one: invoke up --load-balancer --name {status.name}")
 
 
 def _print_nodes(console: Console, status: ClusterStatus) -> None:
@@ -124,12 +136,16 @@ def _list_next_steps(status: ClusterStatus) -> list[str]:
         lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(status.name, name)}")
     if status.left_faults:
         return [*lines, *fault_journals.describe_left(status.name, status.left_faults)]
-    # After an interrupted command, such as an upgrade, these fields already name the command that
-    # continues it. Do not advise another one.
-    if "invoke " in status.kubernetes:
+    # After an interrupted command, such as an upgrade, the text in `status.kubernetes` or
+    # `status.api` already names the command that continues it. Do not advise another one.
+    if _suggests_command(status.kubernetes):
         return lines
     if status.reset or unregistered:
         lines.append(f"repair the cluster: invoke up --name {status.name}")
-    elif status.api != ANSWERS and "invoke " not in status.api:
+    elif status.api != ANSWERS and not _suggests_command(status.api):
         lines.append(f"if it is not starting just now, repair it: invoke up --name {status.name}")
     return lines
+
+
+def _suggests_command(text: str) -> bool:
+    return "invoke " in text

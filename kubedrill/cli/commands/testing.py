@@ -24,7 +24,7 @@ from kubedrill.terminal.console import Console
 # run must include it.
 FIRST_DRILLS = ("cluster/drills/test_drills.py::test_the_drill_passes[ha-failover]",)
 # pytest's exit status if no test matches.
-_NO_TESTS = 5
+_EXIT_NO_TESTS = 5
 # The CPU architectures that can be emulated; see tests/host/processors.py.
 _PROCESSORS = ("amd64", "arm64")
 
@@ -55,52 +55,71 @@ def test(
         pytest's exit status.
     """
     is_slice = turn is not None
-    if turn is not None and (not turn.isdecimal() or unit or everything or vagrant):
-        raise InvalidSpec(
-            f"--slice {turn} is not valid here",
-            evidence=[
-                "--slice takes a number, and cannot be combined with --unit, --all or --vagrant"
-            ],
-            todo=["invoke test --slice 1"],
-        )
+    if turn is not None:
+        _require_valid_slice(turn, has_conflicting_flag=unit or everything or vagrant)
     _require_checkout()
-    if importlib.util.find_spec("xdist") is None:
-        raise MissingPrerequisite(
-            "pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"]
-        )
-    if not (unit or more or everything or vagrant or keyword or is_slice):
-        # A dry run reports what would have to be installed first, and stops here.
-        if dry_run.is_on():
-            with dry_run.preparing():
-                host.set_up_containers()
-                dry_run.stop_before_change()
-        return first_tests.run(console)
+    _require_xdist()
+    has_flags = any((unit, more, everything, vagrant, keyword, is_slice))
+    if not has_flags:
+        return _run_first_tests(console)
     if not unit:
         with dry_run.preparing():
             host.setup(console, VMS if vagrant else CONTAINERS)
 
-    marks = "vagrant" if vagrant else "not vagrant"
-    if not (everything or is_slice):
-        marks += " and not slow"
     keyword_options = ["-k", keyword] if keyword else []
+    marks = _select_marks(in_vms=vagrant, with_slow=everything or is_slice)
     arguments = [*keyword_options, "-m", marks]
     tests = paths.repository() / "tests"
-    unit_status = _NO_TESTS
+    unit_status = _EXIT_NO_TESTS
     if not vagrant:
-        unit_status = _run_pytest(tests / "unit", *first_tests.in_parallel(), *arguments)
-    if unit or unit_status not in (0, _NO_TESTS):
+        unit_status = _run_pytest(tests / "unit", *first_tests.list_parallel_options(), *arguments)
+    if unit or unit_status not in (0, _EXIT_NO_TESTS):
         return unit_status
+
     host.build(console, kubernetes=None, source=building.AUTO, box=vagrant)
     if is_slice:
         # The slice alone selects the tests, so drop the filter by marks.
         arguments = [*keyword_options, f"--slice={turn}"]
     cluster_status = _run_pytest(tests, f"--ignore={tests / 'unit'}", *arguments)
-    if cluster_status == _NO_TESTS:  # a keyword may match only unit tests
+    if cluster_status == _EXIT_NO_TESTS:  # a keyword may match only unit tests
         return unit_status
     return cluster_status
 
 
-def in_emulated_host(processor: str, keyword: str, other_flags: Mapping[str, bool]) -> int:
+def _require_valid_slice(number: str, *, has_conflicting_flag: bool) -> None:
+    if not number.isdecimal() or has_conflicting_flag:
+        raise InvalidSpec(
+            f"--slice {number} is not valid here",
+            evidence=[
+                "--slice takes a number, and cannot be combined with --unit, --all or --vagrant"
+            ],
+            todo=["invoke test --slice 1"],
+        )
+
+
+def _require_xdist() -> None:
+    if importlib.util.find_spec("xdist") is None:
+        raise MissingPrerequisite(
+            "pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"]
+        )
+
+
+def _run_first_tests(console: Console) -> int:
+    """Run the quick unit tests and one drill. A dry run only reports what it would install."""
+    if dry_run.is_on():
+        with dry_run.preparing():
+            host.set_up_containers()
+            dry_run.stop_before_change()
+    return first_tests.run(console)
+
+
+def _select_marks(*, in_vms: bool, with_slow: bool) -> str:
+    """Return the expression for pytest's option -m."""
+    marks = "vagrant" if in_vms else "not vagrant"
+    return marks if with_slow else f"{marks} and not slow"
+
+
+def run_in_emulated_host(processor: str, keyword: str, other_flags: Mapping[str, bool]) -> int:
     """Run the tests in tests/host on an emulated machine, and return pytest's exit status.
 
     These tests install and build what they need themselves.
@@ -137,7 +156,7 @@ def _require_checkout() -> None:
 def _run_pytest(*arguments: str | Path) -> int:
     """Run tests on the user's terminal, and return pytest's exit status."""
     dry_run.stop_before_change()
-    return shell.interactive(first_tests.pytest_command(*arguments))
+    return shell.interactive(first_tests.build_pytest_command(*arguments))
 
 
 # A released name that has moved to another module.

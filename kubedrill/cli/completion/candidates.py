@@ -39,8 +39,9 @@ def respond_to_script(line: str, tasks: _Tasks) -> str:
 
     The first line of the output says whether the shell should also offer files.
     """
-    *finished, current = _split(line + _CURSOR)
-    candidates = find_candidates(finished[1:], current.removesuffix(_CURSOR), tasks) or Candidates()
+    *finished, current = _split_line(line + _CURSOR)
+    arguments = finished[1:]  # without the program's name
+    candidates = find_candidates(arguments, current.removesuffix(_CURSOR), tasks) or Candidates()
     kind = "files" if candidates.has_files else "words"
     return "\n".join([kind, *candidates.words]) + "\n"
 
@@ -51,18 +52,22 @@ def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
     These scripts do not say whether the cursor is still in the last word. The word counts as
     unfinished if it is a prefix of a candidate without being a candidate itself.
     """
-    words = _split(line)[1:]  # without the program's name
+    words = _split_line(line)[1:]  # without the program's name
     if words:
         candidates = find_candidates(words[:-1], words[-1], tasks)
         if candidates is None:
             return None
         if candidates.words and words[-1] not in candidates.words:
-            return "".join(f"{word}\n" for word in candidates.words)
+            return _format_words(candidates)
         if candidates.has_files and not candidates.words:
             return ""  # bash and zsh then offer files
     # The last word is finished, so complete the next one.
     candidates = find_candidates(words, "", tasks)
-    return None if candidates is None else "".join(f"{word}\n" for word in candidates.words)
+    return None if candidates is None else _format_words(candidates)
+
+
+def _format_words(candidates: Candidates) -> str:
+    return "".join(f"{word}\n" for word in candidates.words)
 
 
 def find_candidates(finished: Sequence[str], current: str, tasks: _Tasks) -> Candidates | None:
@@ -90,7 +95,7 @@ def find_candidates(finished: Sequence[str], current: str, tasks: _Tasks) -> Can
     return Candidates(sorted(fitting), candidates.has_files)
 
 
-def _split(line: str) -> list[str]:
+def _split_line(line: str) -> list[str]:
     """Split a line as a shell does, even if a quote is still open."""
     for closing_quote in ("", '"', "'"):
         try:
@@ -110,9 +115,9 @@ class _CommandLine:
         # `task.word` names the command's optional positional argument, if it has one.
         names = [task.word] if task.word else required
         # The positional arguments that have no value yet.
-        self._missing: list[Argument] = [self._context.args[name] for name in names]
+        self._unfilled_positionals: list[Argument] = [self._context.args[name] for name in names]
         # The flag whose value comes next.
-        self._open_flag: Argument | None = None
+        self._flag_awaiting_value: Argument | None = None
         # The value of --name. Names of nodes and checkpoints are looked up in this cluster.
         self._cluster = ""
         # Whether the rest of the line is a command for another program, as in `exec`.
@@ -122,14 +127,14 @@ class _CommandLine:
         """Return whether a command's name at this position would begin a new command."""
         # If a positional argument is expected, the word is its value. For example, `upgrade` is
         # both a command and a valid argument of `scenario`.
-        takes_word = bool(self._missing) and not isinstance(self._task, MayNameCluster)
-        return not (self._open_flag or self._in_foreign_command or takes_word)
+        takes_word = bool(self._unfilled_positionals) and not isinstance(self._task, MayNameCluster)
+        return not (self._flag_awaiting_value or self._in_foreign_command or takes_word)
 
     def add(self, word: str) -> None:
         """Read one more finished word."""
-        if self._open_flag:
-            self._fill(self._open_flag, word)
-            self._open_flag = None
+        if self._flag_awaiting_value:
+            self._fill(self._flag_awaiting_value, word)
+            self._flag_awaiting_value = None
         elif word.startswith("-"):
             flag, equals, value = word.partition("=")
             if flag not in self._context.flags:
@@ -138,25 +143,27 @@ class _CommandLine:
             if equals:
                 self._fill(argument, value)
             elif argument.takes_value:
-                self._open_flag = argument
-        elif self._missing:
-            self._fill(self._missing[0], word)
-            self._in_foreign_command = isinstance(self._task, TakesCommand) and not self._missing
+                self._flag_awaiting_value = argument
+        elif self._unfilled_positionals:
+            self._fill(self._unfilled_positionals[0], word)
+            self._in_foreign_command = (
+                isinstance(self._task, TakesCommand) and not self._unfilled_positionals
+            )
 
     def complete(self, current: str, tasks: _Tasks) -> Candidates:
         """Return all candidates for the next word."""
         if self._in_foreign_command:
             return Candidates()
-        if self._open_flag:
-            return self._list_values(self._open_flag)
+        if self._flag_awaiting_value:
+            return self._list_values(self._flag_awaiting_value)
         flag, equals, _ = current.partition("=")
         if equals and flag in self._context.flags:
             candidates = self._list_values(self._context.flags[flag])
             return Candidates([f"{flag}={word}" for word in candidates.words], candidates.has_files)
         if current.startswith("-"):
             return Candidates(self._list_flags())
-        if self._missing:
-            return self._list_values(self._missing[0])
+        if self._unfilled_positionals:
+            return self._list_values(self._unfilled_positionals[0])
         # Few lines have a second command, so offer commands only after the user has typed a letter.
         return Candidates(list(tasks) if current else self._list_flags())
 
@@ -164,8 +171,8 @@ class _CommandLine:
         """Record that an argument has got a value."""
         if argument.name == "name":
             self._cluster = value
-        if argument in self._missing and argument.kind is not list:
-            self._missing.remove(argument)
+        if argument in self._unfilled_positionals and argument.kind is not list:
+            self._unfilled_positionals.remove(argument)
 
     def _list_values(self, argument: Argument) -> Candidates:
         parameter = str(argument.name)

@@ -21,7 +21,7 @@ from pathlib import Path
 import kubedrill
 from kubedrill.cli import default_cluster
 from kubedrill.cli.declaration import DefaultCluster
-from kubedrill.cli.drill_themes import THEMES
+from kubedrill.cli.drill_themes import DRILL_SECONDS_BY_THEME
 from kubedrill.cli.task import CommandTask
 from kubedrill.errors import KubedrillError
 
@@ -34,7 +34,7 @@ _PATH_PLACEHOLDERS = {"DIR", "DIRECTORY", "FILE", "OLD", "PATH", "TARGET"}
 # characters would be unsafe.
 _PLAIN_NAME = re.compile(r"\w[\w.+-]*")
 # Seconds to wait for a source, which may hang if Docker does.
-_TIMEOUT = 3.0
+_SOURCE_TIMEOUT_SECONDS = 3.0
 
 
 def takes_path(task: CommandTask, parameter: str) -> bool:
@@ -46,12 +46,18 @@ def takes_path(task: CommandTask, parameter: str) -> bool:
 
 def list_values(task: CommandTask, parameter: str, cluster: str) -> list[str]:
     """Return the values of a parameter; none if their source fails, or takes too long."""
-    declared = task.declaration.values.get(parameter, "")
-    if declared.islower():
-        return declared.strip("[]").split("|")
+    placeholder = task.declaration.values.get(parameter, "")
+    if placeholder.islower():  # a list of choices, such as en|zh
+        return placeholder.strip("[]").split("|")
     source = _SOURCES.get(f"{task.typed_name} {parameter}") or _SOURCES.get(parameter)
     if source is None:
         return []
+    names = _call_with_timeout(source, cluster)
+    return [name for name in names if _PLAIN_NAME.fullmatch(name)]
+
+
+def _call_with_timeout(source: _Source, cluster: str) -> list[str]:
+    """Return the values that a source yields until it ends, fails, or the time is up."""
     names: list[str] = []
 
     def collect() -> None:
@@ -60,8 +66,8 @@ def list_values(task: CommandTask, parameter: str, cluster: str) -> list[str]:
 
     thread = threading.Thread(target=collect, daemon=True)
     thread.start()
-    thread.join(_TIMEOUT)
-    return [name for name in names if _PLAIN_NAME.fullmatch(name)]
+    thread.join(_SOURCE_TIMEOUT_SECONDS)
+    return names
 
 
 def _find_decorated(file: Path, decorator: str) -> dict[str, ast.Call]:
@@ -78,7 +84,10 @@ def _find_decorated(file: Path, decorator: str) -> dict[str, ast.Call]:
         if not isinstance(statement, ast.FunctionDef):
             continue
         for call in statement.decorator_list:
-            if isinstance(call, ast.Call) and ast.unparse(call.func).split(".")[-1] == decorator:
+            if not isinstance(call, ast.Call):
+                continue
+            _module, _, function_name = ast.unparse(call.func).rpartition(".")
+            if function_name == decorator:
                 calls[statement.name] = call
     return calls
 
@@ -86,7 +95,7 @@ def _find_decorated(file: Path, decorator: str) -> dict[str, ast.Call]:
 def _list_drills(_: str) -> list[str]:
     """Return the built-in drills, and the user's drills in the directory ./scenarios."""
     names: list[str] = []
-    for drills in THEMES.values():
+    for drills in DRILL_SECONDS_BY_THEME.values():
         names += drills
     for file in Path("scenarios").glob("*.py"):
         names += [name.replace("_", "-") for name in _find_decorated(file, "scenario")]
@@ -104,12 +113,12 @@ def _list_lessons_and_labs(_: str) -> list[str]:
     from kubedrill.course import curriculum, syllabus
 
     labs = [file.stem for file in (_PACKAGE / "course/labs").glob("*.toml")]
-    lessons = [lesson.name for lesson in syllabus.lessons()]
+    lessons = [lesson.name for lesson in syllabus.load_lessons()]
     return [*labs, *lessons, *curriculum.domains(), "lessons"]
 
 
 def _list_clusters(_: str) -> list[str]:
-    return default_cluster.existing()
+    return default_cluster.list_existing()
 
 
 def _choose_cluster(typed_cluster: str) -> str:

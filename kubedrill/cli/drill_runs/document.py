@@ -62,7 +62,8 @@ def print_refusal(words: Sequence[str], message: str) -> None:
             advice.
     """
     command = words[0]
-    if command in ("scenario", "rehearse", "measure") or (command == "matrix" and "--run" in words):
+    runs_matrix = command == "matrix" and "--run" in words
+    if command in ("scenario", "rehearse", "measure") or runs_matrix:
         problem, *advice = message.removeprefix("kubedrill: ").split("\n  -> ")
         print_document(command, Ledger(), KubedrillError(problem, todo=advice))
 
@@ -70,15 +71,14 @@ def print_refusal(words: Sequence[str], message: str) -> None:
 def print_document(command: str, ledger: Ledger, ending: BaseException | None) -> None:
     """Print the document of a command. `ending` is the exception that ended it, if any."""
     error = _describe_error(ledger, ending)
-    is_planned = isinstance(ending, dry_run.Stopped)
+    is_dry_run = isinstance(ending, dry_run.Stopped)
+    drill_outcomes = [] if is_dry_run else ledger.outcomes
     document = {
         "schema": SCHEMA,
         "command": command,
         "result": _choose_result(ledger, ending, has_error=error is not None),
         "error": error,
-        "drills": []
-        if is_planned
-        else [_describe_drill(outcome, ledger) for outcome in ledger.outcomes],
+        "drills": [_describe_drill(outcome, ledger) for outcome in drill_outcomes],
     }
     if ledger.comparison:
         document["comparison"] = _read_json(ledger.comparison)

@@ -27,23 +27,18 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
     Args:
         indexes: the positions of the request's drills in the ledger, from `Ledger.expect`.
     """
-    index_by_run = {_identify(ledger.outcomes[index]): index for index in indexes}
+    index_by_run = {_identify_run(ledger.outcomes[index]): index for index in indexes}
 
     def record_reply(reply: object) -> None:
         # A path is the JSON file with the results of --repeat or --compare.
         if isinstance(reply, Path):
             ledger.comparison = reply
-        elif isinstance(reply, DrillOutcome) and _identify(reply) in index_by_run:
-            ledger.update(index_by_run[_identify(reply)], reply)
+        elif isinstance(reply, DrillOutcome) and _identify_run(reply) in index_by_run:
+            ledger.update(index_by_run[_identify_run(reply)], reply)
 
-    # Settings for the user's own tests, such as PYTEST_ADDOPTS, must not affect a drill.
-    environment = dict(os.environ)
-    for name in os.environ:
-        if name.startswith("PYTEST_"):
-            del environment[name]
     # `tied` sends the request, calls `record_reply` for each reply, and waits for the child's exit.
     child_exit = shell.tied(
-        [sys.executable, "-m", _CHILD_MODULE], request, record_reply, env=environment
+        [sys.executable, "-m", _CHILD_MODULE], request, record_reply, env=_build_environment()
     )
 
     # A negative status is the number of the signal that killed the child.
@@ -51,14 +46,22 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
         reason = f"signal {-child_exit.status} ended the drills"
         console.line(f"{reason}; undo the faults that they left: invoke heal")
         console.line("their cluster may remain; to see it: invoke status")
-        ledger.close_open(indexes, outcomes.ERROR, reason)
+        ledger.end_unfinished(indexes, outcomes.ERROR, reason)
     elif child_exit.interrupted or child_exit.status == outcomes.EXIT_STATUS[outcomes.INTERRUPTED]:
         ledger.is_interrupted = True
     elif child_exit.status:
         reason = f"the process of the drills ended with status {child_exit.status}"
-        ledger.close_open(indexes, outcomes.ERROR, reason)
+        ledger.end_unfinished(indexes, outcomes.ERROR, reason)
 
 
-def _identify(outcome: DrillOutcome) -> tuple[str, int]:
+def _build_environment() -> dict[str, str]:
+    """Return this process's environment without pytest's settings, such as PYTEST_ADDOPTS.
+
+    Those settings are meant for the user's own tests, and must not affect a drill.
+    """
+    return {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+
+
+def _identify_run(outcome: DrillOutcome) -> tuple[str, int]:
     """Return the key of an outcome: a drill may run several times, with different numbers."""
     return outcome.drill, outcome.run_number

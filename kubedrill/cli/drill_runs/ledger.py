@@ -37,7 +37,7 @@ class Ledger:
         self.outcomes: list[DrillOutcome] = []
         self.is_interrupted = False
         self.comparison: Path | None = None
-        self._unfinished_file: Path | None = None
+        self._junit_file: Path | None = None
 
     def expect(self, names: Sequence[str], *, runs: int = 0, job: str = "") -> range:
         """Add drills with the verdict "not run", and return their indexes in `outcomes`.
@@ -52,13 +52,13 @@ class Ledger:
             for number in run_numbers:
                 outcome = DrillOutcome(name, outcomes.NOT_RUN, run_number=number, job=job)
                 self.outcomes.append(outcome)
-        self._save()
+        self._save_junit_file()
         return range(first, len(self.outcomes))
 
     def update(self, index: int, outcome: DrillOutcome) -> None:
         """Replace the outcome of an expected drill."""
         self.outcomes[index] = replace(outcome, job=self.outcomes[index].job)
-        self._save()
+        self._save_junit_file()
 
     def add_run(self, run: Run, directory: Path) -> None:
         """Add the outcome of a run that was executed in this process, and not in a child."""
@@ -69,7 +69,7 @@ class Ledger:
         outcome = DrillOutcome(run.drill, run.verdict, run.duration, reason, page, cause=run.cause)
         self.outcomes.append(outcome)
 
-    def close_open(self, indexes: Sequence[int], verdict: str, reason: str) -> None:
+    def end_unfinished(self, indexes: Sequence[int], verdict: str, reason: str) -> None:
         """Set the verdict and the reason of each drill at these indexes that has not finished."""
         for index in indexes:
             outcome = self.outcomes[index]
@@ -85,23 +85,23 @@ class Ledger:
         """Return the JUnit file that contains the test case of a drill."""
         if outcome.report:
             return outcome.report.with_name("junit.xml")
-        return self._unfinished_file
+        return self._junit_file
 
-    def _save(self) -> None:
+    def _save_junit_file(self) -> None:
         """Write the JUnit file of the drills without a report. If none is left, remove the file."""
         from kubedrill.report import junit
 
         unfinished = [outcome for outcome in self.outcomes if outcome.report is None]
-        if dry_run.is_on() or not (unfinished or self._unfinished_file):
+        if dry_run.is_on() or not (unfinished or self._junit_file):
             return
         # Ignore a directory that cannot be written: each drill reports that problem itself.
         with contextlib.suppress(OSError):
-            if self._unfinished_file is None:
+            if self._junit_file is None:
                 directory = paths.new_folder(paths.state() / "runs", after="-unfinished")
-                self._unfinished_file = directory / "junit.xml"
+                self._junit_file = directory / "junit.xml"
             if unfinished:
-                paths.write_whole(self._unfinished_file, junit.of_unfinished(unfinished))
+                paths.write_whole(self._junit_file, junit.of_unfinished(unfinished))
                 return
-            self._unfinished_file.unlink()
-            self._unfinished_file.parent.rmdir()
-            self._unfinished_file = None
+            self._junit_file.unlink()
+            self._junit_file.parent.rmdir()
+            self._junit_file = None

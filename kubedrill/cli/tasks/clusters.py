@@ -7,8 +7,7 @@ command in `--help`, `cluster` is the rule for choosing a cluster without --name
 the help. `ByFlag(A, flag=B)` means B if that flag is given, and A otherwise.
 
 `lab` is the name of the default cluster. A "twin" is a local cluster with the settings of another
-one. NAME and NO_GUESS are shared help texts for --name, and UNNAMED is replaced by the chosen
-cluster before the function runs.
+one. The default value UNNAMED is replaced by the chosen cluster before the function runs.
 """
 
 from __future__ import annotations
@@ -20,8 +19,8 @@ from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
-    NAME,
-    NO_GUESS,
+    NAME_HELP,
+    STRICT_NAME_HELP,
     UNNAMED,
     MayNameCluster,
     MustName,
@@ -207,7 +206,7 @@ def status(_: Context, name: str | None = None, json: bool = False) -> int:
     help={
         "node": "lab-worker-1, or worker-1",
         "command": "a command with its flags; in quotes, a command line for bash",
-        "name": f"{NAME}; before the command",
+        "name": f"{NAME_HELP}; before the command",
     },
 )
 def exec_(_: Context, node: str, command: str, name: str = UNNAMED) -> int:
@@ -230,7 +229,7 @@ def exec_(_: Context, node: str, command: str, name: str = UNNAMED) -> int:
     cluster=DefaultCluster.ONLY_ONE,
     effect="open a shell in node {node} of {cluster}",
     klass=MustName,
-    help={"node": "lab-worker-1, or worker-1", "name": NAME},
+    help={"node": "lab-worker-1, or worker-1", "name": NAME_HELP},
 )
 def shell(_: Context, node: str, name: str = UNNAMED) -> int:
     """Open a shell in a node.
@@ -251,7 +250,7 @@ def shell(_: Context, node: str, name: str = UNNAMED) -> int:
     klass=MayNameCluster,
     command_may_follow=True,
     help={
-        "name": NAME,
+        "name": NAME_HELP,
         "merge": "merge it into your kubeconfig instead, and make it the current context",
     },
 )
@@ -273,7 +272,10 @@ def kubeconfig(_: Context, name: str = UNNAMED, merge: bool = False) -> None:
     cluster=DefaultCluster.ONLY_ONE,
     effect="write the logs of {cluster} to a directory",
     klass=MayNameCluster,
-    help={"name": NAME, "out": "where to write (default: ~/.local/state/kubedrill/logs/NAME-TIME)"},
+    help={
+        "name": NAME_HELP,
+        "out": "where to write (default: ~/.local/state/kubedrill/logs/NAME-TIME)",
+    },
     values={"out": "DIRECTORY"},
 )
 def logs(_: Context, name: str = UNNAMED, out: str | None = None) -> None:
@@ -298,7 +300,7 @@ def logs(_: Context, name: str = UNNAMED, out: str | None = None) -> None:
         all=f"remove all clusters with their {_REMOVED}",
     ),
     help={
-        "name": NO_GUESS,
+        "name": STRICT_NAME_HELP,
         "all": "delete all clusters, and everything that interrupted runs left",
         "ignore_not_found": "exit with status 0 if the cluster does not exist",
     },

@@ -12,7 +12,7 @@ from __future__ import annotations
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
-from kubedrill.cli.task import NAME, UNNAMED, MayNameLesson, console, task
+from kubedrill.cli.task import NAME_HELP, UNNAMED, MayNameLesson, console, task
 
 
 @task(
@@ -71,7 +71,7 @@ from kubedrill.cli.task import NAME, UNNAMED, MayNameLesson, console, task
             "a random one)"
         ),
         "json": "with --exam --check: print the result as JSON",
-        "name": NAME,
+        "name": NAME_HELP,
         "list": "list all labs by domain, with title, level and minutes",
         "wait": "with --check: repeat the checks for as long as a correct fix can take to show",
         "form": (
@@ -108,35 +108,37 @@ def course(
         invoke course --exam --seed class-a
         invoke course --exam --form repairs
     """
-    from kubedrill.cli.commands import course as labs
-    from kubedrill.cli.commands import exam as exams
+    from kubedrill.cli.commands import course as course_commands
+    from kubedrill.cli.commands import exam as exam_commands
     from kubedrill.errors import InvalidSpec
 
     # These flags exclude each other, except that `--exam --check` hands in an exam.
-    labs.require_one(break_, hint, check or exam, solution, undo, list)
-    exams.require_valid(is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson, form=form)
+    course_commands.require_at_most_one_mode(break_, hint, check or exam, solution, undo, list)
+    exam_commands.require_valid_flags(
+        is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson, form=form
+    )
     if wait and (exam or not check):
         raise InvalidSpec(
             "--wait is for the checks of a lab", todo=["invoke course --check --wait"]
         )
     if exam and check:
-        return exams.hand_in(console(), name, language, as_json=json)
+        return exam_commands.hand_in(console(), name, language, as_json=json)
     if exam and lesson:
-        exams.show_task(console(), name, lesson, language)
+        exam_commands.show_task(console(), name, lesson, language)
     elif exam:
-        exams.begin(console(), name, seed, language, form)
+        exam_commands.begin(console(), name, seed, language, form)
     elif list:
-        labs.list_labs(console(), lesson, language)
+        course_commands.list_labs(console(), lesson, language)
     elif break_:
-        labs.begin(console(), name, lesson, language)
+        course_commands.begin(console(), name, lesson, language)
     elif hint:
-        labs.hint(console(), name, language)
+        course_commands.hint(console(), name, language)
     elif check:
-        return labs.check(console(), name, language, wait=wait)
+        return course_commands.check(console(), name, language, wait=wait)
     elif solution:
-        labs.solution(console(), name, lesson, language)
+        course_commands.solution(console(), name, lesson, language)
     elif undo:
-        labs.undo(console(), name)
+        course_commands.undo(console(), name)
     else:
-        labs.course(console(), lesson, language, name)
+        course_commands.course(console(), lesson, language, name)
     return 0

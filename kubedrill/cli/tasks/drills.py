@@ -22,11 +22,11 @@ from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
-    ANY_CLUSTER,
-    ANY_CLUSTER_VALUES,
-    VERBOSE,
+    ANY_CLUSTER_HELP,
+    ANY_CLUSTER_PLACEHOLDERS,
+    VERBOSE_HELP,
     DrillNames,
-    Gating,
+    GateTask,
     MayNameCluster,
     console,
     task,
@@ -124,7 +124,7 @@ def _explain_event() -> str:
             "run variants in turn, and say which is better: "
             "endpoint=kubeadm,keepalived, or a key of --setting"
         ),
-        "verbose": VERBOSE,
+        "verbose": VERBOSE_HELP,
         **_WATCH_HELP,
         "runbook": "with maintenance or etcd-disaster, run this playbook or script of yours",
         "upgrade_to": (
@@ -145,7 +145,7 @@ def _explain_event() -> str:
         "json": _JSON_HELP,
     },
     values={
-        **ANY_CLUSTER_VALUES,
+        **ANY_CLUSTER_PLACEHOLDERS,
         **_WATCH_PLACEHOLDERS,
         "drill": "NAME",
         "setting": "KEY=VALUE",
@@ -323,13 +323,13 @@ def scenario(
     effect="start probe pods in {cluster}, measure, and write a report",
     iterable=_REPEATABLE_WATCH_FLAGS,
     help={
-        **ANY_CLUSTER,
+        **ANY_CLUSTER_HELP,
         "for_": "how long: 90s, 10m, 1h30m; Ctrl-C ends it earlier",
-        "verbose": VERBOSE,
+        "verbose": VERBOSE_HELP,
         **_WATCH_HELP,
         "json": _JSON_HELP,
     },
-    values={**ANY_CLUSTER_VALUES, **_WATCH_PLACEHOLDERS, "for_": "DURATION"},
+    values={**ANY_CLUSTER_PLACEHOLDERS, **_WATCH_PLACEHOLDERS, "for_": "DURATION"},
 )
 def measure(
     _: Context,
@@ -388,7 +388,7 @@ def measure(
             "and remove the application"
         ),
     ),
-    klass=Gating,
+    klass=GateTask,
     iterable=[
         "filename",
         "image",

@@ -106,7 +106,8 @@ def doctor(
 
     # A provider's nodes are `elsewhere` if they run as pods of another cluster.
     has_nodes_in_pods = provider in KINDS and KINDS[provider].elsewhere
-    if context or kubeconfig or allow or rbac or user or has_nodes_in_pods:
+    is_about_other_cluster = any((context, kubeconfig, allow, rbac, user, has_nodes_in_pods))
+    if is_about_other_cluster:
         from kubedrill.cli.commands import remote_doctor
 
         if rbac or user:
@@ -199,10 +200,10 @@ def build(
             "overwrite": overwrite,
             "extras": extras,
         }
-        saved_builds.require_without("load", other_modes | build_flags)
+        saved_builds.require_not_combined("load", other_modes | build_flags)
         saved_builds.load(console(), kubernetes, load)
     elif save is not None:
-        saved_builds.require_without("save", other_modes)
+        saved_builds.require_not_combined("save", other_modes)
         saved_builds.save(console(), kubernetes, source, save, overwrite=overwrite, extras=extras)
     elif list:
         host.list_versions(console())
@@ -211,7 +212,7 @@ def build(
     elif image:
         from kubedrill.cli.commands import remote
 
-        remote.image(console(), image)
+        remote.export_probe_image(console(), image)
     else:
         host.build(console(), kubernetes, source, box=box, extras=extras)
 
@@ -292,7 +293,7 @@ def test(
         }
         # `--host` without a value gives True.
         processor = host if isinstance(host, str) else "amd64"
-        return testing.in_emulated_host(processor, keyword, other_flags)
+        return testing.run_in_emulated_host(processor, keyword, other_flags)
     return testing.test(
         console(),
         unit=unit,

@@ -7,8 +7,8 @@ command in `--help`, `cluster` is the rule for choosing a cluster without --name
 names the flags' values in the help. `ByFlag(A, flag=B)` means B if that flag is given, and A
 otherwise.
 
-NAME and ANY_CLUSTER are shared help texts, and UNNAMED is replaced by the chosen cluster before the
-function runs. A "finding" of `checkup` is a setting that would cause downtime.
+The default value UNNAMED is replaced by the chosen cluster before the function runs. A "finding" of
+`checkup` is a setting that would cause downtime.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from invoke.context import Context
 from kubedrill._renamed import moved_names
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
-    ANY_CLUSTER,
-    ANY_CLUSTER_VALUES,
-    NAME,
+    ANY_CLUSTER_HELP,
+    ANY_CLUSTER_PLACEHOLDERS,
+    NAME_HELP,
     UNNAMED,
-    Gating,
+    GateTask,
     MayNameCluster,
     MayNameNode,
     console,
@@ -41,7 +41,7 @@ from kubedrill.cli.task import (
     klass=MayNameCluster,
     command_may_follow=True,
     help={
-        "name": NAME,
+        "name": NAME_HELP,
         "port": "port on 127.0.0.1 (default: any free one)",
         "open": "do not open a browser",  # shown as --no-open
     },
@@ -70,7 +70,7 @@ def dashboard(_: Context, name: str = UNNAMED, port: str = "0", open: bool = Tru
         "component": "one component, with all details: kubelet, etcd, coredns ...",
         "explain": "what each flag and field does, and why it matters",
         "json": "print everything as JSON",
-        "name": NAME,
+        "name": NAME_HELP,
     },
     values={"component": "NAME"},
 )
@@ -116,10 +116,10 @@ def components(
         prove="cordon a node of {cluster}, and evict the pods of {prove} there",
         patch="examine {cluster}, and write {patch}",
     ),
-    klass=Gating,
+    klass=GateTask,
     iterable=["filename", "accept", "allow", "values", "from_", "set", "api_versions"],
     help={
-        **ANY_CLUSTER,
+        **ANY_CLUSTER_HELP,
         "namespace": (
             "examine only this namespace; in files or a chart, objects without one are in it"
         ),
@@ -162,7 +162,7 @@ def components(
         "verbose": "with --prove: also print phases, every requirement, and all figures",
     },
     values={
-        **ANY_CLUSTER_VALUES,
+        **ANY_CLUSTER_PLACEHOLDERS,
         "patch": "PATH",
         "prove": "NAMESPACE/NAME",
         "filename": "PATH",
@@ -228,20 +228,16 @@ def checkup(
         raise InvalidSpec(
             "--from needs a new version", todo=["add --filename PATH, or --chart PATH"]
         )
-    has_chart_flags = chart or values or set or api_versions or kubernetes or release_name
+    has_chart_flags = any((chart, values, set, api_versions, kubernetes, release_name))
     if filename or has_chart_flags:
         from kubedrill.application.releases.versions import Sources
         from kubedrill.cli.commands import checkup_files
 
-        if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
-            todo = [
-                "leave out the flags for clusters",
-                "to measure manifests: invoke rehearse --filename PATH",
-            ]
-            if name:
-                todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")
-            flag = "--filename" if filename else "--chart"
-            raise InvalidSpec(f"{flag} examines files, and no cluster", todo=todo)
+        cluster_flags = (context, kubeconfig, name, prove, image, pull_secret, delete_emptydir_data)
+        if any(cluster_flags):
+            raise checkup_files.build_cluster_flags_error(
+                has_filename=bool(filename), has_name=bool(name)
+            )
         sources = Sources(
             filename=filename or (),
             namespace=namespace,

@@ -7,8 +7,7 @@ command in `--help`, `cluster` is the rule for choosing a cluster without --name
 the help. `ByFlag(A, flag=B)` means B if that flag is given, and A otherwise.
 
 Most commands default to the only existing cluster (ONLY_ONE); those that delete data do not
-(NAMED). NAME and NO_GUESS are the help texts of --name for these two rules, and UNNAMED is replaced
-by the chosen cluster before the function runs.
+(NAMED). The default value UNNAMED is replaced by the chosen cluster before the function runs.
 """
 
 from __future__ import annotations
@@ -17,8 +16,8 @@ from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
 from kubedrill.cli.task import (
-    NAME,
-    NO_GUESS,
+    NAME_HELP,
+    STRICT_NAME_HELP,
     UNNAMED,
     MayNameCheckpoint,
     MayNameCluster,
@@ -39,7 +38,7 @@ from kubedrill.cli.task import (
             "name or ID of an image in Docker, an image archive, or the directory of an OCI layout"
         ),
         "as_": "the image's name in the cluster (default: the one that it has)",
-        "name": NAME,
+        "name": NAME_HELP,
         "registry": "push it to the cluster's registry instead; nodes pull it when they need it",
     },
     values={"as_": "NAME"},
@@ -64,7 +63,7 @@ def load(
     cluster=DefaultCluster.ONLY_ONE,
     effect="run a registry in {cluster}",
     help={
-        "name": NAME,
+        "name": NAME_HELP,
         "of": "run a pull-through cache of this registry, named as in images: docker.io",
         "upstream": "URL of the cached registry (default: https:// and its name)",
     },
@@ -90,7 +89,7 @@ def registry(_: Context, name: str = UNNAMED, of: str = "", upstream: str = "") 
     cluster=DefaultCluster.ONLY_ONE,
     effect="stop {cluster}",
     klass=MayNameCluster,
-    help={"name": NAME},
+    help={"name": NAME_HELP},
 )
 def stop(_: Context, name: str = UNNAMED) -> None:
     """Stop a cluster, and keep its disks and addresses.
@@ -109,7 +108,7 @@ def stop(_: Context, name: str = UNNAMED) -> None:
     cluster=DefaultCluster.ONLY_ONE,
     effect="start {cluster}",
     klass=MayNameCluster,
-    help={"name": NAME},
+    help={"name": NAME_HELP},
 )
 def start(_: Context, name: str = UNNAMED) -> None:
     """Start a stopped cluster.
@@ -130,7 +129,7 @@ def start(_: Context, name: str = UNNAMED) -> None:
     cluster=DefaultCluster.ONLY_ONE,
     effect="pause {cluster}",
     klass=MayNameCluster,
-    help={"name": NAME},
+    help={"name": NAME_HELP},
 )
 def pause(_: Context, name: str = UNNAMED) -> None:
     """Pause a cluster: it keeps its memory and uses no CPU.
@@ -149,7 +148,7 @@ def pause(_: Context, name: str = UNNAMED) -> None:
     cluster=DefaultCluster.ONLY_ONE,
     effect="resume {cluster}",
     klass=MayNameCluster,
-    help={"name": NAME},
+    help={"name": NAME_HELP},
 )
 def resume(_: Context, name: str = UNNAMED) -> None:
     """Resume a paused cluster.
@@ -176,7 +175,7 @@ def resume(_: Context, name: str = UNNAMED) -> None:
         "checkpoint": "name of the new checkpoint",
         "list": "list the cluster's checkpoints",
         "remove": "delete this checkpoint; the cluster is never guessed",
-        "name": NAME,
+        "name": NAME_HELP,
     },
     values={"remove": "CHECKPOINT"},
 )
@@ -208,7 +207,7 @@ def checkpoint(
     klass=MustName,
     help={
         "checkpoint": "name of a checkpoint, as `invoke checkpoint --list` shows it",
-        "name": NO_GUESS,
+        "name": STRICT_NAME_HELP,
     },
 )
 def restore(_: Context, checkpoint: str, name: str = UNNAMED) -> None:
@@ -231,7 +230,7 @@ def restore(_: Context, checkpoint: str, name: str = UNNAMED) -> None:
         "control_plane": (
             "add a control plane instead of a worker; the second one also adds a load balancer"
         ),
-        "name": NAME,
+        "name": NAME_HELP,
     },
 )
 def add_node(_: Context, control_plane: bool = False, name: str = UNNAMED) -> None:
@@ -254,7 +253,7 @@ def add_node(_: Context, control_plane: bool = False, name: str = UNNAMED) -> No
     klass=MustName,
     help={
         "node": "the last node of its role: lab-worker-2, or worker-2",
-        "name": NO_GUESS,
+        "name": STRICT_NAME_HELP,
         "delete_data": (
             "remove it even if pods have data on its disk: PersistentVolumes, hostPath, emptyDir"
         ),
@@ -281,7 +280,7 @@ def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = 
     klass=MustName,
     help={
         "to": "the next minor version of Kubernetes, such as 1.37, or a newer patch version",
-        "name": NAME,
+        "name": NAME_HELP,
         "show_commands": "print every command run in a node, as a person would type it there",
         "delete_data": "drain nodes even if pods have files in emptyDir volumes",
     },
@@ -310,7 +309,7 @@ def upgrade(
         "install the add-on manager in {cluster}",
         remove="remove the add-on manager of {cluster}",
     ),
-    help={"name": NAME, "remove": "remove the add-on manager"},
+    help={"name": NAME_HELP, "remove": "remove the add-on manager"},
 )
 def addons(_: Context, name: str = UNNAMED, remove: bool = False) -> None:
     """Put CoreDNS, kube-proxy and metrics-server under an add-on manager.
