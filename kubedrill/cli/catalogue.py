@@ -45,7 +45,7 @@ def require_known_to_hints(commands: Collection[CommandTask]) -> None:
     cluster_commands: set[str] = set()
     other_commands: set[str] = set()
     for command in commands:
-        prefixes = _list_forms_on_one_cluster(command)
+        prefixes = _list_prefixes_needing_name(command)
         cluster_commands.update(prefixes)
         if not prefixes:
             other_commands.add(command.typed_name)
@@ -53,7 +53,7 @@ def require_known_to_hints(commands: Collection[CommandTask]) -> None:
     _require_listed(other_commands, program_name.OTHER_TASKS, "OTHER_TASKS")
 
 
-def _list_forms_on_one_cluster(command: CommandTask) -> list[str]:
+def _list_prefixes_needing_name(command: CommandTask) -> list[str]:
     """Return the prefixes of the command lines to which a hint must add `--name CLUSTER`.
 
     That is the command's name if it always needs a cluster. If only some flags need a cluster, it

@@ -32,8 +32,10 @@ def run(
     declared_change = describe_change(declaration.effect, flags)
     if not declared_change:
         return command()
+    # A task from the user's own tasks.py has no group in the help. Such a task would not stop
+    # before its first change, so do not start it.
     is_users_task = declaration.group is None
-    if is_users_task:  # it would not stop before its first change, so do not start it
+    if is_users_task:
         print_plan(declared_change, ())
         return None
     try:

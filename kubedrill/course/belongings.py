@@ -89,6 +89,7 @@ class Directory(OnNode):
     def plan(self, node: str) -> Plan:
         directory = f"/root/{self.directory}"
         is_absent = Command(node, ("test", "!", "-e", directory))
+        # Writes standard input to the path $1, and creates its parent directories.
         write_script = 'mkdir -p "$(dirname "$1")" && cat >"$1"'
         write_files = [
             Command(node, ("sh", "-c", write_script, "sh", f"{directory}/{path}"), text)

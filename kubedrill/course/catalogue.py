@@ -45,8 +45,10 @@ def _require_all_languages(text: Mapping[str, str]) -> Mapping[str, str]:
 
 
 def _require_known_topic(topic: str) -> str:
-    if topic not in curriculum.topics():
-        raise ValueError(f"no topic '{topic}'{nearest(topic, list(curriculum.topics()))}")
+    if topic not in curriculum.map_topics_to_domains():
+        raise ValueError(
+            f"no topic '{topic}'{nearest(topic, list(curriculum.map_topics_to_domains()))}"
+        )
     return topic
 
 
@@ -177,7 +179,7 @@ class Repair(_Strict):
     @property
     def domain(self) -> curriculum.Domain:
         """The domain of the first topic that the lab covers."""
-        return curriculum.topics()[self.covers[0]]
+        return curriculum.map_topics_to_domains()[self.covers[0]]
 
     def faults(self, cluster: str) -> list[Fault]:
         """Return the faults that break a cluster, in order."""

@@ -36,6 +36,6 @@ def domains() -> Mapping[str, Domain]:
     return {name: Domain(name, **fields) for name, fields in data.items()}
 
 
-def topics() -> Mapping[str, Domain]:
+def map_topics_to_domains() -> Mapping[str, Domain]:
     """Return the domain of each topic."""
     return {topic: domain for domain in domains().values() for topic in domain.topics}

@@ -206,7 +206,7 @@ def load_open_exam(cluster: str) -> Exam | None:
     first being prepared, or while a finished exam is being undone.
     """
     progress = practice.load_progress(cluster)
-    file = practice.exam_file(cluster)
+    file = practice.locate_exam_file(cluster)
     if progress is None or progress.lab != OPEN_LAB_NAME or not file.exists():
         return None
     exam = Exam(**json.loads(file.read_text()))
@@ -355,4 +355,4 @@ def locate_result_file(exam: Exam) -> Path:
 
 
 def _save_state(cluster: str, exam: Exam) -> None:
-    paths.write_whole(practice.exam_file(cluster), json.dumps(asdict(exam)))
+    paths.write_whole(practice.locate_exam_file(cluster), json.dumps(asdict(exam)))

@@ -471,14 +471,14 @@ def remove_faults(
     heal(cluster, journal, tell, whole_cluster.cluster_undo(name, console), note=console.say)
 
 
-def exam_file(cluster: str) -> Path:
+def locate_exam_file(cluster: str) -> Path:
     """Return the file with the labs of a cluster's exam."""
     return fault_journals.lab_file(cluster).with_name("exam")
 
 
 def close(cluster: str) -> None:
     """Forget the lab or the exam of a cluster."""
-    exam_file(cluster).unlink(missing_ok=True)
+    locate_exam_file(cluster).unlink(missing_ok=True)
     fault_journals.lab_file(cluster).unlink(missing_ok=True)
 
 

@@ -12,7 +12,7 @@ import statistics
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from kubedrill.config.spec_loader import load
+from kubedrill.config.spec_loader import load as load_spec
 from kubedrill.config.versions import minor_of
 from kubedrill.results.history import EMULATED, PACKAGES, Record, kind_of_cluster
 
@@ -51,7 +51,7 @@ def build_duration_lookup(
     ]
 
     def find_minutes(drill: str, settings: Mapping[str, Any]) -> float | None:
-        spec = load(None, settings)  # no configuration file, only these settings
+        spec = load_spec(None, settings)  # no configuration file, only these settings
         wanted_cluster = _without_workers(kind_of_cluster(spec))
         version = settings.get("kubernetes", "0.0")
         runs = []

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.config.spec_loader import load
+from kubedrill.config.spec_loader import load as load_spec
 from kubedrill.config.versions import minor_of
 from kubedrill.matrix.config import Cell
 from kubedrill.matrix.plan import Job
@@ -40,7 +40,7 @@ def find(jobs: Sequence[Job], records: Sequence[Record]) -> list[Combination]:
 
 
 def _list_traits_of_cell(cell: Cell) -> frozenset[str]:
-    spec = load(None, cell)  # no configuration file, only the cell's settings
+    spec = load_spec(None, cell)  # no configuration file, only the cell's settings
     description = kind_of_cluster(spec)
     return _list_traits(cell["kubernetes"], description)
 

@@ -107,7 +107,7 @@ class Kind:
         """
         spec = _build_spec(control_planes, workers)
         file = self.folder / "cluster.yaml"
-        file.write_text(config.cluster_config(spec, self.image, facts.cgroup_version()))
+        file.write_text(config.build_cluster_config(spec, self.image, facts.cgroup_version()))
         create = ("create", "cluster", "--config", str(file), "--retain", "--wait", "0s")
         # Run kind in a thread, so that flannel can be applied while kind is still working.
         with ThreadPoolExecutor(1, thread_name_prefix="kind") as pool:
@@ -169,7 +169,8 @@ class Kind:
             "DOCKER_CONTEXT": "default",
         }
         argv = [str(self.program), *words, "--name", NAME]
-        if words[0] not in ("export", "load"):
+        subcommand = words[0]
+        if subcommand not in ("export", "load"):
             argv += ["--kubeconfig", str(self.kubeconfig)]
         return shell.run(argv, env=environment, timeout=within)
 
@@ -179,8 +180,8 @@ class Kind:
         Args:
             creation: the running `kind create cluster`. If it fails, the waiting ends.
         """
-        first_node = config.node_names(spec)[0]
-        endpoint = config.endpoint_container(spec)
+        first_node = config.list_node_names(spec)[0]
+        endpoint = config.find_endpoint_container(spec)
         admin_conf = self._await_admin_conf(first_node, creation)
         ports = self.docker.inspect_container(endpoint)["NetworkSettings"]["Ports"]
         port = ports[f"{network.API_PORT}/tcp"][0]["HostPort"]
@@ -318,9 +319,9 @@ def has_envoy(docker: Docker, program: str) -> bool:
 @old_parameters(engine="docker")
 def is_envoy_replaced(docker: Docker) -> bool:
     """Return whether the local image with Envoy's name is really kubedrill's HAProxy substitute."""
-    return docker.has_image(config.ENVOY) and image.REPLACEMENT_LABEL in docker.image_labels(
-        config.ENVOY
-    )
+    if not docker.has_image(config.ENVOY):
+        return False
+    return image.REPLACEMENT_LABEL in docker.image_labels(config.ENVOY)
 
 
 def _await_api(api: Kube, node: str, creation: Future[Result]) -> None:
@@ -348,7 +349,7 @@ def _raise_if_failed(creation: Future[Result]) -> None:
 def _await_ready(api: Kube, spec: ClusterSpec) -> None:
     until(
         api.cluster,
-        checks.cluster_ready(config.node_names(spec)),
+        checks.cluster_ready(config.list_node_names(spec)),
         within=_READY_TIMEOUT,
         every=0.1,  # as often as `up` polls
         what="a cluster of kind that is ready",

@@ -41,7 +41,7 @@ class KindImage:
     flannel: str
 
 
-def cluster_config(spec: ClusterSpec, image: KindImage, cgroup: int) -> str:
+def build_cluster_config(spec: ClusterSpec, image: KindImage, cgroup: int) -> str:
     """Return kind's configuration of a cluster.
 
     The format: https://kind.sigs.k8s.io/docs/user/configuration/
@@ -71,7 +71,7 @@ def cluster_config(spec: ClusterSpec, image: KindImage, cgroup: int) -> str:
     return to_yaml([config])
 
 
-def node_names(spec: ClusterSpec) -> tuple[str, ...]:
+def list_node_names(spec: ClusterSpec) -> tuple[str, ...]:
     """Return kind's names of the nodes, the first control plane first.
 
     The names are NAME-control-plane, NAME-control-plane2, NAME-worker and so on.
@@ -84,11 +84,11 @@ def node_names(spec: ClusterSpec) -> tuple[str, ...]:
     return tuple(names)
 
 
-def endpoint_container(spec: ClusterSpec) -> str:
+def find_endpoint_container(spec: ClusterSpec) -> str:
     """Return the container of the API endpoint: the load balancer, or the only control plane."""
     if spec.control_planes > 1:
         return f"{spec.name}-{BALANCER}"
-    return node_names(spec)[0]
+    return list_node_names(spec)[0]
 
 
 def list_run_flags(isolation: Mapping[str, Any]) -> list[str]:
@@ -173,8 +173,10 @@ def list_workarounds(
 
 
 # Aliases under which earlier releases exported these names.
+cluster_config = build_cluster_config
+node_names = list_node_names
 flags = list_run_flags
 wrapper = build_wrapper_script
-entrance = endpoint_container
+entrance = find_endpoint_container
 helps = list_workarounds
 Image = KindImage

@@ -62,7 +62,7 @@ _NODE_FILES = (
 _EXECUTABLE_DIRECTORIES = ("usr/local/bin/", "kind/bin/")
 
 
-def version() -> str:
+def read_kind_version() -> str:
     """Return the version of kind."""
     return versions.component_version(COMPONENT, MODULE)
 
@@ -73,13 +73,13 @@ def _starts_with_version(arguments: Sequence[str]) -> bool:
 
 
 @old_signature("kubedrill._compat.old_forms:name_kind_image", is_old_call=_starts_with_version)
-def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
+def compute_node_image_name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of the node image for these inputs. Its tag is their content address.
 
     Args:
         volume: the name of the image store with the same programs.
     """
-    recipes = [_recipe_directory() / part for part in ("Dockerfile", "import.sh", "kubedrill-help")]
+    recipes = [_locate_recipes() / part for part in ("Dockerfile", "import.sh", "kubedrill-help")]
     node_files = [paths.repository() / "images/files" / file for file in _NODE_FILES]
     plugins_key = components.key(components.load(node_image.CNI), compiler)
     texts = [file.read_text() for file in (*recipes, *node_files)]
@@ -87,7 +87,7 @@ def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
         volume,
         plugins_key,
         rootfs.key(suite),
-        version(),
+        read_kind_version(),
         json.dumps([_APPLICATIONS, _EXECUTABLE_DIRECTORIES, storage.HELPER_BINARIES]),
         *texts,
     )
@@ -111,7 +111,7 @@ def ensure(
         bundle: the binaries and images of that store.
         say: prints progress.
     """
-    tag = name(planned.volume, suite, compiler)
+    tag = compute_node_image_name(planned.volume, suite, compiler)
     if docker.has_image(tag):
         return tag
     began = time.monotonic()
@@ -140,32 +140,33 @@ def ensure(
 
 
 @old_signature("kubedrill._compat.old_forms:list_kind_images")
-def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str]:
+def list_image_names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str]:
     """Return the names of the images for kind that this checkout uses, which `prune` must keep.
 
     Args:
         builds: the names of all other builds. Each image store among them has one node image.
     """
     volumes = [build for build in builds if build.startswith("kubedrill-store-")]
-    return [balancer_name(suite), *(name(volume, suite, compiler) for volume in volumes)]
+    return [
+        compute_balancer_name(suite),
+        *(compute_node_image_name(volume, suite, compiler) for volume in volumes),
+    ]
 
 
-def balancer_name(suite: rootfs.Suite) -> str:
+def compute_balancer_name(suite: rootfs.Suite) -> str:
     """Return the name of the image that stands in for Envoy.
 
     Its tag is the content address of its inputs.
     """
-    tag = digest.content_address(
-        rootfs.key(suite), digest.of_tree(_recipe_directory() / "balancer")
-    )
+    tag = digest.content_address(rootfs.key(suite), digest.of_tree(_locate_recipes() / "balancer"))
     return f"kubedrill/kind-balancer:{tag}"
 
 
 @old_parameters(engine="docker")
 def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
     """Build the image that stands in for Envoy unless it exists, and return its name."""
-    directory = _recipe_directory() / "balancer"
-    tag = balancer_name(suite)
+    directory = _locate_recipes() / "balancer"
+    tag = compute_balancer_name(suite)
     if not docker.has_image(tag):
         say("building the replacement for Envoy")
         buffer = io.BytesIO()
@@ -190,7 +191,7 @@ def choose_file_mode(path: str) -> int:
     return 0o755 if path.startswith(_EXECUTABLE_DIRECTORIES) else 0o644
 
 
-def _recipe_directory() -> Path:
+def _locate_recipes() -> Path:
     return paths.repository() / "images" / "kind"
 
 
@@ -208,7 +209,7 @@ def _ensure_module() -> Path:
     )
     if fetched.status != 0:
         raise BuildFailed(
-            f"downloading the Go module of kind {version()} failed",
+            f"downloading the Go module of kind {read_kind_version()} failed",
             evidence=fetched.output.splitlines(),
         )
     return Path(json.loads(fetched.stdout)["Dir"])
@@ -223,7 +224,7 @@ def _add_node_files(
 ) -> None:
     """Add the Dockerfile, the binaries, kind's files and kubedrill's files to a build context."""
     for part in ("Dockerfile", "import.sh"):
-        _add_file(tar, part, _recipe_directory() / part, 0o644)
+        _add_file(tar, part, _locate_recipes() / part, 0o644)
     _add_binaries(tar, "bin", runtime)
     _add_binaries(tar, "cni", [plugins])
     for binary, file in binaries.items():
@@ -235,7 +236,7 @@ def _add_node_files(
     for path in _NODE_FILES:
         permissions = 0o644 if path.startswith("etc/") else 0o755
         _add_file(tar, f"own/{path}", paths.repository() / "images/files" / path, permissions)
-    _add_file(tar, "own/kind/bin/kubedrill-help", _recipe_directory() / "kubedrill-help", 0o755)
+    _add_file(tar, "own/kind/bin/kubedrill-help", _locate_recipes() / "kubedrill-help", 0o755)
     _add_text(tar, "own/kind/version", kubernetes)
 
 
@@ -287,6 +288,10 @@ def _add_data(
 
 
 # Aliases under which earlier releases exported these names.
+version = read_kind_version
+name = compute_node_image_name
+names = list_image_names
+balancer_name = compute_balancer_name
 wanted = belongs_in_node_image
 mode = choose_file_mode
 STAND_IN = REPLACEMENT_LABEL

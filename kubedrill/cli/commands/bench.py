@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
+from kubedrill._renamed import OldName
 from kubedrill.bench import compare, images, machine, measure, peer, user_commands
 from kubedrill.bench.compare import Bench
 from kubedrill.bench.figures import Figure, format_percent
@@ -54,7 +55,8 @@ def bench(
     groups = tuple(peer.choose_groups(only)) if beside else measure.choose_groups(only)
     saved_benches = [compare.load(Path(file)) for file in against]
     if len(saved_benches) == 2:
-        _print_comparison(console, saved_benches[0], saved_benches[1])
+        old_bench, new_bench = saved_benches
+        _print_comparison(console, old_bench, new_bench)
         return 0
     output_file = Path(json_file) if json_file else None
     if output_file:
@@ -76,7 +78,7 @@ def bench(
         else:
             _measure_kubedrill(platform, console, commands, sheet, groups, runs)
     if saved_benches:
-        _print_comparison(console, saved_benches[0], sheet.bench())
+        _print_comparison(console, saved_benches[0], sheet.to_bench())
     else:
         for line in sheet.missing:
             console.line(f"missing: {line}")
@@ -134,21 +136,25 @@ class Sheet:
             self.figures += take()
         except KubedrillError as error:
             fail(error)
-            self.left_out(f"the group {group}: {error.what}")
+            self.note_missing(f"the group {group}: {error.what}")
         self._unmeasured_groups.remove(group)
         if self._file is not None:
-            compare.save(self.bench(), self._file)
+            compare.save(self.to_bench(), self._file)
 
-    def left_out(self, what: str) -> None:
+    def note_missing(self, what: str) -> None:
         """Record a line that says which measurement is missing, and why."""
         self.missing.append(what)
 
-    def bench(self) -> Bench:
+    def to_bench(self) -> Bench:
         """Return all figures so far. Groups that are not measured yet are listed as missing."""
         unmeasured = [
             f"the group {group}: the run ended before it" for group in self._unmeasured_groups
         ]
         return Bench(self.machine, tuple(self.figures), (*self.missing, *unmeasured))
+
+    # Names of earlier releases.
+    left_out = OldName("note_missing")
+    bench = OldName("to_bench")
 
 
 def _measure_kubedrill(
@@ -163,8 +169,8 @@ def _measure_kubedrill(
     # `prepare` builds what the groups need, and returns the exact Kubernetes version.
     sheet.machine["kubernetes"] = measure.prepare(platform, console, groups)
     for group in groups:
-        sheet.add(group, partial(measure.measure_group, group, commands, runs, sheet.left_out))
-    _print_figures(console, sheet.bench())
+        sheet.add(group, partial(measure.measure_group, group, commands, runs, sheet.note_missing))
+    _print_figures(console, sheet.to_bench())
 
 
 def _measure_beside_kind(
@@ -184,11 +190,11 @@ def _measure_beside_kind(
         workarounds = kind.list_workarounds(most_control_planes)
         sheet.machine |= {
             "kubernetes": kind.kubernetes,
-            "peer": f"kind {image.version()}",
+            "peer": f"kind {image.read_kind_version()}",
             "help": "; ".join(workarounds) or "none",
         }
 
-        def measure_group(group: str) -> list[Figure]:
+        def measure_both(group: str) -> list[Figure]:
             ours, theirs = peer.measure_alternately(
                 peer.KubedrillSide(commands), kind, group, runs, console
             )
@@ -197,7 +203,7 @@ def _measure_beside_kind(
             return [*ours, *peer.prefix_names("kind", theirs)]
 
         for group in groups:
-            sheet.add(group, partial(measure_group, group))
+            sheet.add(group, partial(measure_both, group))
 
     _print_machine(console, sheet.machine)
     for workaround in workarounds:

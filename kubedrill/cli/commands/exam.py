@@ -89,10 +89,12 @@ def begin(console: Console, name: str, seed: str, language: str, form: str = "")
             open_exam = _read_exam(name)
             if _is_between_tasks(name):  # another process may have prepared the task meanwhile
                 _prepare_next_task(console, exam_cluster, open_exam)
-    print_lines(
-        console,
-        exam_pages.format_open_tasks(open_exam, name, _count_elapsed_seconds(name), language),
-    )
+    _print_open_tasks(console, open_exam, name, language)
+
+
+def _print_open_tasks(console: Console, open_exam: Exam, name: str, language: str) -> None:
+    elapsed_seconds = _count_elapsed_seconds(name)
+    print_lines(console, exam_pages.format_open_tasks(open_exam, name, elapsed_seconds, language))
 
 
 def _can_continue(open_exam: Exam, seed: str, form: str) -> bool:
@@ -157,12 +159,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
                 open_exam = exam.hand_in(exam_cluster, open_exam, progress)
         if not open_exam.result:
             _prepare_next_task(console, exam_cluster, open_exam)
-            print_lines(
-                console,
-                exam_pages.format_open_tasks(
-                    open_exam, name, _count_elapsed_seconds(name), language
-                ),
-            )
+            _print_open_tasks(console, open_exam, name, language)
             return 0
     if as_json:
         raw(json.dumps(open_exam.result, indent=1) + "\n")
@@ -196,7 +193,9 @@ def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam)
 def _count_elapsed_seconds(name: str) -> float:
     """Return the seconds since the open tasks were shown first."""
     progress = practice.load_progress(name)
-    return time.time() - progress.since if progress and progress.since else 0
+    if progress is None or not progress.since:
+        return 0
+    return time.time() - progress.since
 
 
 def _is_between_tasks(name: str) -> bool:

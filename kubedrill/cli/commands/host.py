@@ -268,7 +268,7 @@ def _list_current_builds(docker: Docker) -> list[str]:
     if compiler is not None:
         # Add the images for benchmarks against kind, and the image for nodes that run as pods.
         names += [
-            *image.names(names, rootfs.choose(), compiler),
+            *image.list_image_names(names, rootfs.choose(), compiler),
             *pods.names(rootfs.choose(), compiler),
         ]
     return names

@@ -80,7 +80,7 @@ def _find_named_drills(events: Sequence[str]) -> list[Scenario]:
         if name not in drill_by_name:
             # If no name is similar, `nearest` returns "; known: ..." with all names. Drop that
             # list.
-            guess = nearest(name, [*EVENTS, *drill_by_name]).partition("; known")[0]
+            guess, _, _ = nearest(name, [*EVENTS, *drill_by_name]).partition("; known")
             raise InvalidSpec(
                 f"there is no event or drill '{name}'{guess}",
                 todo=[_describe_events(), "see all drills: invoke scenario --list"],

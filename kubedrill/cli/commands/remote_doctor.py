@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
 from kubedrill.cli.commands.clusters import convert_flags
-from kubedrill.config.spec_loader import load
+from kubedrill.config.spec_loader import load as load_spec
 from kubedrill.errors import NotFound
 from kubedrill.host.doctor import DoctorFinding, exit_code
 from kubedrill.remote import doctor, hosting, rights
@@ -53,7 +53,7 @@ def examine_host(
         size: the flags `control_planes` and `workers` of the cluster to be hosted.
     """
     login = _log_in(context, kubeconfig)
-    wanted_spec = load(None, convert_flags(size))
+    wanted_spec = load_spec(None, convert_flags(size))
     findings = hosting.examine(login.kubectl, wanted_spec)
     return show_findings(console, findings, as_json)
 

@@ -12,7 +12,7 @@ one. The default value UNNAMED is replaced by the chosen cluster before the func
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from invoke.context import Context
@@ -146,19 +146,10 @@ def up(
         "zones": zones,
         "ip_family": ip_family,
     }
-    given_settings: dict[str, Any] = {
-        key: value for key, value in settings.items() if value is not None
-    }
-    # With --provider kubernetes, the nodes are pods in this host cluster.
-    host_cluster = {"context": context, "image": image}
-    if context or image:
-        given_settings["host_cluster"] = {
-            key: value for key, value in host_cluster.items() if value
-        }
+    given_settings = _select_given_settings(settings, host_context=context, host_image=image)
     if save is not None:
-        has_other_flags = bool(
-            given_settings or config or apply or bare or keep or delete_data or source != "auto"
-        )
+        other_flags = (given_settings, config, apply, bare, keep, delete_data, source != "auto")
+        has_other_flags = any(other_flags)
         clusters.save_twin(console(), like, save, has_other_flags=has_other_flags)
         return
     clusters.up(
@@ -172,6 +163,20 @@ def up(
         apply=apply or (),
         like=like,
     )
+
+
+def _select_given_settings(
+    settings: Mapping[str, Any], *, host_context: str | None, host_image: str | None
+) -> dict[str, Any]:
+    """Return the settings that the user gave as flags: those that are not None."""
+    given_settings = {key: value for key, value in settings.items() if value is not None}
+    # With --provider kubernetes, the nodes are pods in this host cluster.
+    host_cluster = {"context": host_context, "image": host_image}
+    if host_context or host_image:
+        given_settings["host_cluster"] = {
+            key: value for key, value in host_cluster.items() if value
+        }
+    return given_settings
 
 
 @task(
