@@ -52,7 +52,7 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
         at_least: number of pods that the PodDisruptionBudget keeps available; 0 for no budget.
         linger: seconds for which a pod goes on serving after it is told to terminate.
     """
-    watched_services = lab.monitor.own
+    watched_services = lab.monitor.own_services
     tests_budget_and_taints = not watched_services
     victim = run_pods(lab, replicas, at_least, linger)
     # Run the probe pod on a control plane if possible, so that it is not on the drained node.
@@ -80,7 +80,7 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     if at_least:
         objects.append(workload.budget("hello", at_least))
     # Tell the evaluation for how many seconds an evicted pod is known to keep serving.
-    lab.probe_limits.linger = float(linger.removesuffix("s"))
+    lab.probe_limits.hello_linger_seconds = float(linger.removesuffix("s"))
     lab.apply(*objects)
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
     return lab.target(victim or Target(pods[0].node, "runs a pod of hello"))

@@ -129,9 +129,9 @@ def freeze_under_a_watchdog(
             stack.enter_context(lab.fault(*stop_managers, role="marks silent nodes"))
         with freeze_kubelets(lab):
             seconds_to_outage = timers.node_grace + timers.node_monitor + PROXY_SECONDS
-            # `lab.hold` multiplies its seconds by `lab.cluster.slow`, the slowness of the nodes.
-            # Kubernetes' timers do not depend on that, so divide first.
-            lab.hold(seconds_to_outage / lab.cluster.slow)
+            # `lab.hold` multiplies its seconds by `lab.cluster.slowdown`, the slowness of the
+            # nodes. Kubernetes' timers do not depend on that, so divide first.
+            lab.hold(seconds_to_outage / lab.cluster.slowdown)
         # A kubelet that wakes may report its runtime as down, until its next check.
         lab.hold(seconds=2)
         recovery.await_nodes(lab, within=60)

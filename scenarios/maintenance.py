@@ -32,7 +32,7 @@ def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
         lab.apply(workload.budget("hello", at_least=1))
         workload.run_hello(lab, replicas=2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
         # Tell the evaluation for how long an evicted pod is known to keep serving.
-        lab.probe_limits.linger = LINGER_SECONDS
+        lab.probe_limits.hello_linger_seconds = LINGER_SECONDS
         check.measure_baseline()
         check.run_runbook()
         # Wait for everything that recovers by itself, and require that no damage is left.

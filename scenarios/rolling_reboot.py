@@ -85,7 +85,7 @@ def run_pods(lab: Lab) -> None:
     lab.apply(workload.budget("hello", at_least=1))
     workload.run_hello(lab, replicas=2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
     # Tell the evaluation for how long an evicted pod is known to keep serving.
-    lab.probe_limits.linger = LINGER_SECONDS
+    lab.probe_limits.hello_linger_seconds = LINGER_SECONDS
 
 
 def reboot_in_turn(lab: Lab, nodes: Sequence[Node], *, first_plane: str) -> None:

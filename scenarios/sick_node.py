@@ -141,9 +141,9 @@ def observe_dead_pods(lab: Lab, node: str, timers: Timers, eviction_due_at: floa
     died_at = lab.now()
     clean_death_seconds = timers.node_grace + timers.node_monitor + PROXY_SECONDS
     lab.say(f"after a clean death, requests would stop failing within {clean_death_seconds:g} s")
-    # `lab.hold` multiplies its seconds by `lab.cluster.slow`, the slowness of the nodes.
+    # `lab.hold` multiplies its seconds by `lab.cluster.slowdown`, the slowness of the nodes.
     # Kubernetes' timers do not depend on that, so divide first.
-    lab.hold((clean_death_seconds + OBSERVE_SECONDS) / lab.cluster.slow)
+    lab.hold((clean_death_seconds + OBSERVE_SECONDS) / lab.cluster.slowdown)
     pods = lab.read(partial(lab.pods, "hello"))
     is_routed = any(pod.node == node and pod.ready and not pod.deleting for pod in pods)
     lab.say(f"the dead pod of hello {'is still in' if is_routed else 'has left'} its Service")

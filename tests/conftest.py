@@ -167,7 +167,7 @@ def _usual_signals(request: pytest.FixtureRequest) -> Generator[None, None, None
 @pytest.fixture(autouse=True)
 def _hints_name_no_cluster() -> None:
     """An earlier test may have run a drill."""
-    program_name.about("")
+    program_name.set_hinted_cluster("")
 
 
 @pytest.fixture

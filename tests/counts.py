@@ -26,7 +26,7 @@ def register(config: pytest.Config) -> None:
     if not config.getoption("counts") or is_worker:
         return
     stack = contextlib.ExitStack()
-    stack.enter_context(live_line.shown())
+    stack.enter_context(live_line.enabled())
     stack.enter_context(live_line.breaking_silence(Console().say))
     config.add_cleanup(stack.close)
     config.pluginmanager.register(Counts(Path(config.getoption("counts")), stack))
@@ -55,7 +55,7 @@ class Counts:
 
     def pytest_runtest_logfinish(self) -> None:
         self._finished += 1
-        live_line.now(f"{self._finished} of {self._total} are done")
+        live_line.show_observed_state(f"{self._finished} of {self._total} are done")
 
     @pytest.hookimpl(wrapper=True)
     def pytest_report_teststatus(

@@ -50,4 +50,4 @@ def require(*needed: Prerequisite) -> None:
         what="apt's lock is free",
         every=5,
     )
-    prerequisites.apt([*prerequisites.INSTALL, *missing])
+    prerequisites.run_apt([*prerequisites.INSTALL, *missing])

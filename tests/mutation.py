@@ -111,7 +111,7 @@ def configure_mutmut(area: Area, work: Path) -> None:
     """Write mutmut's configuration and the modules that it mutates."""
     for module in area.modules:
         tree = libcst.parse_module((CHECKOUT / module).read_text())
-        paths.write_whole(work / module, tree.visit(Preparation()).code)
+        paths.write_atomically(work / module, tree.visit(Preparation()).code)
     config = configparser.ConfigParser()
     config["mutmut"] = {
         "source_paths": "\n".join(map(str, area.modules)),

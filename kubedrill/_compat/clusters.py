@@ -28,7 +28,7 @@ from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.record import BALANCER_PORT, FIRST_HOST, FIRST_PORT, HOST, SPEC, change
 from kubedrill.providers.record import stored as metadata
-from kubedrill.providers.speed import _MAX_SLOWDOWN, _SHELL_LOOP, REFERENCE
+from kubedrill.providers.speed import _MAX_SLOWDOWN, _SHELL_LOOP, SHELL_LOOP_SECONDS
 from kubedrill.system import shell
 
 
@@ -93,7 +93,7 @@ def measure(node: Node) -> float:
 
 def factor(seconds: float) -> float:
     """Return how many times slower than real hardware a node is, from its seconds for WORK."""
-    slowdown = seconds / REFERENCE
+    slowdown = seconds / SHELL_LOOP_SECONDS
     return 1.0 if slowdown < _MIN_SLOWDOWN else round(min(slowdown, _MAX_SLOWDOWN), 1)
 
 

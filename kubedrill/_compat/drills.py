@@ -25,7 +25,7 @@ from kubedrill.checkup.rules import findings_of
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import steps
 from kubedrill.faults.model import Target
-from kubedrill.faults.needs import lacks_of_plan
+from kubedrill.faults.needs import find_plan_lacks
 from kubedrill.faults.targets import NoTarget, _kubectl, _make_target
 from kubedrill.kube.objects import Object
 from kubedrill.probes.in_pod import process_logs
@@ -60,7 +60,7 @@ def examine(workloads: Sequence[Workload], nodes: int) -> list[Finding]:
 
 def changed(findings: Sequence[Finding], workloads: Sequence[Workload]) -> str:
     """Return the patches that fix the findings, as YAML for `kubectl apply`."""
-    return patch_file.text(findings, _inventory_of(workloads))
+    return patch_file.render(findings, _inventory_of(workloads))
 
 
 def _inventory_of(workloads: Sequence[Workload]) -> Inventory:
@@ -94,7 +94,7 @@ def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> li
     Args:
         find: returns the node with a given name.
     """
-    return [lack.reason for lack in lacks_of_plan(find, needs)]
+    return [lack.reason for lack in find_plan_lacks(find, needs)]
 
 
 def node_of_pod(cluster: ClusterNodes, selector: str, namespace: str = "default") -> Target:

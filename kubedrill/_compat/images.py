@@ -64,7 +64,7 @@ def ensure_node_image(
     minor = versions.newest_minor()
     # Pass only the parts of the node image. A builder builds every part that it is given, and
     # Kubernetes would take 18 minutes to compile.
-    all_parts = sources.usual(sources.MODULES, minor, suite)
+    all_parts = sources.choose_usual_parts(sources.MODULES, minor, suite)
     image_parts = tuple(part for part in all_parts if part.name in (*BINARIES, CNI))
     return Builder(engine, minor, suite, image_parts, frozenset(), say, compiler).node_image()
 
@@ -90,7 +90,7 @@ class OfSource(Builder):
 
         Without a compiler, the source 'packages' leaves out all parts that must be compiled.
         """
-        part_lists = sources.lists(self.SOURCE, kubernetes, suite)
+        part_lists = sources.list_combinations(self.SOURCE, kubernetes, suite)
         wants_all = compiler is not None or self.SOURCE != sources.PACKAGES
         chosen = next(items for items in part_lists if sources.is_complete(items) == wants_all)
         super().__init__(engine, kubernetes, suite, chosen, missing, say, compiler)

@@ -31,7 +31,7 @@ from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Restored
 # Alias for code that was written against earlier releases.
 Untrustworthy = Inconclusive
 # Kinds of requirements that depend on timing.
-TIMED = (*requirements.ON_REQUESTS, "within")
+TIMED = (*requirements.REQUEST_KINDS, "within")
 # In earlier releases, a busy CPU excused a delay of at most this many times its limit.
 STRETCHED = 4
 
@@ -70,8 +70,14 @@ def gap(
         in_a_row: how many consecutive requests must fail to prove an outage, if single requests
             also fail by chance.
     """
-    probe = ProbeInfo(figures.lane, title, figures.interval or requirements.USUAL, "service", "new")
-    sampling = requirements.describe_sampling(probe, figures, unseen=unseen, in_a_row=in_a_row)
+    probe = ProbeInfo(
+        figures.lane,
+        title,
+        figures.interval or requirements.USUAL_INTERVAL_SECONDS,
+        "service",
+        "new",
+    )
+    sampling = requirements.describe_sampling(probe, figures, max_pause=unseen, in_a_row=in_a_row)
     window = between or (0, sampling.until)
     outages = counted(figures, between) if window[0] < sampling.until else ()
     # Find the periods in which the probe sent no request for too long. If such a period lasts until
@@ -82,14 +88,14 @@ def gap(
     observed = Observed(
         window,
         sent=(),
-        in_all=figures.samples,
+        total_count=figures.samples,
         gaps=outages,
         skipped=(),
         pauses=pauses,
         has_died=has_died,
     )
     result = limits.judge_observed(RequestLimit(DOWNTIME, at_most, between), observed, sampling)
-    return requirements.of_result(result, figures, sampling, when)
+    return requirements.convert_result(result, figures, sampling, when)
 
 
 def no_failure(title: str, figures: ProbeFigures, unseen: float = UNSEEN) -> Requirement:

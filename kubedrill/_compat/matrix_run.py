@@ -44,7 +44,7 @@ class DrillResult:
 
 
 def run(
-    jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.attended
+    jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.run_on_terminal
 ) -> list[DrillResult]:
     """Run jobs in sequence. If one fails or crashes, the others still run; Ctrl-C ends them all.
 
@@ -147,7 +147,7 @@ def _run_group(job: Job, group: Group, attended: Run) -> tuple[TerminalExit, lis
 def _provider_flags(job: Job) -> list[str]:
     # `setup` prepares this host for containers unless VMs are asked for.
     provider = job.cell.get("provider", CONTAINERS)  # `cell` is the job's cluster configuration
-    return ["--provider", provider] if KINDS[provider].virtual else []
+    return ["--provider", provider] if KINDS[provider].is_vm else []
 
 
 def _read_outcome(case: ElementTree.Element) -> Outcome:

@@ -28,7 +28,7 @@ from kubedrill._compat.clusters import BEGINS, Standing, standing
 from kubedrill.bench.kind import clusters as kind_clusters
 from kubedrill.bench.kind import image as kind_image
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.bootstrap.context import KUBEADM, BringUpContext
+from kubedrill.bootstrap.context import KUBEADM_SECONDS, BringUpContext
 from kubedrill.bootstrap.steps.first_control_plane import FirstControlPlane
 from kubedrill.bootstrap.steps.joins import Joins
 from kubedrill.config import parts, versions
@@ -65,13 +65,15 @@ def has_envoy(engine: Docker, docker: str) -> bool:
 
 def name_kind_image(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of kind's node image for a minor version of the source 'modules'."""
-    return kind_image.name(store.name(kubernetes, suite, compiler), suite, compiler)
+    return kind_image.compute_node_image_name(
+        store.name(kubernetes, suite, compiler), suite, compiler
+    )
 
 
 def list_kind_images(suite: rootfs.Suite, compiler: str) -> list[str]:
     """Return the names of all images for kind that the source 'modules' gives."""
     volumes = [store.name(minor, suite, compiler) for minor in versions.kubernetes_minors()]
-    return kind_image.names(volumes, suite, compiler)
+    return kind_image.list_image_names(volumes, suite, compiler)
 
 
 def ensure_kind_image(
@@ -277,7 +279,7 @@ def _await_in_node(
     context.wait(
         lambda: node.run(["sh", "-c", script], check=False, show=False),
         check_unless_joined,
-        within=2 * KUBEADM,
+        within=2 * KUBEADM_SECONDS,
         every=0.1,
         what=f"etcd on {node.name}",
     )

@@ -11,7 +11,7 @@ from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.metadata import has_file
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 
 
 def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None:
@@ -20,7 +20,7 @@ def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None
     Args:
         removing: whether the command is to remove the manager. This only changes the advice.
     """
-    control_planes = of_role(cluster.nodes, "control-plane")
+    control_planes = filter_by_role(cluster.nodes, "control-plane")
     # The manager's directory exists, so the manager is installed, and the metrics-server is its
     # own.
     if any(has_file(node, manifests.DIRECTORY) for node in control_planes):

@@ -20,7 +20,7 @@ from kubedrill.faults.control_plane.addons import ManageAddOns
 from kubedrill.faults.model import Plan
 from kubedrill.faults.perform import mend, perform, verify
 from kubedrill.kube.network import to_yaml
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 
@@ -42,7 +42,7 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
     original_objects = []
     for objects in objects_by_file.values():
         original_objects += [manifests.as_found(item) for item in objects]
-    control_planes = tuple(node.name for node in of_role(cluster.nodes, "control-plane"))
+    control_planes = tuple(node.name for node in filter_by_role(cluster.nodes, "control-plane"))
     files = tuple(render_files(objects_by_file).items())
     return ManageAddOns(control_planes, files, to_yaml(original_objects), managed)
 

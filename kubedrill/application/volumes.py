@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from kubedrill.application.pods import all_containers, running_containers
 from kubedrill.kube.objects import Object
-from kubedrill.kube.volumes import is_below, normal
+from kubedrill.kube.volumes import is_below, normalize_path
 
 EMPTY_DIR = "emptyDir"
 EPHEMERAL = "ephemeral"
@@ -69,7 +69,7 @@ class PodVolume:
         """The normalized path on the node; '' if the volume is no hostPath."""
         if self.type != HOST_PATH:
             return ""
-        return normal(str(self.source.get("path")))
+        return normalize_path(str(self.source.get("path")))
 
     @property
     def keeps_data(self) -> bool:

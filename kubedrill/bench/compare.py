@@ -20,7 +20,7 @@ from typing import Any, Literal
 
 from kubedrill.bench.figures import CpuLoad, Figure, format_percent
 from kubedrill.errors import KubedrillError
-from kubedrill.host.cpu import DISTURBED
+from kubedrill.host.cpu import DISTURBED_SHARE
 from kubedrill.system import paths
 
 # The version of the JSON format. Version 1 timed functions without the start of their process, so
@@ -91,7 +91,7 @@ def save(bench: Bench, file: Path) -> None:
         "missing": list(bench.missing),
     }
     try:
-        paths.write_whole(file, json.dumps(content, indent=1) + "\n")
+        paths.write_atomically(file, json.dumps(content, indent=1) + "\n")
     except OSError as error:
         raise build_unwritable_error(file, str(error)) from error
 
@@ -243,7 +243,7 @@ def describe_steal_time(
     remarks = []
     for name, figure in zip(names, (old, new), strict=True):
         steal_share = figure.taken or 0  # `taken` is None if it is unknown
-        if steal_share > DISTURBED:
+        if steal_share > DISTURBED_SHARE:
             remarks.append(f"{name} {format_percent(figure.taken)}")
     return ", ".join(remarks)
 

@@ -121,7 +121,7 @@ def time_call(work: Callable[[], object]) -> Reading:
 
 def compute_load(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> CpuLoad | None:
     """Return the CPU load between two readings of the CPU counters; None if it is unknown."""
-    shares = cpu.shares(before, after)
+    shares = cpu.compute_shares(before, after)
     if not shares:
         return None
     busy, taken = shares

@@ -43,7 +43,7 @@ def provide(docker: Docker, say: Callable[[str], None]) -> Iterator[None]:
     hello = components.build("kubedrill", components.go_version(), say) / "hello"
     with contextlib.ExitStack() as removals:
         for part, (megabytes, count) in _MEGABYTES_AND_FILES_BY_PART.items():
-            with cache.workplace(paths.cache()) as directory:
+            with cache.locked_temporary_directory(paths.cache()) as directory:
                 archive = directory / "files.tar"
                 file_size = megabytes * 10**6 // count
                 _write_files(archive, hello, file_size, count)

@@ -93,7 +93,7 @@ _RUN_NAME = "RUN"
 def choose_groups(only: str) -> tuple[str, ...]:
     """Return the groups to measure: the one that `only` names, or the default ones if it is ''."""
     if only and only not in GROUPS:
-        raise InvalidSpec(f"there is no group of figures '{only}'{spec.nearest(only, GROUPS)}")
+        raise InvalidSpec(f"there is no group of figures '{only}'{spec.did_you_mean(only, GROUPS)}")
     return (only,) if only else DEFAULT_GROUPS
 
 

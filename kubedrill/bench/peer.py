@@ -25,7 +25,7 @@ from kubedrill.bench.figures import (
     time_call,
 )
 from kubedrill.bench.user_commands import UserCommands
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import build
 from kubedrill.terminal.console import Console
@@ -134,7 +134,7 @@ def choose_groups(only: str) -> dict[str, tuple[int, int]]:
     if only and only not in measure.SIZES:
         raise InvalidSpec(
             "peers are not measured with a cluster of size "
-            f"'{only}'{nearest(only, tuple(measure.SIZES))}",
+            f"'{only}'{did_you_mean(only, tuple(measure.SIZES))}",
             evidence=[f"sizes: {', '.join(measure.SIZES)}"],
         )
     groups = [only] if only else DEFAULT_GROUPS

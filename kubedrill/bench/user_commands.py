@@ -23,7 +23,7 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import paths, shell
-from kubedrill.system.locks import in_turn
+from kubedrill.system.locks import lock_briefly
 from kubedrill.terminal.console import Console
 
 # The name of the cluster that is measured.
@@ -123,7 +123,7 @@ def reserve(platform: Platform, console: Console) -> Iterator[UserCommands]:
         KubedrillError: a cluster with the name that the benchmark needs already exists.
     """
     platform.provider.check()
-    with in_turn("bench"), tempfile.TemporaryDirectory(prefix="kubedrill-bench-") as directory:
+    with lock_briefly("bench"), tempfile.TemporaryDirectory(prefix="kubedrill-bench-") as directory:
         require_no_other_cluster(platform.provider)
         yield UserCommands(platform, console, Path(directory) / "kubeconfig")
 

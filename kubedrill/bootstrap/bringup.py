@@ -39,7 +39,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube import client, network
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import File, Node, Provider
-from kubedrill.providers.metadata import READY, has_file
+from kubedrill.providers.metadata import READY_MARKER_FILE, has_file
 from kubedrill.terminal.console import Reporter
 
 _CA_PATH = "/etc/kubernetes/pki/ca.crt"
@@ -441,9 +441,12 @@ class BringUp:
         leader = state.leader
         for join in state.worker_joins:
             join.result()
-        # READY is a marker file: the cluster was complete once. The phase must not run twice,
-        # because kubeadm would try to migrate the Corefile from a version that it does not know.
-        if context.has_joined(leader) and (has_file(leader, READY) or state.api.coredns()):
+        # READY_MARKER_FILE is a marker file: the cluster was complete once. The phase must not run
+        # twice, because kubeadm would try to migrate the Corefile from a version that it does not
+        # know.
+        if context.has_joined(leader) and (
+            has_file(leader, READY_MARKER_FILE) or state.api.coredns()
+        ):
             return
         await_ready_workers(context, state.api, state.worker_keys)
         with (
@@ -475,7 +478,8 @@ class BringUp:
         user_settings.await_kubelets(self._context, state.api, state.leader)
         hosts_files.result()
         host_name.add_to_running_coredns(state.api)
-        # Write the marker file READY to every control plane, because any of them may be lost.
+        # Write the marker file READY_MARKER_FILE to every control plane, because any of them may be
+        # lost.
         keys = (state.first_key, *state.further_keys)
         control_planes = [state.nodes[key].result() for key in keys]
         losses.write_ready_markers({node.name: node for node in control_planes})

@@ -143,13 +143,13 @@ class BringUpContext:
             what=what,
             transient=transient,
             # Show the latest state, without secrets, in the terminal's progress line.
-            seen=lambda state: live_line.now(self.console.redacted(state)),
+            seen=lambda state: live_line.show_observed_state(self.console.redacted(state)),
             because=because,
         )
 
     def stretch_timeout(self, seconds: float) -> float:
         """Return a time limit in seconds for these nodes, given the limit for real hardware."""
-        return speed.limit(seconds, self.slowdown())
+        return speed.stretch_timeout(seconds, self.slowdown())
 
     def slowdown(self) -> float:
         """Return how many times slower than real hardware the nodes are."""
@@ -188,5 +188,5 @@ class BringUpContext:
 # Aliases under the names that earlier releases used.
 API = API_SECONDS
 KUBEADM = KUBEADM_SECONDS
-PATIENCE = speed.MOST_PATIENCE
+PATIENCE = speed.MAX_STRETCH_FACTOR
 Undertaking = BringUpContext

@@ -29,7 +29,7 @@ from kubedrill.kube.components.static_manifest import Manifest
 from kubedrill.kube.network import POOL, Addresses, to_yaml
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.nodes import until_api_serves
+from kubedrill.providers.nodes import await_api_server
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 
@@ -138,7 +138,7 @@ def apply(node: Node, configuration: str, slow: float) -> None:
         node: the control plane. No other node may run a controller manager or a scheduler.
     """
     node.run(["sh", "-c", _RESTORE_MANIFESTS])
-    within = speed.limit(_RUN_SECONDS, slow)  # stretched for slow nodes
+    within = speed.stretch_timeout(_RUN_SECONDS, slow)  # stretched for slow nodes
     new_manifests = {}
     for part, component in _COMPONENTS_BY_PART.items():
         manifest = static_manifest.find(node, component.name)
@@ -149,7 +149,7 @@ def apply(node: Node, configuration: str, slow: float) -> None:
             new_manifests[component.name] = text
     etcd_manifest = new_manifests.pop("etcd", "")
     if etcd_manifest:
-        _restart_etcd(node, etcd_manifest, within, speed.limit(_SERVE_SECONDS, slow))
+        _restart_etcd(node, etcd_manifest, within, speed.stretch_timeout(_SERVE_SECONDS, slow))
     if new_manifests:
         _restart_controllers(node, new_manifests, within)
 
@@ -165,7 +165,7 @@ def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: 
         ["mv", _STAGED_ETCD_MANIFEST, f"{MANIFESTS}/etcd.yaml"]
     )  # the kubelet must not read half a file
     _await_new_flags(node, "etcd", run_seconds)
-    until_api_serves(node, serve_seconds)
+    await_api_server(node, serve_seconds)
 
 
 def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float) -> None:

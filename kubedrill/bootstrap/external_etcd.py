@@ -31,7 +31,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube.components.etcd import ETCDCTL, forget_member
 from kubedrill.kube.network import Addresses, etcd_peer, to_yaml
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.metadata import JOINED, has_file
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, has_file
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 
@@ -80,7 +80,9 @@ class Members:
             running_member = None if member_count == 1 else first
             self._start_member(key, running_member, member_count, wait)
         for node in self.nodes.values():
-            node.write([File(JOINED, "")])  # a marker file: the node's setup is complete
+            node.write(
+                [File(JOINED_MARKER_FILE, "")]
+            )  # a marker file: the node's setup is complete
 
     def replace(self, key: str, wait: Wait) -> None:
         """Start a new member on a new node in place of a lost one.
@@ -111,7 +113,7 @@ class Members:
             _run_phase(node, "certs", "apiserver-etcd-client")
         forget_member(node_with_ca, self.addresses.node(key))  # etcdctl member remove
         self._start_member(key, node_with_ca, len(self.nodes), wait)
-        node.write([File(JOINED, "")])
+        node.write([File(JOINED_MARKER_FILE, "")])
 
     def _write_config(self, key: str, *, replaces: bool = False) -> None:
         """Write a node's files for kubeadm and for a kubelet without an API.

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.providers.base import File, Node
-from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.shell import Result, format_command_line
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
@@ -56,7 +56,7 @@ def run_kubeadm(
         todo = [f"all of its output is in {log.path} of the node"]
         if then:
             todo.append(then)
-        command = pasteable(node.shell_argv(argv))
+        command = format_command_line(node.shell_argv(argv))
         raise CommandFailed(command, result.status, output, node.name, todo=todo)
     if unwritten_logs is None:
         node.write([log, *files_on_success])

@@ -211,7 +211,7 @@ def images_for_containers(
     """
     host = host or DockerHost()
     store = built.store
-    can_lower_oom_score = "SYS_RESOURCE" not in {*missing, *host.lacking()}
+    can_lower_oom_score = "SYS_RESOURCE" not in {*missing, *host.missing_capabilities()}
     return NodeImages(
         image=built.node_image,
         stores={store.kubernetes: store.volume},
@@ -259,7 +259,7 @@ def images_for_vms(
     refresh = (lambda: None) if is_virtualbox else Virsh().refresh
     disk = store_disk.ensure(store, docker.volume_folder, refresh, console.say, is_virtualbox)
     if is_virtualbox:
-        store_disk.for_virtualbox(disk)
+        store_disk.convert_for_virtualbox(disk)
     return NodeImages(
         image=str(box.file),
         stores={store.kubernetes: str(disk)},
@@ -268,7 +268,7 @@ def images_for_vms(
         machine=kubeadm_config.NodeFacts(cgroup=2, etcd_tag=store.etcd_tag, dns_tag=store.dns_tag),
         nameservers=tuple(facts.upstream_nameservers()),
         source=built.source,
-        parts=sources.in_box(store.parts, suite),
+        parts=sources.adapt_to_vms(store.parts, suite),
     )
 
 

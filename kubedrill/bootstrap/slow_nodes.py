@@ -95,7 +95,7 @@ def election_flags(slow: float, control_planes: int) -> dict[str, str]:
         return {}
     if control_planes == 1:
         return {"leader-elect": "false"}
-    factor = speed.patience(slow)  # `slow`, but at most 6
+    factor = speed.stretch_factor(slow)  # `slow`, but at most 6
     return {
         "leader-elect-lease-duration": f"{round(15 * factor)}s",
         "leader-elect-renew-deadline": f"{round(10 * factor)}s",

@@ -4,8 +4,8 @@ The `checkup` command proposes patches such as a second replica or a rolling upd
 `why_no_room` first, because such a patch is harmful if the extra pod can never start.
 
 An inventory is the application's Kubernetes objects, with each workload linked to its pods,
-Services and PodDisruptionBudgets. `workload.fewest` is the number of replicas, or the minimum of
-the workload's autoscaler. This module does no I/O.
+Services and PodDisruptionBudgets. `workload.min_replicas` is the number of replicas, or the minimum
+of the workload's autoscaler. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -58,8 +58,8 @@ def _is_nearly_used_up(quota: Object, resource: str, inventory: Inventory) -> bo
     needed = parse_quantity(used.get(resource))
     for workload in inventory.workload_index.select(quota["metadata"]["namespace"], {}):
         # Manifests have no status that counts the current usage, so add the workloads' own pods.
-        if inventory.of_files:
-            needed += workload.fewest * _demand_per_pod(workload, resource)
+        if inventory.is_from_files:
+            needed += workload.min_replicas * _demand_per_pod(workload, resource)
         if workload.services and workload.replicas:
             needed += 2 * _demand_per_pod(workload, resource)
     return needed > parse_quantity(quota["spec"]["hard"][resource])
@@ -81,7 +81,7 @@ def _find_full_nodes(workload: Workload, inventory: Inventory) -> str:
     if not nodes:
         return ""
     # A rolling update needs one surge pod. A workload with a single pod also gets a second replica.
-    needed = 2 if workload.fewest == 1 else 1
+    needed = 2 if workload.min_replicas == 1 else 1
     for resource, amount in _sum_resources(workload.template, "requests").items():
         slots = sum(_find_free_amount(node, resource, inventory) // amount for node in nodes)
         if slots < needed:

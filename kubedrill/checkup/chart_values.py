@@ -86,9 +86,9 @@ class ValueFixes:
 
 def can_fix(finding: Finding) -> bool:
     """Return whether a value may fix a finding, and nothing speaks against its change."""
-    is_of_chart = isinstance(finding.subject, Located) and finding.subject.is_of_chart
+    is_from_chart = isinstance(finding.subject, Located) and finding.subject.is_from_chart
     is_safe = bool(finding.patch or finding.held_back) and not finding.note
-    return is_of_chart and is_safe and finding.rule in ("one-replica", *_KNOWN_VALUES)
+    return is_from_chart and is_safe and finding.rule in ("one-replica", *_KNOWN_VALUES)
 
 
 def find_value_fixes(
@@ -183,9 +183,9 @@ def _find_replica_paths(
     except InvalidSpec:  # the other values may still work
         return {}
     return {
-        str(workload): paths_by_marker[workload.fewest]
+        str(workload): paths_by_marker[workload.min_replicas]
         for workload in workloads
-        if workload.fewest in paths_by_marker
+        if workload.min_replicas in paths_by_marker
     }
 
 

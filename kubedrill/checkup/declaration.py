@@ -17,7 +17,7 @@ import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import (
@@ -144,7 +144,7 @@ class CheckupRule:
             hurts += f"; it is unknown whether {problem.unknown_whether}"
         return Finding(
             rule=self.name,
-            workload=named(problem.item),
+            workload=namespaced_name(problem.item),
             what=problem.summary,
             hurts=hurts,
             patch=patches[0] if patches else {},
@@ -164,7 +164,7 @@ class CheckupRule:
 
     def _decide_on_patch(self, problem: Problem) -> tuple[str, bool]:
         """Return why a problem gets no patch ('' if it gets one), and whether it is held back."""
-        allow_flag = shlex.join(["--allow", f"{self.name}:{named(problem.item)}"])
+        allow_flag = shlex.join(["--allow", f"{self.name}:{namespaced_name(problem.item)}"])
         # A suspected risk withholds the patch, unless the user has overruled it.
         if problem.suspected_risk and not problem.advice and not self.is_allowed_for(problem.item):
             problem = replace(

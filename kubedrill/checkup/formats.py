@@ -20,7 +20,7 @@ from typing import Any
 
 import yaml
 
-from kubedrill.application.objects import FieldPath, Located, dotted
+from kubedrill.application.objects import FieldPath, Located, format_field_path
 from kubedrill.application.sources.files import STDIN
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import sarif, scope
@@ -251,7 +251,7 @@ def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
         "workload": finding.workload,
         "kind": finding.subject.get("kind"),
         **_place_as_data(finding.subject),
-        "field": dotted(finding.path) or None,
+        "field": format_field_path(finding.path) or None,
         "message": finding.what,
         "impact": finding.hurts,
         "patch": patches[0] if patches else None,

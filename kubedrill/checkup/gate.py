@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.application.metadata import annotations_of, named
+from kubedrill.application.metadata import annotations_of, namespaced_name
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.findings import (
     ACCEPT_ANNOTATION,
@@ -22,7 +22,7 @@ from kubedrill.checkup.findings import (
     list_annotated_rules,
 )
 from kubedrill.checkup.rules import RULES
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
@@ -104,7 +104,7 @@ class CheckupGate:
 def _require_rule(flag: str, text: str) -> None:
     rule = text.partition(":")[0]
     if rule not in RULES:
-        guess = nearest(rule, list(RULES))
+        guess = did_you_mean(rule, list(RULES))
         raise InvalidSpec(f"{flag}: there is no rule '{rule}'{guess}", todo=[_SYNTAX_HINT])
 
 
@@ -116,14 +116,14 @@ def _find_workload(name: str, inventory: Inventory) -> Object:
     if len(matching) > 1:
         raise InvalidSpec(
             f"--allow: several workloads have the name '{name}'",
-            evidence=[f"{item['kind']} {named(item)}" for item in matching],
+            evidence=[f"{item['kind']} {namespaced_name(item)}" for item in matching],
             todo=[_SYNTAX_HINT, f"or annotate the one that you mean: {ALLOW_ANNOTATION}=RULE"],
         )
     return matching[0]
 
 
 def _describe_unknown(flag: str, name: str, items: Sequence[Object]) -> str:
-    guess = nearest(name, sorted(set(map(named, items)))) if items else ""
+    guess = did_you_mean(name, sorted(set(map(namespaced_name, items)))) if items else ""
     return f"{flag}: there is no workload '{name}'{guess}"[:_MAX_MESSAGE_LENGTH]
 
 
@@ -133,4 +133,4 @@ def _add_rule(item: Object, annotation: str, rule: str) -> None:
 
 
 def _has_name(item: Object, name: str) -> bool:
-    return name in ("*", named(item), item["metadata"]["name"])
+    return name in ("*", namespaced_name(item), item["metadata"]["name"])

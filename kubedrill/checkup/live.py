@@ -14,7 +14,7 @@ from dataclasses import replace
 from kubedrill.application import webhooks, workloads
 from kubedrill.application.metadata import labels_of
 from kubedrill.application.workloads import AUTOSCALERS, Inventory, Workload
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import CommandFailed, InvalidSpec, NotFound
 from kubedrill.kube import namespaces
 from kubedrill.kube.objects import Object
@@ -40,7 +40,7 @@ def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
     skipped = set()
     for item in items:
         item_namespace = item["metadata"].get("namespace")
-        is_system = not namespace and item_namespace in namespaces.NOT_EXAMINED
+        is_system = not namespace and item_namespace in namespaces.SKIPPED_BY_CHECKUP
         if is_system:
             skipped.add(item_namespace)
         if not is_system or _concerns_dns(item):
@@ -65,7 +65,7 @@ def find_workload(workloads: Sequence[Workload], name: str) -> Workload:
     names = [str(workload) for workload in workloads]
     if name in names:
         return workloads[names.index(name)]
-    guess = nearest(name, names) if names else ""
+    guess = did_you_mean(name, names) if names else ""
     raise NotFound(
         f"there is no workload {name} behind a Service{guess}",
         evidence=[f"in that namespace: {', '.join(names) or 'none'}"],

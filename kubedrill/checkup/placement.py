@@ -3,7 +3,7 @@
 The rules of the `checkup` command use this to find pods that share one node or one zone. A "place"
 is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or `ZONE_LABEL`.
 `workload.template` is the pod spec in the workload's template. The `Inventory` has the objects that
-are examined; if it is `of_files`, the nodes are unknown. This module does no I/O.
+are examined; if it is `is_from_files`, the nodes are unknown. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _HASH_LABEL = "pod-template-hash"
 def takes_pods(node: Object) -> bool:
     """Return whether a node takes pods that tolerate no taints."""
     has_no_blocking_taint = all(
-        taint.endswith("PreferNoSchedule") for taint in objects.taints(node)
+        taint.endswith("PreferNoSchedule") for taint in objects.list_taints(node)
     )
     return has_no_blocking_taint and objects.is_ready(node)
 
@@ -143,7 +143,7 @@ def build_spread_fields(workload: Workload, inventory: Inventory, key: str) -> O
     is_taken = any(
         constraint["topologyKey"] == key for constraint in list_spread_constraints(workload)
     )
-    if inventory.of_files or is_taken:
+    if inventory.is_from_files or is_taken:
         # Use anti-affinity, which is safe whether or not the cluster has zones. A constraint for
         # nodes alone would disable the scheduler's default spread over zones. A constraint for
         # zones would make the scheduler ignore all constraints on nodes without a zone.

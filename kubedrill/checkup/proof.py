@@ -78,7 +78,7 @@ def _find_local_data(target: Workload, node: str) -> list[str]:
     signs = []
     # The pods may have volumes that their template lacks, added by a webhook.
     for pod in _list_pods_on_node(target, node):
-        for volume in volumes.declared(pod["spec"]):
+        for volume in volumes.list_declared(pod["spec"]):
             if volume.type == volumes.EMPTY_DIR:
                 signs.append(f"{pod['metadata']['name']}: emptyDir volume {volume.name}")
     signs += [state.find_volatile_data(target), state.find_node_local_data(target)]
@@ -132,7 +132,7 @@ class _DrainDrill:
         lab = self.lab
         workload = self._read_workload()
         self._choose_node(workload)  # raises before anything is installed, if no pod can be moved
-        probe = lab.add_service(own_service.of_request(workload.request))
+        probe = lab.add_service(own_service.build_from_request(workload.request))
         # The drill's standard probes call kubedrill's sample application `hello`.
         hello_replicas = 2
         lab.apply(deployment("hello", hello_replicas), service("hello"))
@@ -245,7 +245,7 @@ def _check_evicted(refusals: Sequence[str]) -> CheckResult:
 
 def _check_settled(workload: Workload) -> CheckResult:
     updated = workload.item.get("status", {}).get("updatedReplicas", 0)
-    return not workload.rolling, f"{updated} of {workload.replicas} pods are new"
+    return not workload.is_rolling_out, f"{updated} of {workload.replicas} pods are new"
 
 
 def _check_moved(workload: Workload, node: str) -> CheckResult:

@@ -16,8 +16,8 @@ import itertools
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application import omissions
-from kubedrill.application.metadata import key_of, named
-from kubedrill.application.omissions import Omission, join_some
+from kubedrill.application.metadata import key_of, namespaced_name
+from kubedrill.application.omissions import Omission, join_first_names
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import NAMESPACE_ADVICE
 from kubedrill.checkup.findings import (
@@ -27,7 +27,7 @@ from kubedrill.checkup.findings import (
     list_annotated_rules,
 )
 from kubedrill.checkup.rules import RULES
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 
@@ -41,7 +41,9 @@ _NEVER_EXAMINED = (
 def describe_examined(inventory: Inventory) -> str:
     """Return the line that lists the examined workloads."""
     names = [str(workload) for workload in inventory.serving]
-    workloads = f"{several(len(names), 'workload')} behind a Service ({join_some(names) or 'none'})"
+    workloads = (
+        f"{several(len(names), 'workload')} behind a Service ({join_first_names(names) or 'none'})"
+    )
     return f"examined: {workloads}, and {several(len(inventory.budgets), 'PodDisruptionBudget')}"
 
 
@@ -70,7 +72,7 @@ def describe_comparison(inventory: Inventory, old: Sequence[str], release: str) 
         objects = several(common, "object")
         if release:
             objects += f" of the release {release}"
-        yield f"compared {objects} with {join_some(old)}; {added} added, {removed} removed"
+        yield f"compared {objects} with {join_first_names(old)}; {added} added, {removed} removed"
 
 
 def describe_left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
@@ -81,12 +83,12 @@ def describe_left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) ->
         omitted.append(Omission("accepted", f"{finding.rule} of {finding.workload}"))
     lines = omissions.describe(omitted)
     if inventory.mixed_namespaces:
-        others = join_some(inventory.mixed_namespaces)
+        others = join_first_names(inventory.mixed_namespaces)
         mixed = f"some objects name a namespace ({others}), and others were read as in default"
         lines.append(f"{mixed}; {NAMESPACE_ADVICE}")
     lines += _find_unknown_rules(inventory)
     lines += _find_misplaced_allow_annotations(inventory)
-    blind_spots = _NOT_IN_FILES + _NEVER_EXAMINED if inventory.of_files else _NEVER_EXAMINED
+    blind_spots = _NOT_IN_FILES + _NEVER_EXAMINED if inventory.is_from_files else _NEVER_EXAMINED
     return [*lines, f"checkup cannot examine: {blind_spots}"]
 
 
@@ -99,14 +101,14 @@ def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
                 str(workload),
             )
     for workload in inventory.serving:
-        if not workload.ports[0].for_clients:
+        if not workload.ports[0].is_for_clients:
             reason = (
                 "Services only for metrics or as placeholders, "
                 "so rules about clients were not applied"
             )
             yield reason, str(workload)
     for workload in inventory.serving:
-        if workload.rolling:
+        if workload.is_rolling_out:
             yield "a rollout is under way, so run this again after it", str(workload)
     for workload in inventory.workloads:
         if not workload.replicas:
@@ -114,7 +116,7 @@ def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
     reason = "Services that lead to something other than a Deployment, StatefulSet or DaemonSet"
     for service in inventory.services:
         if _leads_elsewhere(service, inventory):
-            yield reason, named(service)
+            yield reason, namespaced_name(service)
     for namespace in inventory.skipped:
         yield "namespaces of the system, but for DNS (name one with --namespace)", namespace
     for kind in inventory.unread:
@@ -123,11 +125,11 @@ def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
 
 def _leads_elsewhere(service: Object, inventory: Inventory) -> bool:
     """Return whether a Service has no selector, or selects pods that belong to no workload."""
-    if named(service) == "default/kubernetes":
+    if namespaced_name(service) == "default/kubernetes":
         return False
     if not service["spec"].get("selector"):
         return True
-    return bool(inventory.stray_index.selected_by(service))
+    return bool(inventory.unowned_pod_index.selected_by(service))
 
 
 def _find_unknown_rules(inventory: Inventory) -> Iterator[str]:
@@ -136,8 +138,8 @@ def _find_unknown_rules(inventory: Inventory) -> Iterator[str]:
     ):
         for name in list_annotated_rules(item, annotation):
             if name not in RULES:
-                guess = nearest(name, list(RULES))
-                yield f"{annotation} of {named(item)}: there is no rule '{name}'{guess}"
+                guess = did_you_mean(name, list(RULES))
+                yield f"{annotation} of {namespaced_name(item)}: there is no rule '{name}'{guess}"
 
 
 def _find_misplaced_allow_annotations(inventory: Inventory) -> Iterator[str]:
@@ -145,7 +147,7 @@ def _find_misplaced_allow_annotations(inventory: Inventory) -> Iterator[str]:
     places = []
     for item in inventory.items:
         if "template" not in item["spec"]:
-            places.append((item, f"the {item['kind']} {named(item)}"))
+            places.append((item, f"the {item['kind']} {namespaced_name(item)}"))
     for workload in inventory.workloads:
         places.append((workload.item["spec"]["template"], f"the pod template of {workload}"))
     for item, place in places:

@@ -96,7 +96,7 @@ def find_declared_state(workload: Workload) -> str:
 
 def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:
     """Describe a claim that all pods share, but that attaches to only one node; '' if none."""
-    for volume in volumes.declared(workload.template):
+    for volume in volumes.list_declared(workload.template):
         name = volume.source.get("claimName", "")
         key = ("PersistentVolumeClaim", workload.namespace, name)
         claim = inventory.others_by_key.get(key, {}) if volume.type == volumes.CLAIM else {}
@@ -109,7 +109,7 @@ def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:
 def find_volatile_data(workload: Workload) -> str:
     """Return the sign that the end of a pod deletes data; '' if there is none."""
     store = _find_store_sign(workload)
-    mounts = volumes.written_while_running(workload.template)
+    mounts = volumes.list_writable_mounts(workload.template)
     has_claims = workload.item["spec"].get("volumeClaimTemplates")
     if has_claims or any(mount.volume.keeps_data for mount in mounts):
         # The data is on the persistent volume. Any emptyDir is then for sockets or generated files.
@@ -127,10 +127,10 @@ def find_persistent_data(workload: Workload) -> str:
     if workload.item["spec"].get("volumeClaimTemplates"):
         return "each of its pods has a PersistentVolumeClaim"
     # A claim counts however it is mounted: it may be attached to only one node at a time.
-    for volume in volumes.declared(workload.template):
+    for volume in volumes.list_declared(workload.template):
         if volume.type == volumes.CLAIM and not volume.read_only:
             return f"it writes to the PersistentVolumeClaim {volume.source['claimName']}"
-    for mount in volumes.written_while_running(workload.template):
+    for mount in volumes.list_writable_mounts(workload.template):
         if not mount.volume.ends_with_pod:
             return f"it writes to the {mount.volume.type} volume {mount.volume.name}"
     return ""
@@ -138,7 +138,7 @@ def find_persistent_data(workload: Workload) -> str:
 
 def find_node_local_data(workload: Workload) -> str:
     """Return the sign that a pod's data stays on its node when the pod moves; '' for none."""
-    for mount in volumes.written_while_running(workload.template):
+    for mount in volumes.list_writable_mounts(workload.template):
         if mount.volume.host_path:
             return f"its hostPath volume {mount.volume.name} stays on the node"
     return ""
@@ -178,7 +178,7 @@ def _guess_store_by_program(workload: Workload) -> str:
 def _guess_store_by_port(workload: Workload) -> str:
     numbers = []
     for container in pods.running_containers(workload.template):
-        numbers += [port["containerPort"] for port in ports.tcp(container)]
+        numbers += [port["containerPort"] for port in ports.list_tcp_ports(container)]
     numbers += [port.target for port in workload.ports]
     for number in numbers:
         if number in _STORE_PORTS:

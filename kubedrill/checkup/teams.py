@@ -4,8 +4,8 @@ The rules of the `checkup` command judge availability by team. For example, two 
 pod each are no single point of failure if they serve the same Service.
 
 An inventory is the application's Kubernetes objects, with each workload linked to its pods,
-Services and PodDisruptionBudgets. A Service's port is `for_clients` unless it is for metrics or a
-placeholder. This module does no I/O.
+Services and PodDisruptionBudgets. A Service's port is `is_for_clients` unless it is for metrics or
+a placeholder. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Team:
     @functools.cached_property
     def min_pods(self) -> int:
         """Number of pods behind the Service when all autoscalers have scaled down."""
-        return sum(member.fewest for member in self.members)
+        return sum(member.min_replicas for member in self.members)
 
     @property
     def is_shared(self) -> bool:
@@ -44,7 +44,7 @@ class Team:
 
 def has_clients(workload: Workload) -> bool:
     """Return whether a workload has a Service that clients use."""
-    return any(port.for_clients for port in workload.ports)
+    return any(port.is_for_clients for port in workload.ports)
 
 
 def list_workloads_with_clients(inventory: Inventory) -> list[Workload]:
@@ -64,8 +64,8 @@ def find_team(workload: Workload, inventory: Inventory) -> Team:
 
 
 def _choose_team(workload: Workload, inventory: Inventory) -> Team:
-    ports = [port for port in workload.ports if port.for_clients] or workload.ports[:1]
-    teams = [Team(port.service, inventory.behind(port.service)) for port in ports]
+    ports = [port for port in workload.ports if port.is_for_clients] or workload.ports[:1]
+    teams = [Team(port.service, inventory.list_backends(port.service)) for port in ports]
     return min(teams, key=lambda team: team.min_pods)
 
 

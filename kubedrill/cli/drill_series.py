@@ -100,7 +100,7 @@ class SeriesSummary(Summary):
         finished_minutes = [attempt.seconds / 60 for attempt in self._attempts]
         if finished_minutes:
             return statistics.mean(finished_minutes) * (run_count - len(finished_minutes))
-        names = [shipped.name for shipped in discovery.drills(discovery.own())]
+        names = [shipped.name for shipped in discovery.drills(discovery.built_in_directory())]
         estimates = matrix.load(drills=names).minutes
         default_minutes = estimates.drill
         drill_minutes = estimates.drills.get(drill.name, default_minutes) * run_count

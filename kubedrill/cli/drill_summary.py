@@ -152,7 +152,7 @@ def register(config: pytest.Config, plugin: Summary) -> None:
     """Register a summary plugin, and show the terminal's progress line during the session."""
     config.pluginmanager.register(plugin, "kubedrill-summary")
     stack = contextlib.ExitStack()
-    stack.enter_context(live_line.shown())
+    stack.enter_context(live_line.enabled())
     config.add_cleanup(stack.close)
 
 
@@ -211,7 +211,7 @@ def _convert_result(
 def _convert_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
     """Return the outcome of a drill that has finished its run and written a report."""
     return replace(
-        _build_outcome(item, run.verdict, sentences.verdict(run)),
+        _build_outcome(item, run.verdict, sentences.describe_verdict(run)),
         seconds=run.duration,
         report=directory / "index.html",
         notes=run.notes,

@@ -47,17 +47,17 @@ def handle_errors(body: Callable[..., int | None], failed: int = 1) -> Callable[
         from kubedrill.terminal.console import fail
 
         # Inside this block, SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does.
-        with endings.heeded():
+        with endings.raising_interrupts():
             try:
-                with live_line.shown():  # the progress line at the bottom of the terminal
+                with live_line.enabled():  # the progress line at the bottom of the terminal
                     status = body(*args, **kwargs)
             except KubedrillError as error:
                 fail(error)
                 sys.exit(failed)
             except (OSError, RuntimeError) as error:
-                from kubedrill.system.system_errors import explained
+                from kubedrill.system.system_errors import explain_error
 
-                explanation = explained(error)
+                explanation = explain_error(error)
                 if explanation is None:  # not a known problem of the system, so probably a bug
                     raise
                 fail(explanation)

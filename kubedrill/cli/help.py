@@ -5,7 +5,7 @@ decorator `task`. A "task" is a command, as in Invoke, the task runner behind th
 attribute `task.word` names a command's optional positional argument, if it has one.
 
 `program()` is the name under which the user started kubedrill, `invoke` or `kubedrill`, and
-`hinted` writes that name into the commands in a text. This module imports nothing slow.
+`adapt_hints` writes that name into the commands in a text. This module imports nothing slow.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from invoke.tasks import Task
 from kubedrill.cli import short_flags
 from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask, TakesCommand
-from kubedrill.terminal.program_name import CLUSTER_VARIABLE, hinted, program
+from kubedrill.terminal.program_name import CLUSTER_VARIABLE, adapt_hints, program
 
 # One entry of the help: the label of a flag or an argument, and its explanation.
 _Row = tuple[str, str]
@@ -108,7 +108,7 @@ def describe_command(name: str, task: CommandTask, arguments: Sequence[Argument]
         lines += [*_wrap(paragraph, width), ""]
     lines += _format_arguments(task, arguments, width)
     lines.append("Examples:")
-    lines += [f"  {hinted(line.strip())}" for line in examples.splitlines()]
+    lines += [f"  {adapt_hints(line.strip())}" for line in examples.splitlines()]
     return "\n".join(lines) + "\n"
 
 
@@ -203,5 +203,5 @@ def _format_row(label: str, explanation: str, column: int, width: int) -> list[s
 
 
 def _wrap(text: str, width: int) -> list[str]:
-    one_line = hinted(" ".join(text.split()))
+    one_line = adapt_hints(" ".join(text.split()))
     return textwrap.wrap(one_line, width, break_on_hyphens=False, break_long_words=False)

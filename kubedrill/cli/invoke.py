@@ -131,7 +131,7 @@ def _parse_cleanup(self: Program) -> None:
             if sys.stdout is not None:
                 sys.stdout.flush()
     except BrokenPipeError:
-        endings.discard(sys.stdout)
+        endings.redirect_to_dev_null(sys.stdout)
         sys.exit(128 + signal.SIGPIPE)
 
 

@@ -100,10 +100,10 @@ def _require_no_misplaced_flag(program: Program) -> None:
 def build_refusal(problem: str, *todo: str) -> ParseError:
     """Return the error that rejects a command line. Each `todo` is a line of advice."""
     from kubedrill.errors import InvalidSpec
-    from kubedrill.terminal.program_name import hinted
+    from kubedrill.terminal.program_name import adapt_hints
 
     error = InvalidSpec(f"{problem}; nothing was changed", todo=todo)
-    return ParseError(hinted(f"kubedrill: {error}"))
+    return ParseError(adapt_hints(f"kubedrill: {error}"))
 
 
 def _configures_invoke(file: Path) -> bool:

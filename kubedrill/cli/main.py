@@ -67,7 +67,7 @@ def _print_completion_script(shell: str) -> None:
 
 def main() -> None:
     """Run the command that the command line names."""
-    program_name.called()  # messages will suggest `kubedrill COMMAND`, not `invoke COMMAND`
+    program_name.record_program_call()  # so that messages say `kubedrill`, not `invoke`
     # Run a plain `status` without Invoke: scripts poll it, and Invoke would take a quarter of its
     # CPU time.
     if sys.argv[1:] in (["status"], ["status", "--json"]):

@@ -115,7 +115,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
         self._fill_in_flags(call, is_echo=run_settings.echo, is_dry=run_settings.dry)
         flags = call.arguments
         # While the command runs, messages can name its cluster and repeat its command line.
-        program_name.about(flags.get("name") or "")
+        program_name.set_hinted_cluster(flags.get("name") or "")
         command_line.remember(command_line.CommandLine(self.typed_name, _select_given_flags(call)))
         try:
             run = functools.partial(super().__call__, *call.args, **call.kwargs)
@@ -123,7 +123,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
                 return run()
             return dry.run(run, self.declaration, flags)
         finally:
-            program_name.about("")
+            program_name.set_hinted_cluster("")
             command_line.remember(command_line.CommandLine())
 
     def _fill_in_flags(self, call: inspect.BoundArguments, *, is_echo: bool, is_dry: bool) -> None:

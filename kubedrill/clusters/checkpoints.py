@@ -21,7 +21,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.data import volatile
 from kubedrill.clusters.health import status
 from kubedrill.config.spec import MAX_NAME
-from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, NotFound
+from kubedrill.errors import USE_CONTAINERS_HINT, InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, CheckpointStore, Provider
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.system import dry_run
@@ -254,7 +254,7 @@ def _require_checkpoint_support(cluster: Cluster) -> None:
             f"the nodes of {cluster.spec.name} are {cluster.spec.kind.plural}, "
             "which have no checkpoints"
         )
-        raise KubedrillError(message, todo=[OF_CONTAINERS])
+        raise KubedrillError(message, todo=[USE_CONTAINERS_HINT])
 
 
 def keeper_of(provider: Provider) -> CheckpointStore:
@@ -262,7 +262,7 @@ def keeper_of(provider: Provider) -> CheckpointStore:
     if not isinstance(provider, CheckpointStore):
         raise KubedrillError(
             "nodes of this provider cannot be saved as checkpoints",
-            todo=[OF_CONTAINERS],
+            todo=[USE_CONTAINERS_HINT],
         )
     return provider
 

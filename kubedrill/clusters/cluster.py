@@ -160,7 +160,7 @@ class Cluster:
 
     def limit(self, seconds: float) -> float:
         """Scale a time limit that is meant for real hardware to the speed of these nodes."""
-        return speed.limit(seconds, self.slowdown)
+        return speed.stretch_timeout(seconds, self.slowdown)
 
     def require_finished(self, *but: Task, ignore: Collection[Task] = ()) -> None:
         """Raise if a command on this cluster was interrupted, and has to be finished first.
@@ -194,7 +194,9 @@ class Cluster:
                 # file as a tar, and also works on a stopped node.
                 with contextlib.suppress(NotFound):
                     text = logs.text_of(node.read_tree("/etc/kubernetes/admin.conf"))
-                    return kubeconfig.standalone(self.spec.name, text, self.server, self.proxy)
+                    return kubeconfig.create_standalone(
+                        self.spec.name, text, self.server, self.proxy
+                    )
         # No control plane has the file. Suggest `up`, unless Kubernetes is being installed by hand.
         if self.installing:
             command = record.resume_command(self.spec.name, "install", "")
@@ -215,7 +217,7 @@ def local_platform(console: Reporter) -> Platform:
     providers = AllProviders(
         DockerProvider(docker, missing, console.command),
         VagrantProvider(console.command),
-        KubernetesProvider(console.command, files=kubeconfig_files.listed),
+        KubernetesProvider(console.command, files=kubeconfig_files.list_paths),
     )
     return Platform(docker, providers, missing)
 
@@ -233,7 +235,7 @@ def attach(provider: Provider, name: str) -> Cluster:
         if name in cluster_names:
             from kubedrill.bootstrap.repair import losses
 
-            raise losses.without_network(provider, name)
+            raise losses.missing_network_error(provider, name)
         raise no_such_cluster(name, cluster_names)
     stored = record.read(node_network.metadata, name)
     return Cluster(

@@ -28,7 +28,7 @@ from kubedrill.kube.settings import comparison, live
 from kubedrill.providers import text_files
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
@@ -92,7 +92,7 @@ def _edit_all_nodes(cluster: Cluster, edits_by_node: Mapping[Node, Sequence[Edit
     nodes_to_restart = set(edits_by_node)
     # If a static pod was edited on any node, restart that component on all control planes.
     if edited_static_pods:
-        nodes_to_restart.update(of_role(cluster.nodes, "control-plane"))
+        nodes_to_restart.update(filter_by_role(cluster.nodes, "control-plane"))
 
     def edit_and_restart(node: Node) -> None:
         _edit_node(node, edits_by_node.get(node, ()), edited_static_pods)
@@ -123,7 +123,9 @@ def _edit_node(node: Node, edits: Sequence[Edit], pods_to_restart: Collection[st
 def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
     # The number of restarts after which a container counts as crash-looping.
-    restart_limit = crash_loops.TIMES if cluster.slowdown == 1 else crash_loops.SLOW_TIMES
+    restart_limit = (
+        crash_loops.RESTART_LIMIT if cluster.slowdown == 1 else crash_loops.SLOW_RESTART_LIMIT
+    )
     checked_at = time.monotonic()
 
     def read_unless_failing() -> list[str]:
@@ -154,7 +156,7 @@ def _list_pending(api: Kube, edits: Mapping[Node, Sequence[Edit]]) -> list[str]:
     states = live.read_nodes(api, [node.name for node in edits])
     pending = []
     for node, node_edits in edits.items():
-        missing = comparison.list_missing(node_edits, states[node.name])
+        missing = comparison.list_missing_edits(node_edits, states[node.name])
         pending += [f"{edit.describe()} on {node.name}" for edit in missing]
     for pod in api.pods("kube-system", "tier=control-plane"):
         if not pod.ready or pod.deleting:
@@ -171,7 +173,7 @@ def _is_nothing_pending(pending: Sequence[str]) -> CheckResult:
 def _replace_corefile(cluster: Cluster, console: Reporter) -> None:
     """Give CoreDNS the twin's configuration, if that differs from kubeadm's."""
     twin_corefile = cluster.spec.imported.corefile
-    control_planes = of_role(cluster.nodes, "control-plane")
+    control_planes = filter_by_role(cluster.nodes, "control-plane")
     if not twin_corefile or any(has_file(node, _COREFILE_DONE_MARKER) for node in control_planes):
         return
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
@@ -181,7 +183,7 @@ def _replace_corefile(cluster: Cluster, console: Reporter) -> None:
     cleaned_corefile, _ = corefile.clean(current_corefile)
     if cleaned_corefile != twin_corefile:
         # Keep kubedrill's own block, through which pods resolve the name of the host.
-        new_corefile = host_name.find_block(current_corefile) + twin_corefile
+        new_corefile = host_name.find_host_block(current_corefile) + twin_corefile
         data = {**config_map["data"], "Corefile": new_corefile}
         with console.step("your Corefile applied"):
             api.replace_config_map({**config_map, "data": data})

@@ -37,9 +37,9 @@ from kubedrill.kube.components import etcd, static_manifest
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers import node_clock
-from kubedrill.providers.base import KUBERNETES, Node, Role, State, names
+from kubedrill.providers.base import KUBERNETES_ROLES, Node, Role, State, names
 from kubedrill.providers.metadata import require_no_unfinished_restore
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run, live_line
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Steps
@@ -114,7 +114,7 @@ def stop(cluster: Cluster, console: Steps) -> bool:
 
 def _try_on_kubernetes_node(cluster: Cluster, node: Node, command: Sequence[str]) -> None:
     """Run a command if the node has a kubelet, and ignore any failure."""
-    if node.role in KUBERNETES:
+    if node.role in KUBERNETES_ROLES:
         with contextlib.suppress(KubedrillError):
             node.run(command, check=False, show=False, timeout=cluster.limit(_COMMAND_SECONDS))
 
@@ -255,7 +255,7 @@ def start_and_wait(
 
 def _restart_stuck_kubelets(cluster: Cluster, console: Steps) -> None:
     """Restart the control planes' kubelets, except those that have only just started."""
-    control_planes = of_role(cluster.nodes, "control-plane")
+    control_planes = filter_by_role(cluster.nodes, "control-plane")
     stuck_nodes = [
         node for node in control_planes if not outage.is_starting(node, cluster.slowdown)
     ]
@@ -328,12 +328,12 @@ def wait_until_whole(
         suspect: returns an error with which to give up early, such as a known fault; or None.
     """
     within = cluster.limit(within)
-    control_planes = of_role(cluster.nodes, "control-plane")
+    control_planes = filter_by_role(cluster.nodes, "control-plane")
     if (booted or resumed) and not cluster.shares_kernel:
         # The nodes have their own clock, which writes the timestamps. Convert `since` to it.
-        since += node_clock.ahead(control_planes[0])
+        since += node_clock.measure_seconds_ahead(control_planes[0])
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
-    node_names = names(of_role(cluster.nodes, *KUBERNETES))
+    node_names = names(filter_by_role(cluster.nodes, *KUBERNETES_ROLES))
     has_flannel = cluster.spec.has_flannel
     missing_pods = _prepare_pod_diagnosis(cluster, api, node_names)
     began_at = time.monotonic()
@@ -348,7 +348,7 @@ def wait_until_whole(
             every=0.3,
             within=max(1.0, within - (time.monotonic() - began_at)),
             what="a healthy cluster",
-            seen=live_line.now,
+            seen=live_line.show_observed_state,
             transient=(client.ApiUnavailable,),
             because=lambda: suspect() or missing_pods.why(),
         )
@@ -356,7 +356,7 @@ def wait_until_whole(
 
 def _prepare_pod_diagnosis(cluster: Cluster, api: Kube, node_names: Sequence[str]) -> MissingPods:
     """Return an object whose `why` returns an error if system pods cannot start."""
-    control_planes = of_role(cluster.nodes, "control-plane")
+    control_planes = filter_by_role(cluster.nodes, "control-plane")
     is_starting = any(outage.is_starting(node, cluster.slowdown) for node in control_planes)
     grace_seconds = cluster.limit(outage.KUBELET_START_SECONDS) if is_starting else 0
     return MissingPods(
@@ -379,7 +379,7 @@ def _await_api(
             within=within,
             every=0.1,
             what="the API",
-            seen=live_line.now,
+            seen=live_line.show_observed_state,
             transient=(client.ApiUnavailable,),
             because=lambda: find_known_fault() or outage.find_cause(cluster),
         )

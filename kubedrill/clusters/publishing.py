@@ -4,9 +4,9 @@ To publish a cluster means to give it a context in that kubeconfig, so that plai
 it. `invoke up` publishes a cluster, and `invoke down` removes the entry. In all functions, `name`
 is the cluster's name.
 
-$KUBECONFIG may list several files (`kubeconfig_files.listed()`). As with kubectl, an existing entry
-is changed in the file that has it. A new entry and the current context are written to the default
-file (`kubeconfig.path()`).
+$KUBECONFIG may list several files (`kubeconfig_files.list_paths()`). As with kubectl, an existing
+entry is changed in the file that has it. A new entry and the current context are written to the
+default file (`kubeconfig.path()`).
 """
 
 from __future__ import annotations
@@ -39,7 +39,9 @@ def make_publisher(
                 add(cluster.spec.name, admin_conf, cluster.server, cluster.proxy)
             except KubedrillError as error:
                 unwritten.append(error)
-        return kubeconfig.standalone(cluster.spec.name, admin_conf, cluster.server, cluster.proxy)
+        return kubeconfig.create_standalone(
+            cluster.spec.name, admin_conf, cluster.server, cluster.proxy
+        )
 
     return publish
 
@@ -83,9 +85,9 @@ def add(name: str, admin: str, server: str, proxy: str = "") -> Path:
         kubeconfig.merge_into(path, name, admin, server, proxy=proxy)
     else:
         # Update the entry in its own file, but switch the context in the default file.
-        current_context = kubeconfig.current_context(kubeconfig_files.listed())
+        current_context = kubeconfig.current_context(kubeconfig_files.list_paths())
         kubeconfig.merge_into(path, name, admin, server, current_context, proxy)
-        kubeconfig.use(default, name)
+        kubeconfig.set_current_context(default, name)
     return path
 
 
@@ -105,9 +107,10 @@ def republish(cluster: Cluster, *, renewed: bool = False) -> None:
     path = _find_file_with(name)
     if path is None:
         return
-    # `kubeconfig.server` returns the URL in the file, or '' if the file has none for this cluster.
-    if renewed or kubeconfig.server(path, name) not in ("", cluster.server):
-        current_context = kubeconfig.current_context(kubeconfig_files.listed())
+    # `kubeconfig.read_server_url` returns the URL in the file, or '' if the file has none for this
+    # cluster.
+    if renewed or kubeconfig.read_server_url(path, name) not in ("", cluster.server):
+        current_context = kubeconfig.current_context(kubeconfig_files.list_paths())
         admin_conf = cluster.admin_conf()
         kubeconfig.merge_into(
             path, name, admin_conf, cluster.server, current_context, cluster.proxy
@@ -122,8 +125,8 @@ def remove(name: str) -> bool:
     Returns:
         Whether the kubeconfig had the cluster.
     """
-    paths = kubeconfig_files.listed()
-    previous_context = kubeconfig.context_before(paths, name)
+    paths = kubeconfig_files.list_paths()
+    previous_context = kubeconfig.find_previous_context(paths, name)
     were_removed = [kubeconfig.remove_from(path, name, previous_context) for path in paths]
     return any(were_removed)
 
@@ -131,15 +134,15 @@ def remove(name: str) -> bool:
 def list_published() -> list[str]:
     """Return the names of the clusters that the user's kubeconfig has."""
     names: list[str] = []
-    for path in kubeconfig_files.listed():
-        names += kubeconfig.entries(path)
+    for path in kubeconfig_files.list_paths():
+        names += kubeconfig.list_clusters(path)
     return list(dict.fromkeys(names))
 
 
 def _find_file_with(name: str) -> Path | None:
     """Return the first of the user's kubeconfigs that has an entry of a cluster."""
-    for path in kubeconfig_files.listed():
-        if name in kubeconfig.entries(path):
+    for path in kubeconfig_files.list_paths():
+        if name in kubeconfig.list_clusters(path):
             return path
     return None
 

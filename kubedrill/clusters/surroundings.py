@@ -55,7 +55,7 @@ def require_privileged_containers(docker: Docker, missing: frozenset[str]) -> No
 
     This takes a second.
     """
-    if refusal := trial.refusal(docker, missing):
+    if refusal := trial.why_privileges_refused(docker, missing):
         raise MissingPrerequisite(
             "Docker refuses privileged containers", evidence=[refusal], todo=[_ALLOW_PRIVILEGED]
         )
@@ -126,7 +126,7 @@ def report_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
     """Print a note if `vm.driver: auto` falls back from KVM to VirtualBox or emulation."""
     if spec.provider != VMS or spec.vm.driver != "auto":
         return
-    if vm_drivers.choose(spec.vm.driver) == vm_drivers.VIRTUALBOX:
+    if vm_drivers.resolve_driver(spec.vm.driver) == vm_drivers.VIRTUALBOX:
         console.say("VMs run in VirtualBox, since Vagrant cannot use libvirt (vm.driver: auto)")
         return
     kvm = vm_drivers.kvm()
@@ -162,7 +162,7 @@ def require_memory_and_disk(
         free_disk=host.free_disk(),
         # As root, the check also raises inotify limits. Never do that for a remote host. None
         # means: find out whether this process is root.
-        root=None if host.is_this_one else False,
+        root=None if host.is_local else False,
     )
 
 
@@ -211,7 +211,7 @@ def with_free_subnets(
         InvalidSpec: the user chose a subnet that has a name server of this host.
     """
     clashes = _find_subnet_clashes(spec, host or DockerHost())
-    adjusted_spec = subnets.settled(spec, clashes)
+    adjusted_spec = subnets.apply_replacements(spec, clashes)
     for clash in clashes:
         console.say(str(clash))
     return adjusted_spec
@@ -227,7 +227,7 @@ def choose_node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) ->
         IPv4Network(spec.service_subnet),
         *map(IPv4Network, host.nameservers()),
     ]
-    if spec.provider == VMS and vm_drivers.choose(spec.vm.driver) == vm_drivers.VIRTUALBOX:
+    if spec.provider == VMS and vm_drivers.resolve_driver(spec.vm.driver) == vm_drivers.VIRTUALBOX:
         return _choose_virtualbox_subnet(taken, host.networks())
     pools = subnets.docker_pools(docker.info()) if spec.kind.shares_kernel else ()
     return subnets.free_subnet(taken, host.networks(), pools)
@@ -267,7 +267,7 @@ def list_doctor_findings(
     """
     try:
         location = daemon_host.locate(docker)
-        refusal = trial.refusal(docker, missing)
+        refusal = trial.why_privileges_refused(docker, missing)
     except DaemonUnavailable:
         return []  # another check of `doctor` reports that Docker is down
     rows = [_containers_row(refusal), _api_row(location)]
@@ -292,7 +292,9 @@ def _api_row(location: docker_check.DockerLocation) -> DoctorFinding:
     address at which published ports are reachable, and is empty if there is none.
     """
     if not location.host:
-        return DoctorFinding("API", location.why, "fail", "; ".join(docker_check.HERE))
+        return DoctorFinding(
+            "API", location.why, "fail", "; ".join(docker_check.UNREACHABLE_PORTS_HINTS)
+        )
     if location.why:
         return DoctorFinding(
             "API",
@@ -307,7 +309,7 @@ def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> Doc
     clashes = _find_subnet_clashes(spec, read_docker_host(docker, spec))
     try:
         # `settled` is the spec with free subnets in place of those that clash.
-        settled = subnets.settled(spec, clashes)
+        settled = subnets.apply_replacements(spec, clashes)
         node_subnet = choose_node_subnet(provider, docker, settled)
     except KubedrillError as error:
         return DoctorFinding(
@@ -318,9 +320,9 @@ def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> Doc
 
 
 def _find_subnet_clashes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnets.SubnetClash]:
-    if spec.kind.elsewhere:  # the nodes are pods of another cluster, and do not use this network
+    if spec.kind.is_pod:  # the nodes are pods of another cluster, and do not use this network
         return ()
-    return subnets.changes(spec, host.networks(), host.nameservers())
+    return subnets.find_clashes(spec, host.networks(), host.nameservers())
 
 
 # Names of earlier releases.

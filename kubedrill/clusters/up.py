@@ -58,7 +58,7 @@ from kubedrill.providers.base import File, NetworkSpec, Node, Provider, Provider
 from kubedrill.providers.record import Endpoint, Task
 from kubedrill.providers.vagrant.provider import driver_of
 from kubedrill.system import dry_run, paths, system_errors
-from kubedrill.system.locks import in_turn, only_one
+from kubedrill.system.locks import lock_briefly, only_one
 from kubedrill.terminal.console import Reporter
 
 if TYPE_CHECKING:
@@ -136,7 +136,7 @@ def up(
 
 def _require_new(provider: Provider, spec: ClusterSpec) -> None:
     """For `up --bare`, raise if the cluster exists, or if the spec has settings for kubeadm."""
-    bare_nodes.require_plain(spec)
+    bare_nodes.require_supported_settings(spec)
     if spec.name in provider.clusters():
         attach(provider, spec.name).require_finished()
         raise KubedrillError(
@@ -361,7 +361,7 @@ class _UpRun:
     ) -> BringUp:
         """Return the bring-up, with the user's own settings, files and callbacks."""
         joined_nodes = self.existing.joined
-        full_spec = user_settings.add_lines(cluster.spec, self.spec)
+        full_spec = user_settings.copy_source_locations(cluster.spec, self.spec)
         steps = bring_up(
             self.platform, replace(cluster, spec=full_spec), images, self.console, joined_nodes
         )
@@ -537,18 +537,20 @@ def _ensure_images_for_new_nodes(
 
 
 def _add_to_history(
-    platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.Taken
+    platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.TimeAndLoad
 ) -> None:
     """Add the duration of a new cluster's bring-up to the history of measurements."""
     from kubedrill.results import history
 
     host_description = surroundings.read_docker_host(platform.docker, spec).words()
     history.append(
-        history.of_bring_up(spec, time_taken, host_description, made=cluster.measurement_tags)
+        history.build_bring_up_record(
+            spec, time_taken, host_description, made=cluster.measurement_tags
+        )
     )
     # Nodes that are pods can vanish with their disks, so note in the record that the cluster was
     # ready once.
-    are_nodes_pods = spec.kind.elsewhere
+    are_nodes_pods = spec.kind.is_pod
     if are_nodes_pods:
         stored = record.load(platform.provider, spec.name)
         record.save(platform.provider, stored, replace(stored, was_ready=True))
@@ -569,7 +571,7 @@ def _install_add_ons(
     # Custom settings may forbid the add-ons' pods, so check that they start. Do this for a twin of
     # a kubeadm cluster, and for a new cluster with custom settings. In an existing cluster, the
     # user may have removed these pods on purpose.
-    if spec.imported.is_kubeadms or (user_settings.has_any(spec) and not existing):
+    if spec.imported.is_kubeadms or (user_settings.has_custom_settings(spec) and not existing):
         applications.await_running(cluster, console)
     if spec.load_balancer:
         applications.install_metallb(cluster, addresses(platform.provider, spec.name), console)
@@ -594,7 +596,7 @@ def _add_hollow_nodes(
     time_taken = hollow_nodes.add(spec, cluster.nodes, api, console, kwok_binary)
     if is_new_cluster:
         host_description = surroundings.read_docker_host(platform.docker, spec).words()
-        entry = history.of_bring_up(
+        entry = history.build_bring_up_record(
             spec, time_taken, host_description, made=cluster.measurement_tags, name=history.HOLLOW
         )
         history.append(entry)
@@ -687,12 +689,12 @@ def ensure_node_images(
     surroundings.require_proxy(platform.docker, spec, node_build.store.parts)
     if spec.provider == VMS:
         vm_driver = driver_of(spec, existing_network)
-        return node_specs.of_vms(platform.docker, node_build, console, vm_driver)
+        return node_specs.images_for_vms(platform.docker, node_build, console, vm_driver)
     if spec.provider == PODS:
-        return node_specs.of_pods(node_build, spec.host_cluster.image)
+        return node_specs.images_for_pods(node_build, spec.host_cluster.image)
     docker_host = surroundings.read_docker_host(platform.docker, spec)
-    container_images = node_specs.of_containers(node_build, platform.missing, docker_host)
-    proxy_settings = proxy.of_docker(platform.docker.info())
+    container_images = node_specs.images_for_containers(node_build, platform.missing, docker_host)
+    proxy_settings = proxy.read_docker_proxies(platform.docker.info())
     return replace(container_images, proxy=proxy_settings, built=node_build)
 
 
@@ -738,7 +740,7 @@ def _create_network(
     provider = platform.provider
     provider_settings = _read_provider_settings(provider, spec, images)
     # Hold the lock until the network exists. Otherwise two processes could choose the same subnet.
-    with in_turn("networks"):
+    with lock_briefly("networks"):
         subnet = surroundings.choose_node_subnet(provider, platform.docker, spec)
         # This machine reaches the API at a published port of 127.0.0.1 if possible, and otherwise
         # at the API endpoint's own address.

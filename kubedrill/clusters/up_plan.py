@@ -46,8 +46,8 @@ def describe(
 
 def _describe_plugin(plugin: NetworkPlugin, has_kube_proxy: bool) -> str:
     source = f"the chart {plugin.chart}" if plugin.chart else "its manifests"
-    # `without_places` returns the plugin with file names in place of full paths.
-    values_files = plugin.without_places().values
+    # `without_directories` returns the plugin with file names in place of full paths.
+    values_files = plugin.without_directories().values
     if values_files:
         source += f" with {' and '.join(values_files)}"
     kube_proxy_note = "" if has_kube_proxy else ", and no kube-proxy"

@@ -19,7 +19,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.kube import client
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter, several
 
@@ -66,14 +66,14 @@ class UserManifests:
         with contextlib.suppress(KubedrillError):
             # Taint the control plane first. Otherwise the user's pods could be scheduled on it.
             if not self._is_applied:
-                control_plane.run(init_phases.mark(), timeout=300)
+                control_plane.run(init_phases.mark_control_plane(), timeout=300)
             self._apply(control_plane, init_phases.SUPER_ADMIN_CONF, _EARLY_SECONDS)
 
     def finish(self, cluster: Cluster) -> None:
         """Apply the manifests unless `apply_early` has succeeded. Raise if any is refused."""
         if self._is_applied:
             return
-        control_plane = of_role(cluster.nodes, "control-plane")[0]
+        control_plane = filter_by_role(cluster.nodes, "control-plane")[0]
         with contextlib.suppress(TimedOut):
             self._apply(control_plane, _ADMIN_CONF, cluster.limit(_LATE_SECONDS))
         if not self._is_applied and self._describe_starting_dependency():
@@ -139,6 +139,8 @@ class UserManifests:
         if _TOO_LARGE_ERROR in self._stderr and not self._flags:
             self._flags = ["--server-side"]
             return self._run_kubectl(node, kubeconfig)
-        may_work_later = _MISSING_DEPENDENCY.search(self._stderr) or client.unanswered(self._stderr)
+        may_work_later = _MISSING_DEPENDENCY.search(self._stderr) or client.is_connection_failure(
+            self._stderr
+        )
         should_stop = self._is_applied or not may_work_later
         return should_stop, self._stderr

@@ -33,9 +33,9 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
         # Skip the probes of single API servers ('cp-'): they only show which node the drill has
         # hit.
         is_shown = not has_drill_figures and not figures.lane.startswith("cp-")
-        if figures.samples and (is_shown or words.is_users(run, figures.lane)):
+        if figures.samples and (is_shown or words.is_user_probe(run, figures.lane)):
             for name, figure in _measure_probe(figures):
-                table[Quantity(f"{words.subject(run, figures.lane)}: {name}")] = figure
+                table[Quantity(f"{words.name_target(run, figures.lane)}: {name}")] = figure
     # The run was aborted, so the worst may have been still to come: there is no upper bound.
     if run.ended:
         return {quantity: replace(figure, at_most=math.inf) for quantity, figure in table.items()}
@@ -77,7 +77,7 @@ def _measure_outage(figures: ProbeFigures, window: Window | None, fault: int) ->
         window: the time span to look at; None for the whole run.
         fault: the number of the fault, from 1; 0 for none.
     """
-    gaps = outages.counted(figures, window)
+    gaps = outages.list_gaps_in_period(figures, window)
     longest = outages.measure_longest(gaps, fault)
     if any(gap.bad and figures.is_unfinished(gap.end) for gap in gaps):
         return replace(longest, value=math.inf, at_most=math.inf)

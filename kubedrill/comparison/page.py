@@ -43,7 +43,7 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
         "repeat": series.repeat,
         **_as_data(ranking),
     }
-    paths.write_whole(directory / JSON, json.dumps(content, indent=1, allow_nan=False) + "\n")
+    paths.write_atomically(directory / JSON, json.dumps(content, indent=1, allow_nan=False) + "\n")
 
 
 def _write_page(drill: str, series: RunSeries, ranking: Ranking, file: Path) -> None:
@@ -65,7 +65,7 @@ def _write_page(drill: str, series: RunSeries, ranking: Ranking, file: Path) -> 
     style = Markup(asset("style.css"))
     # `policy` is the page's Content-Security-Policy, here without any script.
     html = template("comparison.html").render(values, style=style, policy=policy([]))
-    paths.write_whole(file, html.encode("ascii", "xmlcharrefreplace").decode())
+    paths.write_atomically(file, html.encode("ascii", "xmlcharrefreplace").decode())
 
 
 def _as_data(ranking: Ranking) -> dict[str, Any]:

@@ -69,7 +69,9 @@ class RunSeries:
             if variant.endpoint:
                 # Take the node requirements of the drill behind this endpoint, but keep the
                 # original body.
-                drill = replace(endpoint_swap.behind(drill, variant.endpoint), body=drill.body)
+                drill = replace(
+                    endpoint_swap.with_endpoint(drill, variant.endpoint), body=drill.body
+                )
         return drill
 
 
@@ -93,8 +95,8 @@ def plan(
             todo=[example],
         )
     # The settings that `--setting` has fixed cannot be compared, too.
-    fixed = [cluster_settings.path_of(pair) for pair in settings]
-    if (key == ENDPOINT and endpoint) or cluster_settings.path_of(key) in fixed:
+    fixed = [cluster_settings.split_key(pair) for pair in settings]
+    if (key == ENDPOINT and endpoint) or cluster_settings.split_key(key) in fixed:
         raise InvalidSpec(f"{key} is both set and compared", todo=["name it only in --compare"])
     variants = _build_variants(key, values, settings, endpoint)
     return RunSeries(key, tuple(variants), int(runs))

@@ -10,8 +10,8 @@ several times. These runs are a "series", and each setting that is compared is a
 - A `Lead` means that every run of one variant had a lower figure than every run of another.
 - The ranking `is_decided` if chance cannot explain the leads.
 
-`UNSEEN` is the uncertainty in seconds that is not worth showing. `STEP` is the smallest difference
-that counts.
+`MAX_PAUSE_SECONDS` is the uncertainty in seconds that is not worth showing. `MIN_LEAD` is the
+smallest difference that counts.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ import math
 from collections import Counter
 from itertools import permutations
 
-from kubedrill.judge.outages import UNSEEN
-from kubedrill.judge.ranking import STEP, Lead, Quantity, Ranking
+from kubedrill.judge.outages import MAX_PAUSE_SECONDS
+from kubedrill.judge.ranking import MIN_LEAD, Lead, Quantity, Ranking
 from kubedrill.judge.words import readings
 from kubedrill.report.formatting import count
 
@@ -35,7 +35,7 @@ def list_shown(ranking: Ranking) -> list[Quantity]:
     """Return the quantities to show: those above 0 in some run, or with a high upper bound."""
     shown = []
     for quantity, row in ranking.figures.items():
-        if any(spread.high or spread.at_most > UNSEEN for spread in row.values()):
+        if any(spread.high or spread.at_most > MAX_PAUSE_SECONDS for spread in row.values()):
             shown.append(quantity)
     return shown
 
@@ -73,7 +73,7 @@ def describe_value(value: float, unit: str) -> str:
 
 def describe_bound(value: float, at_most: float, unit: str) -> str:
     """Return ', up to 60.0 s' or ', no upper bound'; '' if the bound is near the value."""
-    if at_most <= value + UNSEEN:
+    if at_most <= value + MAX_PAUSE_SECONDS:
         return ""
     return ", no upper bound" if math.isinf(at_most) else f", up to {describe_value(at_most, unit)}"
 
@@ -126,8 +126,8 @@ def _explain_no_winner(ranking: Ranking) -> str:
     distances = _measure_distances(ranking)
     if not distances:
         return "in each figure that the variants share, their ranges overlap"
-    if max(distances.values()) < STEP:
-        return f"the ranges are less than {STEP:g} s apart, which is too close to tell"
+    if max(distances.values()) < MIN_LEAD:
+        return f"the ranges are less than {MIN_LEAD:g} s apart, which is too close to tell"
     # Explain why even the largest distance does not count.
     quantity, better, worse = max(distances, key=distances.__getitem__)
     spread = ranking.figures[quantity][better]
@@ -136,7 +136,7 @@ def _explain_no_winner(ranking: Ranking) -> str:
         return f"{observation}, but only {spread.runs} of its runs have that figure"
     if math.isinf(spread.at_most):
         return f"{observation}, but one of its runs ended early or has no upper bound"
-    return f"{observation}, but their bounds are not {STEP:g} s apart"
+    return f"{observation}, but their bounds are not {MIN_LEAD:g} s apart"
 
 
 def _measure_distances(ranking: Ranking) -> dict[Lead, float]:

@@ -135,7 +135,7 @@ class Edit(Frozen):
             return f"{self.component} without {name}"
         if self.type == "volume" or self.value == production.WITHHELD:
             return f"{self.component} {name}"
-        values = [redaction.value(self.name, text) for text in self.list_texts()]
+        values = [redaction.redact_value(self.name, text) for text in self.list_texts()]
         assignments = [f"{name}={value}" for value in values]
         return " ".join([self.component, *assignments])
 

@@ -33,9 +33,9 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import etcd, loadbalancer
 from kubedrill.providers import record
-from kubedrill.providers.base import KUBERNETES, File, Node
-from kubedrill.providers.metadata import JOINED
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.base import KUBERNETES_ROLES, File, Node
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.scenario import workload
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Reporter
@@ -176,7 +176,7 @@ def adopt_cluster(platform: Platform, cluster: Cluster, console: Reporter) -> Cl
     Return an up-to-date object for the cluster.
     """
     spec = cluster.spec
-    control_planes = of_role(cluster.nodes, "control-plane")
+    control_planes = filter_by_role(cluster.nodes, "control-plane")
     _install_kubeadm_config(cluster, control_planes)
     _write_marker_files(cluster, control_planes)
     _add_host_name_to_dns(platform, cluster, control_planes[0])
@@ -185,17 +185,17 @@ def adopt_cluster(platform: Platform, cluster: Cluster, console: Reporter) -> Cl
     record.save(platform.provider, cluster_record, cluster_record.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)
     # Install the volume provisioner, and the enforcement of network policies.
-    applications.provide(cluster, platform.docker, cluster.nodes, console)
+    applications.install_essentials(cluster, platform.docker, cluster.nodes, console)
     return attach(platform.provider, spec.name)
 
 
 def _install_kubeadm_config(cluster: Cluster, control_planes: Sequence[Node]) -> None:
     """Install the kubeadm configuration that `up` would have used, which later commands read."""
     patches = [
-        File(f"{PATCHES}/{name}", text) for name, text in kubeadm_patches(cluster.slow).items()
+        File(f"{PATCHES}/{name}", text) for name, text in kubeadm_patches(cluster.slowdown).items()
     ]
     for node in control_planes:
-        node.run(["cp", "--preserve", bare_nodes.USUAL, INIT_CONFIG])
+        node.run(["cp", "--preserve", bare_nodes.FULL_CONFIG_PATH, INIT_CONFIG])
         node.write(patches)  # `kubeadm upgrade` reads the patches
     # Upload the kubelet's settings, because nodes that join later read them from the cluster. The
     # existing nodes have them in files.
@@ -205,9 +205,9 @@ def _install_kubeadm_config(cluster: Cluster, control_planes: Sequence[Node]) ->
 
 def _write_marker_files(cluster: Cluster, control_planes: Sequence[Node]) -> None:
     """Leave the files that say that each node has joined, and that the cluster was ready."""
-    for node in of_role(cluster.nodes, *KUBERNETES):
-        node.write([File(JOINED, "")])
-    losses.mark_cluster({node.name: node for node in control_planes})
+    for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES):
+        node.write([File(JOINED_MARKER_FILE, "")])
+    losses.write_ready_markers({node.name: node for node in control_planes})
 
 
 def _add_host_name_to_dns(platform: Platform, cluster: Cluster, control_plane: Node) -> None:

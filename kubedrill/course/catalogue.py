@@ -20,7 +20,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 
 from kubedrill import faults
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.course import curriculum
 from kubedrill.course.syllabus import LANGUAGES
 from kubedrill.errors import InvalidSpec
@@ -47,7 +47,7 @@ def _require_all_languages(text: Mapping[str, str]) -> Mapping[str, str]:
 def _require_known_topic(topic: str) -> str:
     if topic not in curriculum.map_topics_to_domains():
         raise ValueError(
-            f"no topic '{topic}'{nearest(topic, list(curriculum.map_topics_to_domains()))}"
+            f"no topic '{topic}'{did_you_mean(topic, list(curriculum.map_topics_to_domains()))}"
         )
     return topic
 

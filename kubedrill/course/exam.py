@@ -223,7 +223,7 @@ def hand_in(cluster: Cluster, exam: Exam, progress: LabProgress) -> Exam:
     outages = practice.read_outages(cluster, labs[0], final_progress)
     exam = add_grades(name, exam, final_progress, results_by_task, outages)
     if exam.result:
-        paths.write_whole(locate_result_file(exam), json.dumps(exam.result, indent=1) + "\n")
+        paths.write_atomically(locate_result_file(exam), json.dumps(exam.result, indent=1) + "\n")
     else:
         # Stop the clock (`since` = 0) before the grades are saved. Otherwise, after a crash in
         # between, the next task could be graded before the learner has seen it.
@@ -355,4 +355,4 @@ def locate_result_file(exam: Exam) -> Path:
 
 
 def _save_state(cluster: str, exam: Exam) -> None:
-    paths.write_whole(practice.locate_exam_file(cluster), json.dumps(asdict(exam)))
+    paths.write_atomically(practice.locate_exam_file(cluster), json.dumps(asdict(exam)))

@@ -105,7 +105,7 @@ def _build_settings_script() -> str:
     """Return shell code with the proxy and apt settings of this machine that a node can use."""
     settings = base_images.apt_settings()
     # Leave out any proxy on this machine's loopback address, which a node cannot reach.
-    for name in base_images.on_loopback(settings):
+    for name in base_images.list_loopback_proxies(settings):
         del settings[name]
     settings = settings | _SHORT_APT_TIMEOUTS
     config = "".join(f'{name} "{value}";\n' for name, value in settings.items())

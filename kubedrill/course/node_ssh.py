@@ -15,7 +15,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import node_packages
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.terminal.console import Reporter
 
 DIRECTORY = "/etc/ssh/kubedrill"
@@ -97,7 +97,7 @@ def provide(cluster: Cluster, console: Reporter) -> None:
 def _set_up(cluster: Cluster, console: Reporter) -> None:
     for node in cluster.nodes:
         node_packages.install(node, console.say)
-    first_control_plane = of_role(cluster.nodes, "control-plane")[0]
+    first_control_plane = filter_by_role(cluster.nodes, "control-plane")[0]
     keys = _ensure_keys(first_control_plane)
     for node in cluster.nodes:
         node.write(_list_files(cluster, node, keys))
@@ -134,7 +134,7 @@ def _ensure_keys(node: Node) -> dict[str, str]:
 
 def _list_files(cluster: Cluster, node: Node, keys: Mapping[str, str]) -> list[File]:
     """Return the keys, settings and units of one node."""
-    port = _PORT_IN_VMS if cluster.spec.kind.virtual else _PORT
+    port = _PORT_IN_VMS if cluster.spec.kind.is_vm else _PORT
     server_config = _SERVER_CONFIG
     if node.role == "control-plane":  # for kubectl, since `ssh NODE COMMAND` reads no profile
         server_config += "SetEnv KUBECONFIG=/etc/kubernetes/admin.conf\n"

@@ -5,8 +5,8 @@ problem as a colleague would describe it, and each `Question` is a check of the 
 is a pair (passed, detail). The "shop" is a sample application whose downtime is measured during the
 lab; a `Gap` is one of its outages.
 
-The parameter `cluster` is the cluster's name. `hinted` rewrites a suggested command the way the
-user must type it.
+The parameter `cluster` is the cluster's name. `adapt_hints` rewrites a suggested command the way
+the user must type it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kubedrill.course.catalogue import Question, Repair, expand_node_names
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 from kubedrill.terminal.terminal_text import width_of
 
 # Matches the position after an English or a Chinese full stop.
@@ -120,11 +120,11 @@ _TEXTS = {
 
 def format_next_commands(rows: Sequence[tuple[str, str]], language: str) -> Iterator[str]:
     """Yield an empty line, and the commands that the learner may type next, each with a comment."""
-    width = max(len(hinted(command)) for command, _ in rows)
+    width = max(len(adapt_hints(command)) for command, _ in rows)
     yield ""
     yield _TEXTS[language]["next"]
     for command, comment in rows:
-        yield f"  {hinted(command):{width}}  # {comment}"
+        yield f"  {adapt_hints(command):{width}}  # {comment}"
 
 
 def find_title(repair: Repair, language: str) -> str:

@@ -131,7 +131,7 @@ def load_progress(cluster: str) -> LabProgress | None:
 
 def save_progress(cluster: str, practice: LabProgress) -> None:
     """Save the state of a cluster's open lab to its file."""
-    paths.write_whole(fault_journals.lab_file(cluster), json.dumps(asdict(practice)))
+    paths.write_atomically(fault_journals.lab_file(cluster), json.dumps(asdict(practice)))
 
 
 def _build_empty_drill(repair: Repair) -> Scenario:
@@ -331,7 +331,7 @@ def _list_uncompiled_tools(cluster: Cluster, labs: Sequence[Repair]) -> list[str
     for tool in needed_tools:
         builds = components.cached(tool, "").parent.glob(f"{tool}-*")  # by any version of Go
         # A build from `invoke build --load` may contain the tool, too.
-        if not loaded.programs_of(tool) and not any(build.is_dir() for build in builds):
+        if not loaded.find_binaries(tool) and not any(build.is_dir() for build in builds):
             missing_tools.append(tool)
     return missing_tools
 
@@ -496,7 +496,7 @@ def record_solved(practice: LabProgress) -> None:
     seconds = practice.solved - practice.since
     best_times = dict(load_best_times())
     best_times[practice.lab] = min(seconds, best_times.get(practice.lab, seconds))
-    paths.write_whole(_solved_labs_file(), json.dumps(best_times, indent=1))
+    paths.write_atomically(_solved_labs_file(), json.dumps(best_times, indent=1))
 
 
 def _solved_labs_file() -> Path:

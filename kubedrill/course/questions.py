@@ -68,7 +68,7 @@ def run_question(
         within: seconds for which a failing check is retried. Slow nodes get more.
     """
     began_at = time.monotonic()
-    within = speed.limit(within, cluster.slow)
+    within = speed.stretch_timeout(within, cluster.slow)
     # The shell gets the prelude on standard input.
     script = ("sh", "-c", steps.EVALUATE_STDIN + expand_node_names(question.run, name))
     if question.pods:
@@ -282,7 +282,7 @@ class _NewPods:
 
     def _stretch_limit(self, seconds: float) -> float:
         """Return a time limit, stretched if the nodes are slow."""
-        return speed.limit(seconds, self._cluster.slow)
+        return speed.stretch_timeout(seconds, self._cluster.slow)
 
     def _build_manifest(self, pod: str, within: float) -> dict[str, Any]:
         """Return the manifest of a check's pod.

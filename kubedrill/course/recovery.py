@@ -15,8 +15,8 @@ from kubedrill.course import practice
 from kubedrill.course.catalogue import Question
 from kubedrill.course.questions import run_question
 from kubedrill.errors import TimedOut
-from kubedrill.providers.base import KUBERNETES
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.base import KUBERNETES_ROLES
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter, Waiting
 
@@ -57,7 +57,7 @@ def await_control_plane(cluster: Cluster, console: Reporter) -> None:
         return
     # Restart the kubelets to skip their back-off. A new kubelet connects immediately, and restarts
     # its static pods without delay.
-    for node in of_role(cluster.nodes, *KUBERNETES):
+    for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES):
         node.run(["systemctl", "restart", "kubelet"], check=False, timeout=120)
 
     def report_wait(component: str) -> None:

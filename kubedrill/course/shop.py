@@ -119,7 +119,7 @@ def build_customer_fault(node: str, address: str) -> Script:
     """
     host = f"[{address}]" if ":" in address else address
     probe = in_pod.PodProbe(_PROBE, f"http://{host}/")
-    arguments = shlex.join(in_pod.arguments([probe], _REQUEST_TIMEOUT_SECONDS))
+    arguments = shlex.join(in_pod.build_arguments([probe], _REQUEST_TIMEOUT_SECONDS))
     stop = f"! systemctl is-active --quiet {_UNIT} || systemctl stop {_UNIT}; rm -f {_LOG}"
     # The probe binary is taken from the unpacked images in the node.
     probe_binary = f"$(ls {IMAGE_BINARIES_GLOB}/probe | tail -n 1)"
@@ -171,7 +171,7 @@ def find_outages(cluster: ClusterNodes, node: str, since: float, end: float) -> 
         has_refusal = any(sample.outcome == "failed" for sample in nearby_samples)
         return has_refusal or len(nearby_samples) >= _MIN_LATE_REQUESTS
 
-    gaps = outages.gaps(samples, _REQUEST_INTERVAL_SECONDS, run_end=last_start, began=0.0)
+    gaps = outages.list_gaps(samples, _REQUEST_INTERVAL_SECONDS, run_end=last_start, began=0.0)
     # A gap without bad requests only means that the customer sent none for a while.
     return tuple(gap for gap in gaps if gap.bad and is_real_outage(gap))
 
@@ -185,7 +185,7 @@ def _read_samples(cluster: ClusterNodes, node: str, since: float) -> Sequence[Sa
     script = (
         f"if [ -e {_LOG} ]; then "
         f"systemctl is-active --quiet {_UNIT} && sed 's/^/- stdout F /' {_LOG}; "
-        f"else cat {in_pod.LOGS}/{NAMESPACE}_{CUSTOMER}-*/*/*.log; fi"
+        f"else cat {in_pod.POD_LOGS_DIRECTORY}/{NAMESPACE}_{CUSTOMER}-*/*/*.log; fi"
     )
     log = cluster.node(node).run(["sh", "-c", script], show=False, timeout=60).stdout
     return in_pod.parse(log.splitlines(keepends=True), since).probes.get(_PROBE.name, ())

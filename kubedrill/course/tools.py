@@ -28,9 +28,9 @@ from kubedrill.faults.model import Fault
 from kubedrill.host import cache
 from kubedrill.images import build
 from kubedrill.kube.network import to_yaml
-from kubedrill.providers.base import KUBERNETES
+from kubedrill.providers.base import KUBERNETES_ROLES
 from kubedrill.providers.docker.provider import STORES
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import paths
 from kubedrill.terminal.console import Reporter
 
@@ -68,7 +68,7 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
 
     Return the faults that the caller must inject to deploy the tools that run in the cluster.
     """
-    for node in of_role(cluster.nodes, *KUBERNETES):
+    for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES):
         node.run(["sh", "-c", _LINK_BASIC_TOOLS], show=False)
     node_ssh.provide(cluster, console)
     faults: list[Fault] = []
@@ -80,7 +80,7 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
 
 def _provide_binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Copy a binary from conda-forge to all control planes."""
-    planes = of_role(cluster.nodes, "control-plane")
+    planes = filter_by_role(cluster.nodes, "control-plane")
     conda_tools.send(tool, f"/usr/local/bin/{tool}", planes, console)
     return ()
 
@@ -92,7 +92,9 @@ def _provide_metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fau
     )
     if listing.stdout.strip():  # the cluster already has a metrics-server
         return ()
-    spare_images.bring(cluster, spare_images.METRICS_SERVER, console.say)  # loads its image
+    spare_images.load_into_nodes(
+        cluster, spare_images.METRICS_SERVER, console.say
+    )  # loads its image
     objects = metrics_server.objects()
     return (ReservedObjects.of(objects, to_yaml(objects)),)
 
@@ -101,12 +103,14 @@ def _provide_traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Copy Traefik to a node, and return the faults that deploy it with the Gateway API's CRDs."""
     node = cluster.node(LEARNER_NODE)
     conda_tools.send("traefik", traefik.BINARY, [node], console)
-    crds = traefik.gateway_kinds(console.say)
+    crds = traefik.download_gateway_crds(console.say)
     crd_names = tuple(f"customresourcedefinition/{name}" for name in crds)
     objects = traefik.objects(node.name)
     return (
         ReservedObjects(crd_names, manifest="---\n".join(crds.values())),
-        Script(LEARNER_NODE, traefik.GATEWAY_CLASS, "true"),  # no undo: deleting the CRD removes it
+        Script(
+            LEARNER_NODE, traefik.GATEWAY_CLASS_SCRIPT, "true"
+        ),  # no undo: deleting the CRD removes it
         ReservedObjects.of(objects, to_yaml(objects)),
     )
 
@@ -131,8 +135,8 @@ def _provide_packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     _, bundle = build.upgrade_bundle(
         platform.docker, next_minor, platform.missing, console.say, prefer=cluster.source
     )
-    with cache.workplace(paths.cache()) as directory:
-        for node in of_role(cluster.nodes, *KUBERNETES):
+    with cache.locked_temporary_directory(paths.cache()) as directory:
+        for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES):
             upgrade.carry_images(node, bundle, directory)
             for name in ("kubeadm", "kubelet", "kubectl"):
                 node.send(bundle.programs[name], f"/srv/packages/{name}/usr/bin/{name}")

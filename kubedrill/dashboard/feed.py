@@ -256,7 +256,7 @@ def _check_readiness(api_access: Access, url: str) -> tuple[bool, str]:
     try:
         response = ask_once(api_access.endpoint(url), "GET", "/readyz", _REQUEST_TIMEOUT)
     except Unanswered as error:
-        return False, connection_errors.plain(error.what)
+        return False, connection_errors.describe_cause(error.what)
     if response.status == 200:
         return True, ""
     # A failing check has the form "[-]etcd failed: reason withheld".

@@ -110,8 +110,8 @@ class Follower:
             "status": status,
             "reason": reason,
             "pid": drill.owner.pid,
-            "phase": stored_words.current(drill.phase),  # translates terms of older releases
-            "phases": [stored_words.current(phase) for phase in history.PHASES],
+            "phase": stored_words.modernize(drill.phase),  # translates terms of older releases
+            "phases": [stored_words.modernize(phase) for phase in history.PHASES],
             "waiting": drill.waiting,
             "step": CELL_SECONDS,
             "lanes": probes,
@@ -148,4 +148,4 @@ def _read_ending(directory: Path) -> tuple[str, str]:
         run = history.load(directory)
     except (OSError, ValueError, TypeError):
         return "broken off", "the run wrote no report"
-    return run.verdict, sentences.verdict(run)
+    return run.verdict, sentences.describe_verdict(run)

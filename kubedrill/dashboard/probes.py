@@ -83,7 +83,7 @@ class ProbeTail:
         """Return the state of the probe at the time `edge`, and forget samples that are too old."""
         samples = self._samples
         is_sampled = bool(samples) and self.newest > edge - _QUIET_SECONDS
-        outage_periods = outages.downtime(samples, edge) if samples else ()
+        outage_periods = outages.list_outage_windows(samples, edge) if samples else ()
         last_success = _find_last_success(samples)
         outage_start = edge
         if _has_failure_after(samples, last_success):

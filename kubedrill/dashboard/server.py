@@ -4,8 +4,8 @@ The page is divided into "sections", whose current JSON the `Hub` holds. The pat
 changed sections to the browser as server-sent events:
 https://html.spec.whatwg.org/multipage/server-sent-events.html
 
-All text passes through `hinted`, which rewrites the kubedrill commands that it suggests the way the
-user must type them.
+All text passes through `adapt_hints`, which rewrites the kubedrill commands that it suggests the
+way the user must type them.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any
 
 from kubedrill.dashboard.hub import Hub
 from kubedrill.errors import KubedrillError
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 ADDRESS = "127.0.0.1"
 # After this many seconds without a change, a keep-alive comment is sent. The write detects browsers
@@ -110,7 +110,7 @@ class _Handler(BaseHTTPRequestHandler):
             name, content_type = _ASSET_BY_PATH[self.path]
             asset = resources.files("kubedrill.dashboard").joinpath("assets", name)
             content = asset.read_text(encoding="utf-8")
-            self._respond(HTTPStatus.OK, hinted(content).encode(), content_type)
+            self._respond(HTTPStatus.OK, adapt_hints(content).encode(), content_type)
         elif self.path == "/changes":
             self._stream_changes()
         else:
@@ -169,7 +169,9 @@ def encode_events(sections: dict[str, str]) -> bytes:
 
     Without sections, return a comment that keeps the connection alive.
     """
-    events = "".join(f"event: {name}\ndata: {hinted(text)}\n\n" for name, text in sections.items())
+    events = "".join(
+        f"event: {name}\ndata: {adapt_hints(text)}\n\n" for name, text in sections.items()
+    )
     return (events or ": nothing new\n\n").encode()
 
 

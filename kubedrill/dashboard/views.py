@@ -1,6 +1,6 @@
 """Reduce Kubernetes objects to "views": the few fields that the dashboard's web page shows.
 
-All times are Unix timestamps; `moment` converts the API's time strings to them.
+All times are Unix timestamps; `parse_time` converts the API's time strings to them.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kubedrill.kube import objects
-from kubedrill.kube.objects import Object, moment
+from kubedrill.kube.objects import Object, parse_time
 
 # The namespace of the kubelets' Leases, and the names of the Leases for leader election.
 NODE_LEASES = "kube-node-lease"
@@ -86,12 +86,12 @@ def convert_node(item: Object) -> NodeView:
     readiness_by_status = {"True": True, "False": False}
     return NodeView(
         name=item["metadata"]["name"],
-        ready=readiness_by_status.get(objects.ready(item).get("status", "")),
+        ready=readiness_by_status.get(objects.find_ready_condition(item).get("status", "")),
         why=objects.why_unready(item),
         cordoned=bool(item.get("spec", {}).get("unschedulable")),
-        taints=objects.taints(item),
+        taints=objects.list_taints(item),
         version=objects.kubelet_version(item),
-        created=moment(item["metadata"].get("creationTimestamp")),
+        created=parse_time(item["metadata"].get("creationTimestamp")),
     )
 
 
@@ -99,7 +99,9 @@ def convert_pod(item: Object) -> PodView:
     """Convert a Pod."""
     metadata = item["metadata"]
     spec = item.get("spec", {})
-    ready_count = sum(bool(container.get("ready")) for container in objects.containers(item))
+    ready_count = sum(
+        bool(container.get("ready")) for container in objects.list_container_statuses(item)
+    )
     container_count = len(spec.get("containers") or [])
     status, reason = _summarize_status(item)
     has_finished = status in ("Succeeded", "Completed")
@@ -111,9 +113,9 @@ def convert_pod(item: Object) -> PodView:
         status=status,
         ready=f"{ready_count}/{container_count}",
         well=has_finished or is_serving,
-        restarts=objects.restarts(item),
+        restarts=objects.count_restarts(item),
         why=reason,
-        created=moment(metadata.get("creationTimestamp")),
+        created=parse_time(metadata.get("creationTimestamp")),
     )
 
 
@@ -124,7 +126,7 @@ def convert_lease(item: Object) -> LeaseView:
         namespace=item["metadata"]["namespace"],
         name=item["metadata"]["name"],
         holder=spec.get("holderIdentity") or "",
-        renewed=moment(spec.get("renewTime") or spec.get("acquireTime")),
+        renewed=parse_time(spec.get("renewTime") or spec.get("acquireTime")),
         duration=float(spec.get("leaseDurationSeconds") or 0),
         transitions=int(spec.get("leaseTransitions") or 0),
     )

@@ -13,7 +13,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.endpoints.parts import SetUpParts, advise_rendered_file, list_node_words
 from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.errors import InvalidSpec
@@ -61,9 +61,9 @@ def read(name: str) -> SetUp:
             raise InvalidSpec(f"--endpoint takes a directory, and {name} is a file", todo=todo)
     except OSError as error:
         raise InvalidSpec(f"cannot read the set-up {name}", evidence=[str(error)]) from error
-    # `nearest` suggests a similar name, if there is one.
+    # `did_you_mean` suggests a similar name, if there is one.
     raise InvalidSpec(
-        f"there is no set-up or directory '{name}'{nearest(name, NAMES)}",
+        f"there is no set-up or directory '{name}'{did_you_mean(name, NAMES)}",
         todo=[SEE_THE_GUIDE],
     )
 

@@ -24,13 +24,13 @@ from kubedrill.endpoints import guard, node_files, passwords
 from kubedrill.endpoints.layout import BALANCER, Host, Layout
 from kubedrill.endpoints.node_files import ARCHIVE, ENVIRONMENT, FILES, HOME
 from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES
-from kubedrill.errors import OF_CONTAINERS
+from kubedrill.errors import USE_CONTAINERS_HINT
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import ClusterView, Command, Plan, StateIs, Together
 from kubedrill.faults.undo.steps import FaultStep
 from kubedrill.kube.components.static_manifest import FRESH
 from kubedrill.kube.network import API_PORT
-from kubedrill.providers.text_files import Runs
+from kubedrill.providers.text_files import NodeCommandRunner
 
 # Words that mark a real error in the output of `keepalived --config-test`. The exit status is not
 # enough: it also fails for mere warnings, even with keepalived's own sample file.
@@ -42,7 +42,7 @@ def require_supported_cluster(spec: ClusterSpec) -> None:
     """Raise FaultRefused if `--endpoint` does not support this kind of cluster."""
     if spec.kind is not KINDS[CONTAINERS]:
         problem = f"--endpoint needs nodes that are containers, and these are {spec.kind.plural}"
-        raise FaultRefused(problem, todo=[OF_CONTAINERS])
+        raise FaultRefused(problem, todo=[USE_CONTAINERS_HINT])
     if spec.ip_family != "ipv4":
         raise FaultRefused("--endpoint needs a cluster with IPv4 alone", todo=[FRESH])
     if spec.hollow:  # the number of simulated nodes
@@ -74,7 +74,7 @@ class _PythonStep(FaultStep):
     function: Callable[[Host], None]
     host: Host
 
-    def perform(self, node: Runs) -> str:
+    def perform(self, node: NodeCommandRunner) -> str:
         self.function(self.host)
         return ""
 
@@ -202,7 +202,7 @@ class SwapEndpoint:
         raise FaultRefused(problem, evidence=lines[:_MAX_EVIDENCE_LINES], todo=todo)
 
 
-def _require_no_installed_proxy(node: Runs, *, is_balancer: bool) -> None:
+def _require_no_installed_proxy(node: NodeCommandRunner, *, is_balancer: bool) -> None:
     """Raise FaultRefused if the user has installed keepalived, nginx or HAProxy on a node."""
     script = "for unit in keepalived nginx; do systemctl cat $unit >/dev/null && echo $unit; done"
     if not is_balancer:

@@ -27,7 +27,7 @@ from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.network import Addresses
 from kubedrill.probes.access import access
 from kubedrill.probes.http import Link, SocketAddress, Unanswered
-from kubedrill.results.run import Failover, FaultSpan, Holder
+from kubedrill.results.run import AddressHolder, Failover, FaultSpan
 
 # This many connections are enough to reach every API server in use, although the test's other
 # clients connect in between.
@@ -53,7 +53,7 @@ class ApiEndpoint:
         self._cluster = cluster
         self._now = now
         self.swapped: Layout | None = None
-        self.holders: list[Holder] = []
+        self.holders: list[AddressHolder] = []
         self.failovers: list[Failover] = []
 
     @property
@@ -207,7 +207,7 @@ class ApiEndpoint:
             lines.append(f"{script.block.locate('script')}: as {script.user}, the script {ending}")
         return lines
 
-    def read_holders(self, faults: Sequence[FaultSpan]) -> list[Holder]:
+    def read_holders(self, faults: Sequence[FaultSpan]) -> list[AddressHolder]:
         """Return who has held the floating address so far, and keep that for the report."""
         holders = []
         nodes = self.list_nodes() if self.floats else []
@@ -228,7 +228,7 @@ class ApiEndpoint:
 
 def parse_holding_periods(
     node: str, log: str, address: str, now: float, fault_times: Sequence[float]
-) -> list[Holder]:
+) -> list[AddressHolder]:
     """Return the periods in which a node held an address, in seconds since the test began.
 
     Args:
@@ -254,8 +254,8 @@ def parse_holding_periods(
             if event == "boot":
                 earlier_faults = [at for at in fault_times if held_since <= at <= moment]
                 moment = max(earlier_faults, default=moment)
-            holders.append(Holder(node, held_since, moment))
+            holders.append(AddressHolder(node, held_since, moment))
             held_since = None
     if held_since is not None:
-        holders.append(Holder(node, held_since, now))
+        holders.append(AddressHolder(node, held_since, now))
     return holders

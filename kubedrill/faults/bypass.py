@@ -15,7 +15,7 @@ from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Fault
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
-from kubedrill.providers.base import KUBERNETES, ClusterNodes
+from kubedrill.providers.base import KUBERNETES_ROLES, ClusterNodes
 
 # An eBPF plugin is recognized by a network device that it creates on every node.
 _EBPF_PLUGIN_BY_DEVICE = {"cilium_host": "Cilium", "bpfin.cali": "Calico"}
@@ -40,7 +40,7 @@ def list_devices(cluster: ClusterNodes) -> set[str]:
     devices: set[str] = set()
     for node in cluster.nodes:
         # Load balancers and external etcd nodes run no network plugin.
-        if node.role in KUBERNETES and node.state() == "running":
+        if node.role in KUBERNETES_ROLES and node.state() == "running":
             listing = node.run(["ls", "/sys/class/net"], show=False).stdout
             devices.update(listing.split())
     return devices

@@ -32,7 +32,7 @@ from kubedrill.faults.model import (
     Together,
     node_name,
 )
-from kubedrill.providers.base import KUBERNETES, ClusterNodes
+from kubedrill.providers.base import KUBERNETES_ROLES, ClusterNodes
 
 # Milliseconds. With a longer delay TCP gives up, so the effect would be that of a partition.
 MAX_DELAY = 10_000
@@ -131,7 +131,7 @@ class SlowService(Described):
             NoTarget: there is no such Service, or it has no address.
         """
         target = targets.service(cluster, service)
-        nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES)
+        nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES_ROLES)
         return cls(
             service, milliseconds, jitter, nodes, target.addresses, target.node_ports, target.pods
         )

@@ -96,7 +96,7 @@ def inject(
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
     skips_undo = False
     block_error = None
-    with endings.heeded():  # termination signals raise an exception in this block
+    with endings.raising_interrupts():  # termination signals raise an exception in this block
         try:
             journal.write(entry)
             _run_injection(cluster, plan)
@@ -141,7 +141,7 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
     mark = secrets.token_hex(4)
     entry = journal.entry(mark, str(whole), means="", undo=(), healed=(), whole=whole)
     block_error = None
-    with endings.heeded():
+    with endings.raising_interrupts():
         try:
             journal.write(entry)
             yield entry
@@ -285,7 +285,7 @@ def _require_passing_undo_checks(
 def _failed_for_lack_of_api(check: Check, reason: str) -> bool:
     """Return whether a check failed only because the API did not respond."""
     uses_api = check.node == ANY_CONTROL_PLANE
-    return uses_api and (client.unanswered(reason) or "was refused" in reason)
+    return uses_api and (client.is_connection_failure(reason) or "was refused" in reason)
 
 
 def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: bool) -> Plan:

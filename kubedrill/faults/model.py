@@ -22,7 +22,7 @@ from pydantic import TypeAdapter
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.faults.undo.steps import STEPS, FaultStep, RunsAsWritten
 from kubedrill.providers.base import State
-from kubedrill.providers.text_files import Runs
+from kubedrill.providers.text_files import NodeCommandRunner
 
 PowerChange = Literal["kill", "stop", "start", "pause", "resume"]
 # Special values for the `node` of a step. Node names are DNS labels, so none begins with '@'.
@@ -220,7 +220,7 @@ class Target:
 NodeRef = str | Target
 
 
-class NodeHandle(Runs, Protocol):
+class NodeHandle(NodeCommandRunner, Protocol):
     """View of a node, for plans. A plan may run commands that change nothing."""
 
     @property

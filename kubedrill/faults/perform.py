@@ -6,7 +6,8 @@ afterwards. Its plan consists of actions, which change something, and checks, wh
 evaluates a check once, and `verify` waits until it passes.
 
 A step's `node` is a node's name, or one of ANY_CONTROL_PLANE, ANY_MEMBER (of etcd) and
-CONTROL_PLANES (all of them). `speed.limit` lengthens a timeout for clusters with slow nodes.
+CONTROL_PLANES (all of them). `speed.stretch_timeout` lengthens a timeout for clusters with slow
+nodes.
 """
 
 from __future__ import annotations
@@ -129,7 +130,7 @@ def mend(cluster: ClusterNodes, action: Action) -> str:
     return until(
         lambda: perform(cluster, action),
         lambda _: (True, "done"),  # any try that does not raise is a success
-        within=speed.limit(_UNDO_TIMEOUT, cluster.slow),
+        within=speed.stretch_timeout(_UNDO_TIMEOUT, cluster.slow),
         every=_RETRY_INTERVAL,
         what=f"undo ({action})",
         transient=(CommandFailed, NoControlPlane, NotYet),
@@ -162,7 +163,7 @@ def _await_check(
     return until(
         lambda: holds(cluster, check),
         lambda verdict: verdict,
-        within=speed.limit(seconds, cluster.slow),
+        within=speed.stretch_timeout(seconds, cluster.slow),
         every=_RETRY_INTERVAL,
         what=description,
         transient=(CommandFailed, NoControlPlane),
@@ -217,7 +218,7 @@ def _run_on_first_working(nodes: Sequence[Node], command: Command, check: bool) 
 
 
 def _run_command(cluster: ClusterNodes, command: Command, check: bool = True) -> Result:
-    command = replace(command, timeout=speed.limit(command.timeout, cluster.slow))
+    command = replace(command, timeout=speed.stretch_timeout(command.timeout, cluster.slow))
     if command.node == CONTROL_PLANES:
         results = [_run_on_node(node, command, check) for node in running_control_planes(cluster)]
         return results[-1]

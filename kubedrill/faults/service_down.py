@@ -33,7 +33,7 @@ from kubedrill.faults.model import (
     node_name,
 )
 from kubedrill.faults.targets import ServiceAddresses
-from kubedrill.providers.base import KUBERNETES, ClusterNodes
+from kubedrill.providers.base import KUBERNETES_ROLES, ClusterNodes
 
 # iptables or ip6tables, for the table `nat`.
 _NAT = "$ipt -w -t nat"
@@ -65,7 +65,7 @@ class ServiceDown(Described):
         Raises:
             NoTarget: there is no such Service, or it has no address.
         """
-        nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES)
+        nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES_ROLES)
         return cls(service, nodes, targets.service(cluster, service))
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:

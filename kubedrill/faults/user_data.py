@@ -115,9 +115,9 @@ def _find_losses(
     def describe(losses: Sequence[node_data.Data]) -> list[str]:
         return [loss.description for loss in losses if pods is None or loss.pod in pods]
 
-    survey = Survey.of(cluster.nodes, cluster.slow)
+    survey = Survey.read(cluster.nodes, cluster.slow)
     empty_dirs = node_data.select_existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
-    return describe(empty_dirs), describe(survey.lone_pods(node, OWN))
+    return describe(empty_dirs), describe(survey.list_unmanaged_pods(node, OWN))
 
 
 def stored(cluster: Cluster) -> list[str]:
@@ -126,16 +126,16 @@ def stored(cluster: Cluster) -> list[str]:
     If the API does not respond, the nodes' disks are searched without its help.
     """
     try:
-        survey = Survey.of(cluster.nodes, cluster.slow)
+        survey = Survey.read(cluster.nodes, cluster.slow)
     except NoSurvey:
         survey = None
     descriptions = []
     for node in cluster.nodes:
-        for data in node_data.on_disk(cluster.spec, node, survey, OWN):
+        for data in node_data.list_data_on_disk(cluster.spec, node, survey, OWN):
             # A claim is named NAMESPACE/NAME.
             claim_namespace = data.volume.claim.partition("/")[0] if data.volume else None
             # `stops` is true for data that is important enough to stop a destructive command.
-            if data.stops and claim_namespace not in OWN:
+            if data.needs_permission and claim_namespace not in OWN:
                 descriptions.append(f"{node.name}: {data}")
     return descriptions
 

@@ -4,7 +4,7 @@
 gets more nodes.
 
 A "hollow node" is a Node object that kwok simulates, without a machine behind it. A node's `key` is
-its role and number, such as 'worker-1'. `spec.kind.virtual` means that the nodes are VMs.
+its role and number, such as 'worker-1'. `spec.kind.is_vm` means that the nodes are VMs.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def estimate_needs(spec: ClusterSpec, *, built: bool = False) -> MemoryAndDisk:
     # A cluster with several control planes also has a load balancer.
     balancer_count = 1 if spec.control_planes > 1 else 0
     build_disk_mib = 0 if built else BUILD_DISK_MIB
-    if spec.kind.virtual:
+    if spec.kind.is_vm:
         vm_memories = [_memory_of_vm(spec, key) for key in spec.node_keys()]
         if balancer_count:
             vm_memories.append(_default_vm_memory("load-balancer"))
@@ -131,13 +131,13 @@ def preflight(
             must fit.
         root: whether this process is root; None to detect that.
     """
-    if spec.kind.elsewhere:  # the nodes are pods in another cluster, and use nothing of this host
+    if spec.kind.is_pod:  # the nodes are pods in another cluster, and use nothing of this host
         return
     available_memory = memory().available
     available_disk = free_disk_for_cluster(docker_root, free_disk)
     _require_room(spec, beside, available_memory, available_disk, is_image_built=built)
 
-    if spec.kind.virtual:  # each VM has its own kernel, and so its own limits
+    if spec.kind.is_vm:  # each VM has its own kernel, and so its own limits
         return
     needed_limits = inotify_for_cluster(spec)
     is_root = facts.is_root() if root is None else root

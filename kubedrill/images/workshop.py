@@ -5,7 +5,8 @@ nodes, such as kubeadm. This host may lack the tools, or have another operating 
 architecture. The container, called the workshop, then runs them from a distribution's image.
 
 An archive is a distribution's apt repository. The parameter `wanted` is an image name, such as
-'ubuntu:24.04'. `base_images.fits` tells whether a local image has the nodes' architecture.
+'ubuntu:24.04'. `base_images.has_node_architecture` tells whether a local image has the nodes'
+architecture.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from kubedrill.host import facts, processor
 from kubedrill.host.docker import base_images
 from kubedrill.images import digest
 from kubedrill.providers.docker import daemon_host, isolation
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import shell
 
@@ -39,7 +40,7 @@ timeout 10 /usr/lib/apt/apt-helper download-file "$url" /tmp/release"""
 
 def has_tools(*programs: str) -> bool:
     """Return whether this host has these tools, and the same architecture as the nodes."""
-    return processor.is_the_same() and all(map(shutil.which, programs))
+    return processor.can_run_node_binaries() and all(map(shutil.which, programs))
 
 
 def has_mmdebstrap() -> bool:
@@ -49,7 +50,7 @@ def has_mmdebstrap() -> bool:
 
 def name() -> str:
     """Return the name that earlier releases gave the workshop's image. No such image is built."""
-    return f"{IMAGE}:{digest.content_address(BASE, *processor.mark())}"
+    return f"{IMAGE}:{digest.content_address(BASE, *processor.cache_key_parts())}"
 
 
 @old_parameters(engine="docker")
@@ -60,9 +61,9 @@ def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE)
     the same tag keeps that tag.
     """
     local_image = base_images.inspect(wanted)
-    if base_images.fits(local_image):
+    if base_images.has_node_architecture(local_image):
         return wanted
-    published_digest = base_images.published(wanted)
+    published_digest = base_images.find_registry_digest(wanted)
     if local_image and not published_digest:
         architecture = local_image.get("Architecture")
         why = f"Docker has it only for {architecture}, and its registry offers no other"
@@ -70,7 +71,7 @@ def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE)
     # A registry that needs a login does not reveal the digest. Pulling by tag is safe then, because
     # Docker has no image with that tag.
     reference = f"{wanted.rpartition(':')[0]}@{published_digest}" if published_digest else wanted
-    if base_images.fits(base_images.inspect(reference)):
+    if base_images.has_node_architecture(base_images.inspect(reference)):
         return reference
     say(f"pulling {wanted}")
     try:
@@ -80,14 +81,14 @@ def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE)
     except KubedrillError as error:
         raise _missing_image_error(wanted, error.evidence or [error.what]) from error
     pulled_image = base_images.inspect(reference)
-    if not base_images.fits(pulled_image):
+    if not base_images.has_node_architecture(pulled_image):
         architecture = pulled_image.get("Architecture", "another processor")
         raise _missing_image_error(wanted, [f"Docker has it only for {architecture}"])
     return reference
 
 
 def _missing_image_error(wanted: str, evidence: Sequence[str]) -> BuildFailed:
-    architecture = processor.of_nodes()
+    architecture = processor.node_architecture()
     todo = [
         f"pull it, or load it from a file: docker pull --platform linux/{architecture} {wanted}"
     ]
@@ -128,13 +129,15 @@ def run(
         base or ensure_image(docker, say),
         argv,
         host=network,
-        labels={BUILDER: "workshop"},
+        labels={TEMPORARY_LABEL: "workshop"},
         archives=[("/", tar)],
         fetch=fetch,
         into=into,
     )
     if result.status != 0:
-        raise CommandFailed(shell.pasteable(argv), result.status, result.output, "a container")
+        raise CommandFailed(
+            shell.format_command_line(argv), result.status, result.output, "a container"
+        )
     return fetched
 
 
@@ -144,11 +147,11 @@ def _configure_apt(docker: Docker) -> tuple[str, Mapping[str, Any]]:
     network = isolation.ONLINE
     # A proxy on this host's loopback address is reachable only from the host's network. A remote
     # Docker cannot reach it at all, so drop those settings there.
-    loopback_keys = base_images.on_loopback(settings)
+    loopback_keys = base_images.list_loopback_proxies(settings)
     if loopback_keys and daemon_host.is_remote(docker):
         settings = {key: value for key, value in settings.items() if key not in loopback_keys}
     elif loopback_keys:
-        network = isolation.OF_HOST
+        network = isolation.HOST_NETWORK
     apt_conf = "".join(f'{key} "{value}";\n' for key, value in settings.items())
     return apt_conf, network
 
@@ -172,18 +175,18 @@ def run_binary(program: Path, *arguments: str) -> str:
 
     If this host has another platform than the nodes, the binary runs in a container.
     """
-    if processor.is_the_same():
+    if processor.can_run_node_binaries():
         return shell.run([str(program), *arguments]).stdout
     docker = Docker()
     result, _ = docker.run_once(
         _find_rootfs_image(docker) or ensure_image(docker, lambda _: None),
         [f"/{program.name}", *arguments],
         host={},
-        labels={BUILDER: "workshop"},
+        labels={TEMPORARY_LABEL: "workshop"},
         archives=[("/", tar_of({program.name: (program.read_bytes(), 0o755)}))],
     )
     if result.status != 0:
-        command = shell.pasteable([program.name, *arguments])
+        command = shell.format_command_line([program.name, *arguments])
         raise CommandFailed(command, result.status, result.output, "a container")
     return result.stdout
 

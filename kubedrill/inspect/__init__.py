@@ -13,7 +13,7 @@ from kubedrill.inspect import describe, find, gather
 from kubedrill.inspect.known import NAMES, kinds
 from kubedrill.inspect.model import Check, Component, ComponentFile, Flag, Gate, Source, Start
 from kubedrill.inspect.table import as_data, blocks
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 
 __all__ = [
     "NAMES",
@@ -55,9 +55,11 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
             f"no component of Kubernetes runs on {nodes[0].name}",
             todo=[f"see the other nodes: invoke components --name {cluster.spec.name}"],
         )
-    inspected_nodes, api = gather.gather(nodes_to_inspect, of_role(cluster.nodes, "control-plane"))
+    inspected_nodes, api = gather.gather(
+        nodes_to_inspect, filter_by_role(cluster.nodes, "control-plane")
+    )
     # A cluster has nodes with the role 'etcd' only if its etcd is external.
-    component_kinds = kinds(external=bool(of_role(cluster.nodes, "etcd")))
+    component_kinds = kinds(external=bool(filter_by_role(cluster.nodes, "etcd")))
     components = []
     for inspected_node in inspected_nodes:
         for kind in component_kinds:

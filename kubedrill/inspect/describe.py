@@ -172,7 +172,7 @@ class _ComponentReader:
             return Source(name, "", answered=False, note=self._api.error or "was not read")
         access = _describe_access(response.url)
         # Mask the secrets anywhere in the parsed JSON.
-        content = redaction.tree(parse.parse_json_response(section))
+        content = redaction.redact_tree(parse.parse_json_response(section))
         if content is None:
             note = "responds with plain text instead of JSON" if response.ok else response.short
             return Source(name, access, answered=False, note=note)
@@ -196,14 +196,16 @@ class _ComponentReader:
                     _build_source("subnet.env", _FLANNEL_LEASE_FILE, lease, "is missing"),
                 ]
             case "etcd" if self._pid:
-                status = redaction.tree(parse.as_json(self._process_section("etcdctl")))
+                status = redaction.redact_tree(parse.as_json(self._process_section("etcdctl")))
                 problem = "no response from etcdctl"
                 return [
                     _build_source("endpoint status", "etcdctl endpoint status", status, problem)
                 ]
             case "containerd" if self._pid:
                 try:
-                    dump = redaction.tree(tomllib.loads(self._process_section("dump"))) or None
+                    dump = (
+                        redaction.redact_tree(tomllib.loads(self._process_section("dump"))) or None
+                    )
                 except tomllib.TOMLDecodeError:
                     dump = None
                 problem = "no response from containerd"

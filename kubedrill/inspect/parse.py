@@ -160,7 +160,7 @@ def flags(words: Sequence[str]) -> tuple[Flag, ...]:
         if not equals:
             has_separate_value = remaining and not remaining[0].startswith("-")
             value = remaining.pop(0) if has_separate_value else "true"
-        parsed.append(Flag(name, redaction.value(name, value)))
+        parsed.append(Flag(name, redaction.redact_value(name, value)))
     return tuple(parsed)
 
 

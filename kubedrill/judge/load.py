@@ -82,14 +82,14 @@ class HostLoad:
         self._taken_by_others = list(origin)
         saturated = list(origin)
         for (start, before), (end, after) in pairwise(self.log.cpu):
-            busy, stolen = cpu.shares(before, after) or (0, 0)
+            busy, stolen = cpu.compute_shares(before, after) or (0, 0)
             others = (after.others - before.others) / max(after.total - before.total, 1)
             seconds = end - start
             _append_reading(self._stolen, end, stolen * seconds)
             # Idle time counts too: if nodes wait while cores seem idle, niced programs are using
             # them.
             _append_reading(self._taken_by_others, end, max(stolen + others, 1 - busy) * seconds)
-            _append_reading(saturated, end, seconds if busy >= cpu.SATURATED else 0)
+            _append_reading(saturated, end, seconds if busy >= cpu.SATURATED_SHARE else 0)
         # Without figures from the kernel, assume that nodes waited whenever all cores were busy.
         self._waits = self.log.waits or saturated
 

@@ -414,7 +414,7 @@ def translate_connection_errors() -> Iterator[None]:
         yield
     except (urllib3.exceptions.HTTPError, OSError) as error:
         raise ApiUnavailable(
-            "the API does not respond", evidence=[connection_errors.plain(error)]
+            "the API does not respond", evidence=[connection_errors.describe_cause(error)]
         ) from error
 
 

@@ -18,7 +18,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 
 # One combination of the matrix's axes: the settings of a cluster.
@@ -216,7 +216,7 @@ def _find_problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
 def _check_settings(section: str, settings: Mapping[str, Any], table: Table) -> Iterator[str]:
     for key, value in settings.items():
         if key not in table.axes:
-            yield f"{section}: there is no axis '{key}'{nearest(key, list(table.axes))}"
+            yield f"{section}: there is no axis '{key}'{did_you_mean(key, list(table.axes))}"
         elif value not in table.axes[key]:
             choices = ", ".join(repr(choice) for choice in table.axes[key])
             yield f"{section}: {key} cannot be {value!r}, only {choices}"
@@ -225,4 +225,4 @@ def _check_settings(section: str, settings: Mapping[str, Any], table: Table) -> 
 def _check_drills(section: str, names: Collection[str], drills: Sequence[str]) -> Iterator[str]:
     for name in names:
         if name not in drills:
-            yield f"{section}: there is no drill '{name}'{nearest(name, list(drills))}"
+            yield f"{section}: there is no drill '{name}'{did_you_mean(name, list(drills))}"

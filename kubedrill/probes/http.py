@@ -348,7 +348,7 @@ def _describe_error(error: OSError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         return error.verify_message
     if isinstance(error, ssl.SSLError):
-        return connection_errors.plain(error)
+        return connection_errors.describe_cause(error)
     return (error.strerror or str(error) or type(error).__name__).lower()
 
 

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.namespaces import PROBE_LABEL
+from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE, OWNER
 from kubedrill.results import stored_words
@@ -210,7 +210,7 @@ def pod_manifest(
     if aliases:
         spec["hostAliases"] = aliases
     spec["containers"] = [container]
-    metadata = {"name": name, "namespace": namespace, "labels": {"app": PROBE_LABEL, **OWNER}}
+    metadata = {"name": name, "namespace": namespace, "labels": {"app": PROBE_APP_NAME, **OWNER}}
     return to_yaml([{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}])
 
 

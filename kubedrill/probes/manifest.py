@@ -11,7 +11,7 @@ from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "kubedrill"
 # The labels that mark an object as created by kubedrill.
-OWNER = namespaces.OWNER
+OWNER = namespaces.OWNER_LABELS
 # Name of the ConfigMap that probes read.
 READ_CONFIG_MAP = "probe-read"
 # The label on the ConfigMaps that a run writes. Its value is the ID of the run.

@@ -361,7 +361,7 @@ def _find_endpoint_and_path(service: UserService) -> tuple[SocketAddress, str]:
         SocketAddress.of(service.url, tls_settings),
         server_name=service.host,
         authority=service.host or parts.netloc,
-        proxy=proxy.of_url(service.url),
+        proxy=proxy.find_proxy_for_url(service.url),
         is_service=True,
     )
     path = parts.path or "/"

@@ -65,10 +65,11 @@ class _Progress(NamedTuple):
 def _parse_log(log: _Log, started: float, run: RunClock | None) -> PodSamples:
     """Return the samples of one pod, with their times in seconds of the run."""
     # If this host slept or its clock was set during the run, a constant offset is not enough.
-    # `of_neighbour` then returns a conversion for pods that share this host's clock, or None.
+    # `build_converter_if_same_host` then returns a conversion for pods that share this host's
+    # clock, or None.
     to_run_time = None
     if run and run.jumps():
-        to_run_time = run.of_neighbour(list(in_pod.list_log_times(log.lines)))
+        to_run_time = run.build_converter_if_same_host(list(in_pod.list_log_times(log.lines)))
     if to_run_time:
         return in_pod.convert_times(in_pod.parse(log.lines, started_wall=0.0), to_run_time)
     return in_pod.parse(log.lines, started + log.clock_offset)

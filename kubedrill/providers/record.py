@@ -162,7 +162,7 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
         task: stored[words.key] for task, words in _TASKS.items() if stored.get(words.key)
     }
     return ClusterRecord(
-        spec=ClusterSpec.of_metadata(stored),
+        spec=ClusterSpec.from_metadata(stored),
         api=api,
         source=stored.get(SOURCE, ""),
         first_api=first_api if first_port else None,

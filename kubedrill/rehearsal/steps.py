@@ -110,7 +110,7 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         # If the old version does not start, only note that, unless the user has chosen the events.
         # A pull request that repairs a broken application must be able to pass.
         if result.old_version_failed and not plan.settings.event:
-            remarks.append(notes.bare(result.run))
+            remarks.append(notes.read_bare_reason(result.run))
             continue
         results.append(result)
         is_main_run = run_plan is plan and drill is None

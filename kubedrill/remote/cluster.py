@@ -123,7 +123,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
         image=image,
         pull_secret=pull_secret,
         # A cluster with SecurityContextConstraints is OpenShift.
-        chooses_users=kubectl.has_constraints(login.kubectl),
+        chooses_users=kubectl.has_openshift_constraints(login.kubectl),
     )
 
 
@@ -138,7 +138,7 @@ def remember(login: Login, image: str, pull_secret: str = "") -> None:
         "image": image,
         "pull_secret": pull_secret,
     }
-    paths.write_whole(_contexts_directory() / f"{short_name(login)}.json", json.dumps(entry))
+    paths.write_atomically(_contexts_directory() / f"{short_name(login)}.json", json.dumps(entry))
 
 
 def recall(name: str) -> tuple[Login, str, str] | None:

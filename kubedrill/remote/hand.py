@@ -21,7 +21,7 @@ from kubedrill.remote import rights, switch
 from kubedrill.remote.objects import OWNER
 from kubedrill.remote.rights import Kubectl
 from kubedrill.system.locks import Owner
-from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.shell import Result, format_command_line
 from kubedrill.system.wait import CheckResult, until
 
 # The fixed name guarantees that there is only one such pod, so only one node is broken at a time.
@@ -115,10 +115,12 @@ class NodeShell:
         try:
             result = self._kubectl(*arguments, stdin=stdin, check=False, timeout=timeout or 90)
         except CommandFailed as error:
-            raise CommandFailed(pasteable(argv), error.status, error.output, self._node) from None
+            raise CommandFailed(
+                format_command_line(argv), error.status, error.output, self._node
+            ) from None
         self._has_pod = not any(message in result.stderr for message in _POD_GONE_MESSAGES)
         if (check or not self._has_pod) and result.status != 0:
-            raise CommandFailed(pasteable(argv), result.status, result.output, self._node)
+            raise CommandFailed(format_command_line(argv), result.status, result.output, self._node)
         return result
 
     def _start_pod(self) -> None:

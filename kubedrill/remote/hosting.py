@@ -12,11 +12,11 @@ from collections.abc import Sequence
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.doctor import DoctorFinding
-from kubedrill.host.kubectl import has_constraints
+from kubedrill.host.kubectl import has_openshift_constraints
 from kubedrill.kube import snapshots
 from kubedrill.kube.objects import Object
 from kubedrill.providers.kubernetes import objects
-from kubedrill.providers.kubernetes.host_cluster import addresses_of, reachable
+from kubedrill.providers.kubernetes.host_cluster import filter_reachable, list_ready_addresses
 from kubedrill.remote import rights
 from kubedrill.remote.doctor import list_nodes
 from kubedrill.remote.platform import platforms
@@ -46,7 +46,7 @@ _WITHOUT_PRIVILEGED_PODS = ("Windows", "virtual node", "EKS Fargate", "GKE Autop
 
 def rules(kubectl: Kubectl) -> tuple[Rule, ...]:
     """Return the permissions that a user needs to create clusters of pods in this cluster."""
-    return (*RULES, _CONSTRAINT) if has_constraints(kubectl) else RULES
+    return (*RULES, _CONSTRAINT) if has_openshift_constraints(kubectl) else RULES
 
 
 def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
@@ -54,10 +54,10 @@ def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
     lacking = rights.list_missing(kubectl, rules(kubectl))
     nodes = [] if Right("list", "", "nodes") in lacking else list_nodes(kubectl)
     # Try, as a server-side dry run, to create a namespace like the one for the nodes' pods.
-    manifest = json.dumps(objects.home("doctor", "kubedrill-doctor"))
+    manifest = json.dumps(objects.build_namespace("doctor", "kubedrill-doctor"))
     result = kubectl("create", "--dry-run=server", "--filename=-", stdin=manifest, check=False)
     refusal = "" if result.status == 0 else result.output.strip()
-    return judge(spec, nodes, lacking, reachable(addresses_of(nodes)), refusal)
+    return judge(spec, nodes, lacking, filter_reachable(list_ready_addresses(nodes)), refusal)
 
 
 def judge(

@@ -17,7 +17,7 @@ from pathlib import Path
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import BrokenKubeconfig, KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
@@ -64,7 +64,9 @@ class Login:
             raise NotFound(
                 f"there is no kubeconfig {file}", todo=["name another file: --kubeconfig FILE"]
             )
-        return cls.among(context, [Path(file).expanduser()] if file else kubeconfig_files.listed())
+        return cls.among(
+            context, [Path(file).expanduser()] if file else kubeconfig_files.list_paths()
+        )
 
     @classmethod
     def among(cls, context: str, listed: Sequence[Path]) -> Login:
@@ -85,7 +87,7 @@ class Login:
                 todo=[f"see how kubectl reads it: kubectl config view --minify --context {name}"],
             )
         # If the environment sets a proxy for this server, make it explicit in the new kubeconfig.
-        proxy = proxies.of_url(server)
+        proxy = proxies.find_proxy_for_url(server)
         if proxy and kubeconfig_yaml.get(entries["clusters"], "proxy-url") is None:
             kubeconfig_yaml.put(entries["clusters"], "proxy-url", kubeconfig_yaml.text(proxy))
         return cls(name, server, _render_kubeconfig(name, entries), files)
@@ -153,7 +155,7 @@ def _find_entry(
         key: the list to search: 'contexts', 'clusters' or 'users'.
     """
     for directory, root in documents:
-        entry = kubeconfig.entry(root, key, name)
+        entry = kubeconfig.find_entry(root, key, name)
         if entry is not None:
             return directory, entry
     return Path(), None
@@ -213,8 +215,8 @@ def _build_no_context_error(
             context_names.append(kubeconfig_yaml.name_of(item) or "")
     context_names = list(dict.fromkeys(context_names))
     if name:
-        # `nearest` returns a "did you mean" suffix, or ''.
-        message = f"there is no context '{name}'{nearest(name, context_names)}"
+        # `did_you_mean` returns a "did you mean" suffix, or ''.
+        message = f"there is no context '{name}'{did_you_mean(name, context_names)}"
     else:
         message = "the kubeconfig has no current context"
     return NotFound(

@@ -24,7 +24,7 @@ from datetime import datetime, timedelta
 
 from kubedrill._renamed import old_parameters
 from kubedrill.config.versions import minor_of
-from kubedrill.host.cpu import DISTURBED
+from kubedrill.host.cpu import DISTURBED_SHARE
 from kubedrill.results import stored_words
 from kubedrill.results.history import Record
 
@@ -68,7 +68,7 @@ class Point:
     @property
     def disturbed(self) -> bool:
         """Whether the hypervisor stole so much CPU time that the value is unreliable."""
-        return self.stolen is not None and self.stolen > DISTURBED
+        return self.stolen is not None and self.stolen > DISTURBED_SHARE
 
 
 @dataclass

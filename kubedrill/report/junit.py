@@ -19,7 +19,7 @@ from kubedrill.report.formatting import format_pairs, parse_start_time
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import CellState, ProbeFigures, Run, Step
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
 FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
@@ -199,5 +199,5 @@ def _format_step(step: Step) -> str:
 
 
 def _clean(text: str) -> str:
-    """Make a text safe for XML. `hinted` replaces `invoke` in commands by the program's name."""
-    return FORBIDDEN.sub("\ufffd", hinted(text))
+    """Make a text safe for XML, and replace `invoke` in commands by the program's name."""
+    return FORBIDDEN.sub("\ufffd", adapt_hints(text))

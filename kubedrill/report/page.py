@@ -39,7 +39,7 @@ from kubedrill.report.timeline import (
 )
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
@@ -155,7 +155,7 @@ def _environment() -> Environment:
 def _adapt_commands(value: object) -> object:
     """Replace `invoke` in suggested commands by the name under which the program was started."""
     # Skip Markup, a subclass of str: it holds scripts, which must match the policy's digests.
-    return hinted(value) if type(value) is str else value
+    return adapt_hints(value) if type(value) is str else value
 
 
 def template(name: str) -> Template:
@@ -232,7 +232,7 @@ def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
 
 def _list_properties(run: Run) -> list[tuple[str, str]]:
     # `parts` are the software components of the nodes. Trends identify them by a fingerprint.
-    parts = stored_words.modernize(", ".join(part.words() for part in run.parts))
+    parts = stored_words.modernize(", ".join(part.describe() for part in run.parts))
     parts_text = f"{parts}; in trends: parts={fingerprint(run.parts)}"
     properties = [
         ("Drill", run.drill),

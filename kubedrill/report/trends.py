@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from kubedrill.host.cpu import DISTURBED
+from kubedrill.host.cpu import DISTURBED_SHARE
 from kubedrill.report import changes as noise
 from kubedrill.report import formatting
 from kubedrill.report.changes import Change, Key, Point, Series
@@ -98,7 +98,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
         count=noise.count_series(records),
         fewest=noise.MIN_EARLIER_VALUES,
         # A run counts as disturbed if the hypervisor stole more than this percentage of CPU time.
-        most=round(100 * DISTURBED),
+        most=round(100 * DISTURBED_SHARE),
     )
     return changes
 

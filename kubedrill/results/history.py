@@ -24,7 +24,7 @@ from pydantic import Field, TypeAdapter
 
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.host.cpu import Taken
+from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.results.run import ProbeFigures, Run, Step, find_longest_window
 from kubedrill.system import paths
 
@@ -166,7 +166,9 @@ def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
     return record if content.get("schema") == SCHEMA else None
 
 
-def build_run_record(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
+def build_run_record(
+    run: Run, made: Sequence[str] = (), taken: TimeAndLoad | None = None
+) -> Record:
     """Return the record of a drill: its duration, its waits, and the figures of its probes.
 
     Args:
@@ -229,7 +231,12 @@ def _list_probe_figures(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
 
 
 def build_bring_up_record(
-    spec: ClusterSpec, taken: Taken, machine: str, *, made: Sequence[str] = (), name: str = BRING_UP
+    spec: ClusterSpec,
+    taken: TimeAndLoad,
+    machine: str,
+    *,
+    made: Sequence[str] = (),
+    name: str = BRING_UP,
 ) -> Record:
     """Return the record of a bring-up: how long it took, from built images to all nodes Ready.
 
@@ -283,7 +290,7 @@ def _normalize_settings(spec: ClusterSpec) -> dict[str, Any]:
     # The image changes with every version, so it must not distinguish kinds of clusters.
     settings["hostCluster"].pop("image")
     if isinstance(spec.network, NetworkPlugin):
-        plugin = spec.network.without_places()
+        plugin = spec.network.without_directories()
         settings["network"] = "-".join(filter(None, [plugin.chart, plugin.version, plugin.digest]))
     imported = settings.pop("imported")
     settings |= {key: imported.get(key) for key in ("files", "edits", "corefile")}
@@ -304,7 +311,7 @@ def _flatten(prefix: str, settings: Mapping[str, Any]) -> Iterator[tuple[str, st
             yield f"{prefix}{key}", str(value)
 
 
-def _cpu_shares(taken: Taken | None) -> dict[str, Any]:
+def _cpu_shares(taken: TimeAndLoad | None) -> dict[str, Any]:
     shares = {"busy": taken.busy, "stolen": taken.stolen} if taken else {}
     return {name: round(share, 3) for name, share in shares.items() if share is not None}
 

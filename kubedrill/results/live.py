@@ -85,7 +85,7 @@ def publish_progress(
                 steps=tuple(steps[-_MAX_STEPS:]),
                 lanes=tuple(probes),
             )
-            paths.write_whole(file, json.dumps(asdict(content)) + "\n")
+            paths.write_atomically(file, json.dumps(asdict(content)) + "\n")
 
     try:
         yield update_file

@@ -32,7 +32,7 @@ TIMEOUT = 60.0
 
 def ensure(say: Callable[[str], None]) -> Path:
     """Return the path of the checker, building it if needed. `say` prints progress messages."""
-    return loaded.program(COMPONENT, say, here=True) / PROGRAM
+    return loaded.ensure_binaries(COMPONENT, say, for_this_host=True) / PROGRAM
 
 
 def check(
@@ -56,10 +56,10 @@ def check(
     all_operations = linearizability.add_restores(operations, restored)
     history = linearizability.build_checker_input(all_operations, timeout)
     (folder / PICTURE).unlink(missing_ok=True)
-    builds = (build for build in loaded.builds() if COMPONENT in build.description.programs)
+    builds = (build for build in loaded.list_builds() if COMPONENT in build.description.programs)
     loaded_build = next(builds, None)
     # A host with another OS or processor than the nodes cannot run the loaded binary directly.
-    if loaded_build and not processor.is_the_same():
+    if loaded_build and not processor.can_run_node_binaries():
         program = loaded_build.directory / COMPONENT / PROGRAM
         result = _run_in_container(loaded_build.built().node_image, program, history, folder)
     else:
@@ -84,7 +84,7 @@ def _run_in_container(image: str, program: Path, history: str, directory: Path) 
     This way, a Mac does not need Go to build its own checker.
     """
     from kubedrill.providers import files
-    from kubedrill.providers.docker.docker_client import BUILDER, Docker
+    from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 
     contents = {PROGRAM: (program.read_bytes(), 0o755), "history": (history.encode(), 0o644)}
     archive = files.tar_of(contents)
@@ -92,7 +92,7 @@ def _run_in_container(image: str, program: Path, history: str, directory: Path) 
         image,
         ["sh", "-c", f"touch /{PICTURE} && /{PROGRAM} -picture /{PICTURE} </history"],
         host={},
-        labels={BUILDER: COMPONENT},
+        labels={TEMPORARY_LABEL: COMPONENT},
         archives=[("/", archive)],
         fetch=f"/{PICTURE}",
         into=directory / PICTURE,

@@ -15,7 +15,7 @@ from kubedrill.endpoints import programs
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, processor
 from kubedrill.images import build, digest
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_stream
 from kubedrill.runbooks import preparation
 from kubedrill.runbooks.assets import read_asset
@@ -43,7 +43,7 @@ _DOWNLOAD_TIMEOUT = 1800
 def ensure(docker: Docker, say: Callable[[str], None]) -> str:
     """Return the name of the image, and build it if it is missing. `say` prints progress."""
     script = read_asset("install_ansible.sh")
-    tag = digest.content_address(_PIP_REQUIREMENTS, _PACKAGES, script, *processor.mark())
+    tag = digest.content_address(_PIP_REQUIREMENTS, _PACKAGES, script, *processor.cache_key_parts())
     name = f"{IMAGE}:{tag}"
     if not docker.has_image(name):
         _build_image(docker, name, script, say)
@@ -61,7 +61,7 @@ def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], No
     )
     progress = cache.timed(say, f"fetching ansible-core {CORE_VERSION}", "fetched Ansible")
     # `workplace` is a temporary directory.
-    with progress, cache.workplace(paths.cache()) as directory:
+    with progress, cache.locked_temporary_directory(paths.cache()) as directory:
         wheels = _download_wheels(directory)
         # Each entry is a directory in the container, and a tar archive to unpack there.
         archives = [("/", tar_stream(wheel, f"/build/{wheel.name}")) for wheel in wheels]
@@ -71,7 +71,7 @@ def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], No
             base_image,
             ["sh", "-c", script],
             host={},
-            labels={BUILDER: "ansible"},
+            labels={TEMPORARY_LABEL: "ansible"},
             archives=archives,
             keep=name,
         )

@@ -25,7 +25,7 @@ from kubedrill.providers.docker.commands.shells import Shells
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import STORES, stores_of
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.runbooks import ansible_call, placeholders, preparation, work
 from kubedrill.runbooks.ansible_call import FILES_DIR
 from kubedrill.runbooks.assets import read_asset
@@ -83,7 +83,7 @@ class JumpHost:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._docker = Docker()
-        self._control_planes = of_role(cluster.nodes, "control-plane")
+        self._control_planes = filter_by_role(cluster.nodes, "control-plane")
         subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
         address = str(subnet[_ADDRESS_INDEX])
         name = f"{cluster.spec.name}-jump-host"
@@ -117,7 +117,7 @@ class JumpHost:
             host={"binds": binds, "cap_add": ["NET_ADMIN"]},
             network=labels.network(cluster_name),
             address=self.node.address,
-            labels={labels.HELPS: cluster_name},
+            labels={labels.HELPER_OF: cluster_name},
             environment={"LANG": "C.UTF-8", "USER": "root"},
             entrypoint=["sh", "-c", _RUN_UNTIL_HEARTBEAT_STOPS],
         )
@@ -141,7 +141,7 @@ class JumpHost:
 
     def remove(self) -> None:
         """Remove the container, which ends the runbook and deletes its files."""
-        for container in self._docker.containers(f"{labels.HELPS}={self._cluster.spec.name}"):
+        for container in self._docker.containers(f"{labels.HELPER_OF}={self._cluster.spec.name}"):
             if f"/{self.node.name}" in container["Names"]:
                 self._docker.remove_container(container["Id"])
 

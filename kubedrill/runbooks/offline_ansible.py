@@ -21,7 +21,7 @@ from pydantic import TypeAdapter
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.providers.docker import isolation
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.runbooks.ansible_call import ENVIRONMENT, FILES_DIR, REQUIREMENTS_DIR
 from kubedrill.runbooks.assets import read_asset
@@ -121,7 +121,7 @@ class OfflineAnsible:
             self._image,
             ["env", "LANG=C.UTF-8", "GIT_TERMINAL_PROMPT=0", "sh", "-c", _INSTALL_SCRIPT],
             host=isolation.ONLINE,
-            labels={BUILDER: "ansible"},
+            labels={TEMPORARY_LABEL: "ansible"},
             archives=[("/", tar_of(texts))],
             fetch=REQUIREMENTS_DIR,
         )
@@ -151,7 +151,7 @@ class OfflineAnsible:
             self._image,
             ["env", *ENVIRONMENT, "sh", "-c", _LOAD_SCRIPT, "sh", subject, *arguments],
             host={"cap_drop": ["ALL"]},
-            labels={BUILDER: "ansible"},
+            labels={TEMPORARY_LABEL: "ansible"},
             archives=[*self.archives, ("/", generated_files)],
         )
         if result.status == _TIMEOUT_EXIT_STATUS:

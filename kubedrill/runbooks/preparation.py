@@ -23,7 +23,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.endpoints import guard, programs
-from kubedrill.errors import OF_CONTAINERS, KubedrillError
+from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
 from kubedrill.faults import bypass
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.kube.components.static_pods import STATIC_PODS
@@ -74,8 +74,8 @@ Before=sysinit.target shutdown.target
 Conflicts=shutdown.target
 [Service]
 ExecStartPre=/bin/sh {HOME}/guard.sh
-ExecStart=/bin/sh {HOME}/keep_rules.sh {guard.LASTING_TABLE}
-ExecStop=-/bin/sh -c 'nft list set {guard.LASTING_TABLE} blocked >>{HOME}/blocked'
+ExecStart=/bin/sh {HOME}/keep_rules.sh {guard.RUNBOOK_TABLE}
+ExecStop=-/bin/sh -c 'nft list set {guard.RUNBOOK_TABLE} blocked >>{HOME}/blocked'
 [Install]
 RequiredBy=sysinit.target
 """
@@ -125,7 +125,7 @@ def require_confinable(spec: ClusterSpec) -> None:
     # Hollow nodes are simulated nodes, which run no real containers.
     if spec.kind is not KINDS[CONTAINERS] or spec.ip_family != "ipv4" or spec.hollow:
         message = "a runbook needs nodes that are containers, with IPv4 alone, and no hollow ones"
-        raise FaultRefused(message, todo=[OF_CONTAINERS])
+        raise FaultRefused(message, todo=[USE_CONTAINERS_HINT])
     for key in spec.node_keys():
         for mount in spec.settings(key).mounts:
             if not mount.read_only:
@@ -136,7 +136,7 @@ def require_confinable(spec: ClusterSpec) -> None:
 def fetch_programs(node: Node, say: Callable[[str], None]) -> Path:
     """Return the path of a tar archive with sshd, Python and other tools for the nodes."""
     script = FETCH_SCRIPT.format(packages=_FETCHED_PACKAGES)
-    return programs.fetch_tar(node, say, "runbook", script, "sshd and Python")
+    return programs.fetch_in_node_image(node, say, "runbook", script, "sshd and Python")
 
 
 def list_servers(cluster: Cluster) -> list[Node]:
@@ -153,7 +153,7 @@ def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[F
     subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
     addresses = {node.name: node.address for node in cluster.nodes} | dict(other_names)
     hosts = "".join(f"{address} {name}\n" for name, address in addresses.items())
-    rules = guard.lasting_rules(subnet, cluster.spec.pod_subnet, cluster.spec.service_subnet)
+    rules = guard.render_runbook_rules(subnet, cluster.spec.pod_subnet, cluster.spec.service_subnet)
     return [File(f"{HOME}/guard.nft", rules), File(f"{HOME}/hosts", hosts)]
 
 
@@ -177,7 +177,7 @@ def _require_guardable(cluster: Cluster) -> None:
     """Raise FaultRefused if the network plugin or the nodes of a cluster do not suit a runbook."""
     # An eBPF network plugin can bypass the firewall. Its network devices give it away.
     devices = () if cluster.spec.has_flannel else bypass.list_devices(cluster)
-    plugin = bypass.name_ebpf_plugin(devices)
+    plugin = bypass.detect_ebpf_plugin(devices)
     if plugin:
         message = (
             f"{plugin} can forward the packets of pods past the firewall that confines a runbook"
@@ -197,7 +197,7 @@ def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:
     script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
     node.run(["sh", "-c", script], timeout=cluster.limit(60))
     # Flush the firewall on purpose, and check that its rules come back.
-    trial = ["sh", f"{HOME}/try_rules.sh", *guard.LASTING_TABLE.split()]
+    trial = ["sh", f"{HOME}/try_rules.sh", *guard.RUNBOOK_TABLE.split()]
     if node.run(trial, check=False, timeout=cluster.limit(60)).status:
         raise FaultRefused(
             f"the firewall of {node.name} does not return after a flush, so no runbook starts",
@@ -264,7 +264,7 @@ def end_sessions(cluster: Cluster) -> None:
 
 def list_blocked(node: Node) -> list[str]:
     """Return the addresses and ports that the guard has refused on a node."""
-    script = f"cat {HOME}/blocked; nft list set {guard.LASTING_TABLE} blocked"
+    script = f"cat {HOME}/blocked; nft list set {guard.RUNBOOK_TABLE} blocked"
     listed = node.run(["sh", "-c", script], check=False, show=False, timeout=30).stdout
     # nft prints each element of the set as "ADDRESS . PORT".
     targets = [f"{address}:{port}" for address, port in re.findall(r"([\d.]+) \. (\d+)", listed)]

@@ -46,7 +46,8 @@ class Scenario:
         needs: keys of a cluster configuration. Node counts are minima.
         controllers: whether the drill tests controllers. `invoke rehearse` then leaves the
             controllers on workers, and does not change Kubernetes' timing.
-        kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
+        kernel: what the drill needs of its nodes' kernel: keys of `KERNEL_FEATURES_BY_NEED` in
+            faults/needs.py.
         runbook: whether the drill runs the user's playbook or script (`--runbook`), and so changes
             its cluster permanently.
     """
@@ -183,10 +184,10 @@ def scenario(
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
     # Imported late: it is slow to import, and pytest always loads this module.
-    from kubedrill.faults.needs import declared
+    from kubedrill.faults.needs import validate_needs
 
     # Validates the names of the features.
-    kernel_needs = declared(kernel)
+    kernel_needs = validate_needs(kernel)
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
         title, text = _split_docstring(body.__doc__ or "")
@@ -226,7 +227,7 @@ def _matches_version(actual: str, wanted: str) -> bool:
     if wanted == versions.PREVIOUS and actual != versions.PREVIOUS:
         from kubedrill.images.selection import releases
 
-        return releases.has_next(actual)
+        return releases.is_next_minor_available(actual)
     return actual in (wanted, versions.parse(wanted)) or versions.covers(wanted, actual)
 
 

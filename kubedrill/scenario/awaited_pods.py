@@ -14,7 +14,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
-from kubedrill.providers.base import KUBERNETES
+from kubedrill.providers.base import KUBERNETES_ROLES
 
 # On a shared cluster, an unschedulable pod is not hopeless for this long, since the cluster
 # autoscaler may add a node. The wait itself tolerates a hopeless cause for a while longer.
@@ -39,7 +39,7 @@ def explain(
     """
     if not workloads:
         return None
-    nodes = [node.name for node in cluster.nodes if node.role in KUBERNETES]
+    nodes = [node.name for node in cluster.nodes if node.role in KUBERNETES_ROLES]
     may_get_new_node = is_shared and waited < _AUTOSCALER_GRACE_SECONDS
     # The seconds for which an unscheduled pod does not count as hopeless.
     scheduling_grace = math.inf if may_get_new_node else 0

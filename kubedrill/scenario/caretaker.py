@@ -24,7 +24,7 @@ from kubedrill.clusters.health import logs, status
 from kubedrill.config.adapting import twin_edits
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.host.cpu import Taken
+from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.kube.client import Kube
 from kubedrill.kube.namespace_removal import NamespaceRemover, NamespaceStuck, is_terminating
@@ -32,7 +32,7 @@ from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod, manifest
 from kubedrill.providers.base import Node
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.report.summary import judged_figures
 from kubedrill.results import history
 from kubedrill.results.run import Run
@@ -68,7 +68,7 @@ class Caretaker:
             del settings["extraVolumes"]
         if isinstance(spec.network, NetworkPlugin):
             # Leave out the file paths and URLs from which the plugin is installed.
-            settings["network"] = spec.network.without_places().model_dump(mode="json")
+            settings["network"] = spec.network.without_directories().model_dump(mode="json")
         imported = spec.imported.model_dump(mode="json", by_alias=True, include=_REPORTED_IMPORTS)
         imported = {key: value for key, value in imported.items() if value}
         if imported:
@@ -92,9 +92,9 @@ class Caretaker:
         """Save the logs of all nodes in a directory. Called for runs that have not passed."""
         logs.collect(self.cluster.nodes, folder)
 
-    def record(self, run: Run, taken: Taken) -> None:
+    def record(self, run: Run, taken: TimeAndLoad) -> None:
         """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""
-        record = history.of_run(run, self.cluster.made, taken)
+        record = history.build_run_record(run, self.cluster.measurement_tags, taken)
         history.append(replace(record, judged=judged_figures.list_figures(run)))
 
     def prepare(self, lab: Lab) -> None:
@@ -116,7 +116,7 @@ class Caretaker:
         self._own_namespaces = [name for name in _NAMESPACES if name not in user_namespaces]
         terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
         self._clear_leftovers(lab, terminating)
-        nodes = of_role(self.cluster.nodes, "control-plane", "worker")
+        nodes = filter_by_role(self.cluster.nodes, "control-plane", "worker")
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes))
         if manifest.NAMESPACE in self._own_namespaces:
@@ -127,7 +127,7 @@ class Caretaker:
         spec = self.cluster.spec
         if spec.imported.changes:
             lab.fact("left out of your settings, or changed", "\n".join(spec.imported.changes))
-        edits = twin_edits.describe(spec.imported, spec.node_keys())
+        edits = twin_edits.describe_edits(spec.imported, spec.node_keys())
         if edits:
             lab.fact("settings that are in no ConfigMap", "\n".join(edits))
 
@@ -282,7 +282,7 @@ def _list_probe_deletions() -> list[tuple[str, ...]]:
         f"pod/{POD}",
         f"pod/{SECOND_POD}",
         f"secret/{in_pod.SECRET}",
-        f"configmap/{manifest.READ}",
+        f"configmap/{manifest.READ_CONFIG_MAP}",
         f"rolebinding/{in_pod.ACCOUNT}",
         f"role/{in_pod.ACCOUNT}",
         f"serviceaccount/{in_pod.ACCOUNT}",

@@ -73,7 +73,9 @@ def with_endpoint(drill: Scenario, name: str) -> Scenario:
         with _swap_endpoint(lab, setup):
             return drill.body(lab)
 
-    return replace(enlarged_drill, body=body, reuse=False, kernel=(*drill.kernel, *guard.NEEDS))
+    return replace(
+        enlarged_drill, body=body, reuse=False, kernel=(*drill.kernel, *guard.KERNEL_NEEDS)
+    )
 
 
 @contextlib.contextmanager
@@ -84,7 +86,7 @@ def _swap_endpoint(lab: Lab, setup: SetUp) -> Iterator[None]:
     swap = _prepare_swap(lab, setup)
     # The stacks unwind in reverse order: first the swap is undone, and then `after_undo` runs.
     with contextlib.ExitStack() as after_undo, contextlib.ExitStack() as undo_stack:
-        with live_line.running("the set-up to serve the API"):
+        with live_line.waiting_for("the set-up to serve the API"):
             undo_stack.enter_context(inject(swap, cluster, Journal.of(cluster.spec.name)))
             for remark in sorted(swap.remarks):
                 lab.note(remark)
@@ -109,7 +111,7 @@ def _prepare_swap(lab: Lab, setup: SetUp) -> install.SwapEndpoint:
     """Assign the set-up's programs to nodes, fetch them, and return the change to inject."""
     cluster = lab.cluster
     endpoint = lab.endpoint
-    install.require_possible(cluster.spec)
+    install.require_supported_cluster(cluster.spec)
     setup_layout = layout.arrange(setup, endpoint.addresses, len(lab.workers()))
     lab.say(f"the API endpoint is {setup.name}:")
     for line in setup_layout.mapping:
@@ -118,7 +120,7 @@ def _prepare_swap(lab: Lab, setup: SetUp) -> install.SwapEndpoint:
     archive = None
     # HAProxy alone needs no download. Any other program has to be fetched first.
     if first_host.programs != [HAPROXY]:
-        archive = programs.fetch(cluster.node(first_host.node), lab.say)
+        archive = programs.fetch_keepalived_and_nginx(cluster.node(first_host.node), lab.say)
     swap = install.SwapEndpoint(cluster, setup_layout, archive)
     endpoint.swapped = setup_layout
     lab.fact("API endpoint", setup.name)

@@ -11,7 +11,7 @@ records each fault on disk, so that `invoke heal` can undo it after a crash.
 A requirement is met, not met, or undecided. It is undecided if there is an "excuse": a reason, such
 as an overloaded host, why the cluster may not be to blame. The exception `Unmet` fails a run, and
 `Inconclusive` ends it without a pass or a failure. Times are in seconds since the start of the run.
-On slow nodes (`cluster.slow` > 1), `cluster.limit(seconds)` lengthens a timeout.
+On slow nodes (`cluster.slowdown` > 1), `cluster.limit(seconds)` lengthens a timeout.
 """
 
 from __future__ import annotations
@@ -121,7 +121,7 @@ class Lab:
         self._narrator = narrator
         self.api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
         self.cluster_nodes: ClusterNodes = cluster
-        self.patience = speed.patience(cluster.slow)
+        self.patience = speed.stretch_factor(cluster.slowdown)
         self.services = Services(self)
         self.probe_limits = ProbeLimits(self, self._list_periods, self.services.never_had_pod)
         self.endpoint = ApiEndpoint(cluster, now)
@@ -150,8 +150,8 @@ class Lab:
         self._report_slowness()
 
     def _report_slowness(self) -> None:
-        if self.cluster.slow > 1:
-            self.fact("nodes are slower than real hardware", f"{self.cluster.slow:g} times")
+        if self.cluster.slowdown > 1:
+            self.fact("nodes are slower than real hardware", f"{self.cluster.slowdown:g} times")
         slowdown = speed.clock_slowdown()
         if slowdown:
             self.fact(
@@ -200,11 +200,11 @@ class Lab:
 
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
-        slowdown = self.cluster.slow
+        slowdown = self.cluster.slowdown
         tuned_objects = [workload.tune_for_slow_nodes(item, slowdown) for item in objects]
         manifest = workload.manifest(*tuned_objects)
         try:
-            self.kubectl_retrying(*slow_nodes.apply(slowdown), "-f", "-", stdin=manifest)
+            self.kubectl_retrying(*slow_nodes.apply_arguments(slowdown), "-f", "-", stdin=manifest)
         except CommandFailed as error:
             # If another Service has the fixed node port, let the API choose one, and try again.
             if refusals.PORT_TAKEN in error.output:
@@ -214,7 +214,7 @@ class Lab:
                     new_port = self.node_port(dns_check.SERVICE)
                     self.monitor.node_port = new_port or self.monitor.node_port
                     return
-            todo = refusals.todo(self.api, error.output, self.namespace)
+            todo = refusals.suggest_fixes(self.api, error.output, self.namespace)
             raise CommandFailed(
                 error.command, error.status, error.output, error.where, todo=todo
             ) from error
@@ -291,10 +291,10 @@ class Lab:
             host: as the flag `--host`.
         """
         is_url = "://" in what.partition("?")[0]
-        parse = own_service.of_url if is_url else own_service.of_service
+        parse = own_service.parse_url_flag if is_url else own_service.parse_service_flag
         return self.add_service(parse(what, good, headers, host))
 
-    def add_service(self, service: own_service.OwnService) -> str:
+    def add_service(self, service: own_service.UserService) -> str:
         """Sample a service as `watch` does.
 
         Raise if it does not exist, or does not respond even now.
@@ -361,7 +361,7 @@ class Lab:
     def _start_sampling(self, pod_node: str, every: float, baseline_seconds: float) -> None:
         """Start all probes, and log that. `pod_node` gets the probe pod; '' for no such pod."""
         self.monitor.recorder.services = self.services.list_selectors()
-        with live_line.running("an idle host, and a first response to each probe"):
+        with live_line.waiting_for("an idle host, and a first response to each probe"):
             pace = self.monitor.start(pod_node, every)
         if pace:
             self.fact("each probe is sampled", pace)
@@ -405,7 +405,7 @@ class Lab:
                 finally:
                     during_undo.enter_context(polling_often())
                     self._narrator.enter("heal")
-                    during_undo.enter_context(live_line.running("the fault to be undone"))
+                    during_undo.enter_context(live_line.waiting_for("the fault to be undone"))
         finally:  # also if a later fault could not be injected
             self._record_faults(injections, role)
         self._narrator.enter("converge")
@@ -415,7 +415,7 @@ class Lab:
         fault_effects.require_effect(fault, self.cluster)
         self.rollbacks.prepare(fault)
         start = self.now()
-        with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
+        with live_line.waiting_for(f"the fault to take effect: {fault.name} {fault.subject}"):
             injection = inject(fault, self.cluster_nodes, self._journal, note=self.note)
             entry = undos.enter_context(injection)
         means = f" (by {entry.means})" if entry.means else ""
@@ -471,9 +471,9 @@ class Lab:
 
         Slow nodes are sampled less often, so they get more time.
         """
-        seconds *= self.cluster.slow
+        seconds *= self.cluster.slowdown
         began_at = self.now()
-        with live_line.running(f"{seconds:g} s of samples"):
+        with live_line.waiting_for(f"{seconds:g} s of samples"):
             until(
                 lambda: self.now() - began_at,
                 lambda elapsed: (elapsed >= seconds, f"{elapsed:.0f} s"),
@@ -515,7 +515,7 @@ class Lab:
         if is_before_faults and not self.cluster.spec.has_flannel:
             within += baseline.FIRST_POD_EXTRA_SECONDS
         progress = WaitProgress(what, self._narrator, self.now)
-        wait_text = wait_words.for_state(what)
+        wait_text = wait_words.describe_wait_for_state(what)
 
         def explain_delay() -> KubedrillError | None:
             cause = self._explain_missing_pods(is_before_faults)
@@ -777,7 +777,7 @@ class Lab:
         """
         began_at = self.now()
         try:
-            with live_line.showing(wait_words.for_state(text)):
+            with live_line.showing(wait_words.describe_wait_for_state(text)):
                 self.expect_quietly(read, check, within=within)
         except TimedOut as error:
             requirement = Requirement(text, "; ".join(error.evidence), False)
@@ -792,7 +792,7 @@ class Lab:
 
     def host_load(self) -> HostLoad:
         """Return how busy this host's cores were so far, and how long the nodes waited for them."""
-        return wait_log.read_load(self.monitor.cores, self.monitor.waits, self.cluster.slow)
+        return wait_log.read_load(self.monitor.cores, self.monitor.waits, self.cluster.slowdown)
 
     def too_slow(self) -> Excuse | None:
         """Return the excuse for a time limit that slow nodes missed; None if they are not slow."""
@@ -848,11 +848,11 @@ class Lab:
         probe = requirement.rule.get("lane", "")
         untested_reason = self.services.untested_reasons.get(probe)
         if untested_reason:
-            requirement = rules.excused(requirement, untested_reason)
+            requirement = rules.mark_undecided(requirement, untested_reason)
         if requirement.state == "undecided":
             pause_reason = self.monitor.explain_missing_requests(probe)
             if pause_reason:
-                requirement = rules.excused(requirement, pause_reason)
+                requirement = rules.mark_undecided(requirement, pause_reason)
         return requirement
 
     # Names of earlier releases.

@@ -19,7 +19,7 @@ from kubedrill.scenario import Scenario, workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import until
 
-NAME = notes.MEASURE
+NAME = notes.MEASURE_DRILL
 _SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 # Seconds without a response after which the event log says so.
 _SILENT_SECONDS = 1.0
@@ -117,4 +117,5 @@ def _report_outages(lab: Lab) -> None:
         if figures.windows:
             start, _ = max(figures.windows, key=lambda window: window[1] - window[0])
             title = lab.monitor.find_probe(name).title
-            lab.say(f"{title}: failed requests: {notes.failed(figures)}, from {start:.0f} s on")
+            description = notes.describe_failures(figures)
+            lab.say(f"{title}: failed requests: {description}, from {start:.0f} s on")

@@ -58,6 +58,6 @@ def _list_check_intervals(load_balancer: Layout) -> list[float]:
     for host in load_balancer.hosts:
         vrrp_instance = host.instance
         if vrrp_instance:
-            intervals.append(vrrp_instance.advert)
+            intervals.append(vrrp_instance.advert_seconds)
             intervals += [script.interval for script in vrrp_instance.scripts]
     return intervals

@@ -27,7 +27,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import File, Node
 from kubedrill.scenario import Scenario, support
 from kubedrill.system import dry_run, locks
-from kubedrill.system.locks import only_one
+from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
@@ -173,7 +173,7 @@ class Pool:
                 continue
             support.require_none_missing(platform, drill, candidate.spec, missing_features)
             # Make later hints to the user name this cluster.
-            program_name.about(name)
+            program_name.set_hinted_cluster(name)
             self.console.say(f"drill {drill.name} runs on the cluster {name}")
             return candidate
         return None
@@ -215,7 +215,7 @@ class Pool:
         # cluster.
         if not dry_run.is_on():
             self._created.append(name)
-        program_name.about(name)
+        program_name.set_hinted_cluster(name)
         try:
             with self.console.folded_step(f"the cluster {name} is up"):
                 return up.up(
@@ -288,8 +288,8 @@ class Pool:
         """
         # Refuse an unknown name before locking it.
         checkpoints.require_checkpoint(platform.provider, self._name, self._checkpoint)
-        # `only_one` locks the cluster against other kubedrill processes.
-        with only_one(self._name):
+        # `lock_cluster` locks the cluster against other kubedrill processes.
+        with lock_cluster(self._name):
             dry_run.stop_before_change(
                 f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', "
                 f"and run {drill.name} on it"
@@ -324,7 +324,7 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
     if candidate.interrupted:
         return [f"the cluster has an {candidate.interrupted}"]
     try:
-        with only_one(name):
+        with lock_cluster(name):
             # A lab is an exercise of `invoke course`, which leaves a fault in place for the
             # student.
             if fault_journals.has_lab(name):

@@ -22,7 +22,7 @@ from kubedrill.judge import causes, failures, limits, recovery_limits, requireme
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
 from kubedrill.judge.load import HostLoad
 from kubedrill.judge.measurement import from_stored
-from kubedrill.judge.outages import UNSEEN
+from kubedrill.judge.outages import MAX_PAUSE_SECONDS
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample, Window
@@ -129,7 +129,7 @@ class ProbeLimits:
         figures = lab.figures(probe)
         samples = lab.monitor.samples()
         sampling = self._describe_sampling(probe, figures, samples, in_a_row)
-        requirement = requirements.of_requests(limit, figures, samples[probe], sampling, when)
+        requirement = requirements.judge_requests(limit, figures, samples[probe], sampling, when)
         if counts_failures:
             requirement = requirements.as_no_failure(requirement, sampling.probe.title, figures)
         lab.add_requirement(requirement)
@@ -147,14 +147,14 @@ class ProbeLimits:
         load = lab.host_load()
         probe_info = lab.monitor.find_probe(probe)
         # Even a limit of 0 s tolerates a pause of this length between two requests.
-        tolerated_pause = UNSEEN * lab.cluster.slow
+        tolerated_pause = MAX_PAUSE_SECONDS * lab.cluster.slowdown
         fault_starts = [start for start, _ in lab.windows()]
         return requirements.describe_sampling(
             probe_info,
             figures,
-            unseen=tolerated_pause,
+            max_pause=tolerated_pause,
             in_a_row=in_a_row,
-            linger=self.hello_linger_seconds if probe in HELLO_PROBES else 0,
+            shutdown_seconds=self.hello_linger_seconds if probe in HELLO_PROBES else 0,
             first_fault=min(fault_starts, default=math.inf),
             load=load,
             explained=self._list_explanations(probe_info),
@@ -173,7 +173,7 @@ class ProbeLimits:
         outages = lab.figures(probe.name).windows
         explanations += causes.explain(probe, outages, history)
         explanations += self.explanations_by_probe.get(probe.name, [])
-        if failures.is_of_control_plane(probe):
+        if failures.calls_api(probe):
             explanations += self.api_explanations
         return explanations
 

@@ -24,8 +24,8 @@ from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
 from kubedrill.system import dry_run
-from kubedrill.system.system_errors import explained
-from kubedrill.terminal.program_name import hinted
+from kubedrill.system.system_errors import explain_error
+from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -62,7 +62,7 @@ def _inconclusive_if_host_fails() -> Iterator[None]:
     try:
         yield
     except (OSError, RuntimeError) as error:
-        host_error = explained(error)
+        host_error = explain_error(error)
         if host_error is None:
             raise
         raise DrillInconclusive(str(host_error), "other") from error
@@ -155,7 +155,7 @@ class DrillItem(pytest.Item):
             pytest.skip(f"has no undo; to run it: invoke scenario {name}")
         provider = self.drill.needs.get("provider", CONTAINERS)
         has_vms = request.cluster or f"provider={provider}" in request.settings
-        if KINDS[provider].virtual and not has_vms:
+        if KINDS[provider].is_vm and not has_vms:
             pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
 
     def _get_cluster(self) -> Cluster:
@@ -278,9 +278,9 @@ class DrillItem(pytest.Item):
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         """Return only the reason of a failed drill: a traceback says nothing about a cluster."""
         if isinstance(excinfo.value, DrillFailed | DrillInconclusive):
-            return hinted(f"{type(excinfo.value).__doc__}\n{excinfo.value}")
+            return adapt_hints(f"{type(excinfo.value).__doc__}\n{excinfo.value}")
         if isinstance(excinfo.value, KubedrillError):
-            return hinted(str(excinfo.value))
+            return adapt_hints(str(excinfo.value))
         return super().repr_failure(excinfo, style)
 
     def reportinfo(self) -> tuple[Path, None, str]:
@@ -424,7 +424,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
     stack = contextlib.ExitStack()
     # Handle termination signals so that faults are still undone and clusters removed.
-    stack.enter_context(endings.heeded())
+    stack.enter_context(endings.raising_interrupts())
     session.config.add_cleanup(stack.close)
     request = get_request(session.config)
     # Create clusters with an audit log only if all drills test controllers. Other drills, and the
@@ -462,7 +462,7 @@ def pytest_runtest_makereport(
         item.user_properties += [
             ("verdict", verdict),
             ("cause", cause),
-            ("reason", hinted(str(error))),
+            ("reason", adapt_hints(str(error))),
         ]
     report = yield
     # pytest shows a failure in the setup phase as an error, which sets it apart from a failed

@@ -47,8 +47,8 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     How the drill's function ended, and what it observed in the cluster, stay unchanged.
     """
     saved, samples = read(folder)
-    # Strip the notes from the verdict's reason. `notes.noted` adds them again below.
-    without_notes = replace(saved, reason=notes.bare(saved))
+    # Strip the notes from the verdict's reason. `notes.note_failed_requests` adds them again below.
+    without_notes = replace(saved, reason=notes.read_bare_reason(saved))
     requirements, is_final = restore_excuses(without_notes)
     with_excuses = replace(without_notes, requirements=tuple(requirements))
     new_run = recalculate(with_excuses, samples, folder)
@@ -56,7 +56,7 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     # that of a rehearsal (it has `cells`), which may come from another run's requirements.
     if not is_final and not saved.cells:
         new_run = _with_new_verdict(new_run)
-    new_run = notes.noted(new_run)
+    new_run = notes.note_failed_requests(new_run)
     run.save(new_run, folder)
     report.write(new_run, samples, folder)
     return saved, new_run
@@ -159,7 +159,7 @@ def _recalculate_figures(
         if old_figures is not None and old_figures.until is not None:
             end_of_sampling = old_figures.until
         overhead = old_figures.overhead if old_figures else 0
-        new_figures[name] = outages.figures(
+        new_figures[name] = outages.compute_figures(
             probes[name], samples[name], fault_windows, end_of_sampling, overhead=overhead
         )
     return new_figures

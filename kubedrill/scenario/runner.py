@@ -34,8 +34,8 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded as saved_builds
-from kubedrill.judge.findings.flaws import FLAWS
-from kubedrill.judge.requirements import WHOLE
+from kubedrill.judge.findings.flaws import FLAWS_KIND
+from kubedrill.judge.requirements import CLUSTER_INTACT
 from kubedrill.judge.verdict import (
     Ending,
     Inconclusive,
@@ -43,13 +43,13 @@ from kubedrill.judge.verdict import (
     RunDoubt,
     Unmet,
     judge,
-    set_aside,
+    void_doubted,
 )
 from kubedrill.judge.words import notes
 from kubedrill.kube.components.static_manifest import SettingsClash
 from kubedrill.results import live, observed
 from kubedrill.results import run as run_files
-from kubedrill.results.live import Live, Present
+from kubedrill.results.live import DrillProgress, Live
 from kubedrill.results.run import ClusterEvent, Run, Sample
 from kubedrill.scenario import Scenario, discovery, rejudge, timeouts
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
@@ -62,8 +62,8 @@ from kubedrill.scenario.sampling import docker_cores, probe_pod
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import dry_run, live_line, paths, system_errors, version
-from kubedrill.system.check_results import Slip
-from kubedrill.system.locks import Owner, only_one
+from kubedrill.system.check_results import VacuousCheck
+from kubedrill.system.locks import Owner, lock_cluster
 from kubedrill.terminal.console import Console, several
 
 # An overload of the host within this many seconds before an error may have caused that error. Most
@@ -87,7 +87,7 @@ def build(drill: Scenario, console: Console) -> None:
     if dry_run.is_on():
         return
     for name in drill.builds:
-        saved_builds.program(name, console.say)
+        saved_builds.ensure_binaries(name, console.say)
 
 
 def describe_builds(drills: Sequence[Scenario]) -> list[str]:
@@ -178,7 +178,9 @@ def run(
     try:
         measuring = measure(drill, cluster, console, slow=slow, parts=parts, watching=watching)
         with measuring as measured:
-            final_run = replace(notes.noted(measured.run), cluster_flags=tuple(cluster_flags))
+            final_run = replace(
+                notes.note_failed_requests(measured.run), cluster_flags=tuple(cluster_flags)
+            )
             final_run = repeat_command.add_to_run(final_run, measured.directory)
             measured.keep(final_run)
             kept_run = final_run
@@ -205,8 +207,11 @@ def measure(
 
     The caller may adjust the verdict, and then saves the run with `Measured.keep`.
     """
-    # `only_one` locks the cluster against other kubedrill processes.
-    with only_one(cluster.spec.name, _describe_for_lock(drill)), contextlib.ExitStack() as stack:
+    # `lock_cluster` locks the cluster against other kubedrill processes.
+    with (
+        lock_cluster(cluster.spec.name, _describe_for_lock(drill)),
+        contextlib.ExitStack() as stack,
+    ):
         clock = RunClock()
         started = clock.started
         system_errors.require_writable(paths.state())
@@ -233,17 +238,17 @@ def measure(
             cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase
         )
         read_state = partial(_read_live_state, narrator, monitor, clock)
-        with live.going_on(directory, live_run, read_state) as publish_progress:
+        with live.publish_progress(directory, live_run, read_state) as publish_progress:
             publish_progress()
             caretaker = classes.caretaker(cluster, console)
             measured = _sample_and_judge(
                 drill, caretaker, lab, narrator, directory, clock, watching or Watching()
             )
             try:
-                with live_line.running("the report, and the logs of a run that has not passed"):
+                with live_line.waiting_for("the report, and the logs of a run that has not passed"):
                     yield measured
             finally:  # a full disk must not leave the drill's objects in the cluster
-                with live_line.running("the removal of the drill's objects"):
+                with live_line.waiting_for("the removal of the drill's objects"):
                     caretaker.clear(lab)
     if measured.ending.is_interrupted:
         raise KeyboardInterrupt
@@ -288,7 +293,7 @@ def _prepare_and_call(
     try:
         # Otherwise this run would mistake the objects of a killed run for its own, and could not
         # change their pods.
-        with live_line.running("the removal of what earlier runs left"):
+        with live_line.waiting_for("the removal of what earlier runs left"):
             caretaker.prepare(lab)
         with (
             caretaker.console.keeping_commands(directory / "commands.txt"),
@@ -314,7 +319,7 @@ def _wind_down(
     monitor = lab.monitor
     monitor.stop()
     stopped_at = lab.now()
-    with live_line.running("the cluster to be healthy again"):
+    with live_line.waiting_for("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
         health_problems = [] if _is_judged_broken(lab) else caretaker.unhealthy(lab)
     for loss in lab.rollbacks.describe_losses():
@@ -382,7 +387,7 @@ def _build_run(
     requirements = lab.requirements
     # Mark the failures that rest on a doubt as undecided, so the verdict names only certain ones.
     if judgement.verdict == "failed":
-        requirements = set_aside(ending, requirements, doubts)
+        requirements = void_doubted(ending, requirements, doubts)
         reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
         for reason in reasons:
             lab.note(f"also: {reason}")
@@ -442,7 +447,7 @@ def _is_judged_broken(lab: Lab) -> bool:
     An unhealthy cluster is then the drill's result, and no reason to doubt the run.
     """
     return any(
-        requirement.kind in (WHOLE, FLAWS) and not requirement.ok
+        requirement.kind in (CLUSTER_INTACT, FLAWS_KIND) and not requirement.ok
         for requirement in lab.requirements
     )
 
@@ -451,7 +456,7 @@ def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     """Return why the samples of a run cannot be trusted."""
     if _is_judged_broken(lab):
         return []
-    with live_line.running("the API, to look at the probe's pod"):
+    with live_line.waiting_for("the API, to look at the probe's pod"):
         pod_problems = probe_pod.list_doubts(lab)
     doubts = [
         RunDoubt(reason, frozenset(lab.monitor.list_pod_probe_names())) for reason in pod_problems
@@ -463,7 +468,7 @@ def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
 
 
 def _save_run(
-    caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.Taken, final_run: Run
+    caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.TimeAndLoad, final_run: Run
 ) -> None:
     """Save a run with its report and its line of history.
 
@@ -514,10 +519,10 @@ def _check_user_flags(
     return doubts
 
 
-def _read_live_state(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
+def _read_live_state(narrator: Narrator, monitor: Monitor, clock: RunClock) -> DrillProgress:
     """Return what the dashboard shows of a run in progress."""
     probes = monitor.list_probes() if monitor.names() else ()
-    return Present(narrator.phase, narrator.steps, narrator.awaited, probes, clock.zero())
+    return DrillProgress(narrator.phase, narrator.steps, narrator.awaited, probes, clock.zero())
 
 
 def _check_faults_began(
@@ -550,9 +555,9 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         return Ending(str(error))
     except Inconclusive as error:
         return _end_inconclusively(lab, error) if error.cause == "busy" else Ending.of(error)
-    except Slip as error:
-        # A `Slip` is a mistake in the drill's code: a value with which a requirement could not
-        # fail.
+    except VacuousCheck as error:
+        # A `VacuousCheck` is a mistake in the drill's code: a value with which a requirement could
+        # not fail.
         return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
     except (FaultRefused, SettingsClash) as error:
         return _end_inconclusively(lab, Inconclusive(f"refused: {error}"))
@@ -617,13 +622,13 @@ def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
     """Return the cluster's events since the run began, oldest first; none without the API."""
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
-        with live_line.running("the cluster's events"):
+        with live_line.waiting_for("the cluster's events"):
             cluster_events = lab.read(lab.api.events, within=6)
     except TimedOut:
         return ()
     events = []
     for event in cluster_events:
-        run_time = clock.of_wall(event.at)
+        run_time = clock.convert_wall_time(event.at)
         # Keep events from up to a second before the start: their timestamps are whole seconds.
         if run_time >= -1:
             events.append(

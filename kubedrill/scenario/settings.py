@@ -14,7 +14,7 @@ from typing import Any
 
 from kubedrill.config import config_file, foreign
 from kubedrill.config.adapting import twin_edits
-from kubedrill.config.spec import ClusterSpec, key_of, nearest
+from kubedrill.config.spec import ClusterSpec, did_you_mean, key_of
 from kubedrill.config.spec_loader import load
 from kubedrill.config.twins import twin_directory, twin_settings
 from kubedrill.errors import InvalidSpec
@@ -38,7 +38,7 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
         if not equals:
             problems.append(f"'{pair}': write KEY=VALUE")
         elif key not in known_keys:
-            suggestion = nearest(key, known_keys)
+            suggestion = did_you_mean(key, known_keys)
             problems.append(f"unknown key '{key}'{suggestion}")
         else:
             settings = _add_setting(settings, key, subkeys, value)
@@ -110,7 +110,7 @@ def read_file(
     counts = {key: needs[key] for key in ("controlPlanes", "workers")}
     if file.is_dir():
         counts = _count_nodes_of_twin(file, counts, chosen)
-    elif not config_file.read(file, foreign.expanded).content:
+    elif not config_file.read(file, foreign.expand_k3d_variables).content:
         raise InvalidSpec(
             f"{file} is empty", todo=["to test the default settings, leave out --config"]
         )
@@ -130,7 +130,7 @@ def _drop_overridden_edits(
     spec: ClusterSpec, extra_args: Mapping[str, Any], say: Callable[[str], None]
 ) -> ClusterSpec:
     """Drop a twin's edits of the component flags that `extra_args` sets, and tell the user."""
-    imported = twin_edits.without_edits_of(spec.imported, extra_args)
+    imported = twin_edits.remove_overridden_edits(spec.imported, extra_args)
     # `changes` are remarks for the user. The loader has already printed the older ones.
     old_remark_count = len(spec.imported.changes)
     for remark in imported.changes[old_remark_count:]:

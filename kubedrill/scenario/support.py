@@ -18,7 +18,7 @@ from kubedrill.faults.errors import Unsupported
 from kubedrill.faults.needs import Lack
 from kubedrill.host import facts
 from kubedrill.host.vms import setup_vms
-from kubedrill.providers.base import KUBERNETES
+from kubedrill.providers.base import KUBERNETES_ROLES
 from kubedrill.providers.docker import daemon_host
 from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Reporter
@@ -45,15 +45,15 @@ def list_missing_on_host(
     # necessary.
     platform.provider.check()
     surroundings.require_usable_docker(platform.docker, spec)
-    surroundings.require_image(platform.docker, spec, console)
+    surroundings.ensure_inspection_image(platform.docker, spec, console)
     features = surroundings.read_docker_host(platform.docker, spec).kernel_features()
-    return needs.lacks_of_kernel(features, wanted)
+    return needs.find_kernel_lacks(features, wanted)
 
 
 def list_missing_on_nodes(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
     """Return the wanted features that the nodes of a running cluster lack."""
-    nodes = [node for node in cluster.nodes if node.role in KUBERNETES]
-    return needs.lacks_of_nodes(nodes, wanted, one_kernel=cluster.shares_kernel)
+    nodes = [node for node in cluster.nodes if node.role in KUBERNETES_ROLES]
+    return needs.find_node_lacks(nodes, wanted, one_kernel=cluster.shares_kernel)
 
 
 def require_none_missing(
@@ -69,14 +69,14 @@ def require_none_missing(
 def advise(platform: Platform, spec: ClusterSpec) -> list[str]:
     """Return advice on how this machine can get nodes with another kernel."""
     # Current VM images have all features, so this cluster must have been created from an old one.
-    if spec.kind.virtual:
+    if spec.kind.is_vm:
         return [f"create a new cluster: invoke up --provider {VMS} --name OTHER"]
     # The nodes are pods in another Kubernetes cluster, the host cluster.
-    if spec.kind.elsewhere:
+    if spec.kind.is_pod:
         return ["use a host cluster whose nodes run Debian or Ubuntu"]
     # Suggest VMs only with a local Docker on Linux. If Docker is in a VM, as with Docker Desktop,
     # kubedrill itself may be in a VM or a container, too.
     may_run_vms = facts.is_linux() and not daemon_host.is_remote(platform.docker)
-    if may_run_vms and not setup_vms.unavailable():
+    if may_run_vms and not setup_vms.why_unavailable():
         return [_ADVICE_OTHER_DOCKER, _ADVICE_VMS]
     return [_ADVICE_OTHER_DOCKER]

@@ -36,5 +36,5 @@ def _is_permanent(error: BaseException | None) -> bool:
     """Return whether the last error of a wait is one that more time would not have ended."""
     if isinstance(error, CommandFailed):
         # `unanswered` recognizes an API that is unavailable for the moment.
-        return not (ran_out_of_time(error) or client.unanswered(error.output))
+        return not (ran_out_of_time(error) or client.is_connection_failure(error.output))
     return isinstance(error, client.ApiForbidden)

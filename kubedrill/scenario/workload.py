@@ -23,7 +23,7 @@ from kubedrill.kube.client import PodSnapshot
 from kubedrill.kube.components import metallb
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes.manifest import OWNER
-from kubedrill.remote.objects import own_pods
+from kubedrill.remote.objects import build_pod_selector
 from kubedrill.scenario.observer import Observer
 
 NAMESPACE = "drill"
@@ -227,7 +227,7 @@ def _list_tolerations(
 
 def selector(name: str) -> str:
     """Return the label selector of a Deployment's pods, for commands across all namespaces."""
-    return own_pods(name)
+    return build_pod_selector(name)
 
 
 def daemon_set(name: str, node: str) -> dict[str, Any]:

@@ -46,10 +46,10 @@ def render(survey: SourceSurvey) -> str:
         if name != "proxy":  # twin.yaml says whether the cluster has kube-proxy
             cluster.setdefault(name, value)
     documents = [cluster]
-    kubelet = _clean_fields(survey.kubelet_config, "kubeletConfig", node_agents.KUBELET)
+    kubelet = _clean_fields(survey.kubelet_config, "kubeletConfig", node_agents.KUBELET_DEFAULTS)
     if kubelet:
         documents.append(_KUBELET_HEADER | kubelet)
-    proxy = _clean_fields(survey.proxy_config, "kubeProxy", node_agents.KUBE_PROXY)
+    proxy = _clean_fields(survey.proxy_config, "kubeProxy", node_agents.KUBE_PROXY_DEFAULTS)
     if proxy:
         documents.append(_PROXY_HEADER | proxy)
     return _FILE_COMMENT + yaml.safe_dump_all(documents, sort_keys=False, width=200)
@@ -63,8 +63,8 @@ def _clean_section(section: Mapping[str, Any], component: str) -> dict[str, Any]
     """
     cleaned: dict[str, Any] = {}
     for name, value in section.items():
-        # `kubeadm.USUAL` has kubeadm's defaults.
-        if not value or str(value).lower() == kubeadm.USUAL.get(name):
+        # `kubeadm.KUBEADM_DEFAULTS` has kubeadm's defaults.
+        if not value or str(value).lower() == kubeadm.KUBEADM_DEFAULTS.get(name):
             continue
         if name in _COPIED_FIELDS:
             cleaned[name] = value
@@ -98,7 +98,7 @@ def _clean_fields(
     chosen = {}
     for path, value in node_agents.flatten(document or {}).items():
         # kubeadm derives these fields, such as clusterDNS, from the cluster's networking.
-        if path in node_agents.OF_NETWORKING:
+        if path in node_agents.NETWORKING_FIELDS:
             continue
         if not node_agents.is_default(path, value, defaults):
             chosen[path] = value

@@ -79,7 +79,7 @@ def design_twin(survey: SourceSurvey, context: str, changes: Sequence[str] = ())
         {
             "format": 1,
             "source": context,
-            "plugin": plugins.name_known(survey.daemon_sets or ()),
+            "plugin": plugins.identify_plugin(survey.daemon_sets or ()),
             "kubeProxy": _has_kube_proxy(survey),
             "endpoint": _find_endpoint(survey, control_planes),
             "unread": [*survey.unread, *_describe_unread_components(survey, control_planes)],

@@ -41,7 +41,7 @@ def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]
         say(f"{twin_node} stands for {shown_names}{others}")
     with tempfile.TemporaryDirectory(prefix="kubedrill-twin-") as directory:
         # Only this temporary directory gets the source's addresses. A twin that is saved has none.
-        texts[twin_directory.ADDRESSES] = json.dumps(twin_outline.addresses)
+        texts[twin_directory.ADDRESSES_FILE] = json.dumps(twin_outline.addresses)
         twin_directory.write(Path(directory), texts)
         yield Path(directory)
 
@@ -59,8 +59,8 @@ def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]
             todo=["compare the ConfigMap kubeadm-config with: kubeadm config print init-defaults"],
         ) from None
     texts = {
-        twin_directory.TWIN: twin_directory.render(twin_outline.twin),
-        twin_directory.KUBEADM: kubeadm_file,
+        twin_directory.TWIN_FILE: twin_directory.render(twin_outline.twin),
+        twin_directory.KUBEADM_FILE: kubeadm_file,
     }
     if clean_corefile:
         texts[twin_directory.COREFILE] = clean_corefile

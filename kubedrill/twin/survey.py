@@ -185,7 +185,7 @@ def _has_pod_of_kubeadm(mirror_pods: live.MirrorPods | None) -> bool:
 
 def _has_kube_vip(api: Kube, control_plane: str) -> bool:
     selector = f"spec.nodeName={control_plane}"
-    pods = api.items(live.SYSTEM_PODS, patience=_TIMEOUT_FACTOR, fieldSelector=selector)
+    pods = api.items(live.SYSTEM_PODS_PATH, patience=_TIMEOUT_FACTOR, fieldSelector=selector)
     return any(pod["metadata"]["name"].startswith("kube-vip") for pod in pods)
 
 

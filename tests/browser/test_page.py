@@ -15,7 +15,7 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.support.wait import WebDriverWait
 
 from kubedrill import report
-from kubedrill.judge.words.requirement_sentences import subject
+from kubedrill.judge.words.requirement_sentences import name_target
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
 
@@ -116,7 +116,7 @@ def test_each_lane_each_fault_and_each_event_is_drawn(browser: Chrome, show: Sho
         "return [...timeline.querySelectorAll('.annotation-text')].map((item) => item.textContent)",
     )
     for lane in run.lanes:
-        assert any(text.startswith(subject(run, lane.name)) for text in drawn), lane.title
+        assert any(text.startswith(name_target(run, lane.name)) for text in drawn), lane.title
     for number, fault in enumerate(run.faults, 1):
         assert any(text.startswith(f"F{number} {fault.name} {fault.target}") for text in drawn)
     shapes = script(browser, "return timeline.querySelectorAll('.shapelayer path').length")

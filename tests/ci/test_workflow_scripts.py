@@ -228,7 +228,7 @@ class TestPage:
             records.append(bring_up(number), lines)
             lines.write_text(lines.read_text() + '{"schema": 1, "at": ')
         assert self.gathered(tmp_path).status == 0
-        assert records.kept(tmp_path / "state" / "kubedrill" / "history.jsonl") == (
+        assert records.parse_history(tmp_path / "state" / "kubedrill" / "history.jsonl") == (
             (bring_up(0), bring_up(1)),
             2,
         )

@@ -15,7 +15,7 @@ from kubedrill.clusters.health import logs
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import CheckpointStore, DiskKeeper, File, NetworkSpec, Node, Resizable
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.terminal.console import Console
 
 ETC, VAR, NEW = "/etc/contract/kept", "/var/lib/contract/kept", "/etc/contract/new"
@@ -305,7 +305,7 @@ class TestLostDisks:
             booted(provider.create_node(cluster, spec))
         assert provider.lost_disks(cluster) == {}
         (node,) = (node for node in provider.nodes(cluster) if node.name == member.name)
-        node.write([File(JOINED, ""), File(VAR, "precious")])
+        node.write([File(JOINED_MARKER_FILE, ""), File(VAR, "precious")])
         place.prune(cluster, member.name, other.name)
         assert list(provider.lost_disks(cluster)) == [member.name], "the other one had never joined"
         with pytest.raises(KubedrillError, match="could not be created"):

@@ -85,7 +85,7 @@ class Place:
             return (
                 Result(1, "", "") if name in self.silent else Result(0, f"{1024 * len(name)}\n", "")
             )
-        if text_files.READ in argv:
+        if text_files.READ_SCRIPT in argv:
             return kubeadm_manifests.as_read(kubeadm_manifests.of("a", "172.28.0.11"))
         if argv[0] == "du":
             return Result(0, "40\t/var/lib/etcd/member/snap/db\n", "")

@@ -66,12 +66,12 @@ class Machine:
             monkeypatch.setenv(variable, tempfile.mkdtemp(dir=Path.home()))
         monkeypatch.delenv(official_downloads.MIRROR, raising=False)
         fakes: list[tuple[object, str, Callable[..., Any]]] = [
-            (loaded, "_recorded", list),
+            (loaded, "_read_all_builds", list),
             (rootfs, "choose", lambda: self.bases[0]),
-            (rootfs, "built", lambda: self.bases),
-            (bases, "in_order", lambda: iter(self.bases)),
+            (rootfs, "list_built", lambda: self.bases),
+            (bases, "list_best_first", lambda: iter(self.bases)),
             (official_packages, "newest_patch", lambda minor: self.official.get(minor)),
-            (processor, "of_nodes", lambda: self.architecture),
+            (processor, "node_architecture", lambda: self.architecture),
             (go_toolchain, "is_at_hand", lambda: self.go),
             (go_toolchain, "go_command", self._go),
             (components, "go_version", self._go),
@@ -144,7 +144,7 @@ class Machine:
         self.images.add(tag)
 
     def _fill(self, builder: Builder) -> store.Store:
-        builder._gather()
+        builder._fetch_and_compile()
         self._get(f"store of {parts.origin(builder.parts, parts.KUBERNETES)}")
         version = versions.kubernetes_version(builder.kubernetes)
         made = replace(record(builder.store_name), kubernetes=version, parts=builder.parts)

@@ -63,7 +63,7 @@ class World:
 
     def contexts(self) -> list[str]:
         """The clusters of the user's kubeconfig."""
-        return kubeconfig.entries(self.folder / "kubeconfig")
+        return kubeconfig.list_clusters(self.folder / "kubeconfig")
 
     def logs(self) -> list[str]:
         """The files that were kept of nodes."""

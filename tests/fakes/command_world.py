@@ -67,8 +67,8 @@ _NODE_CHANGES = ("write", "send", "stop", "kill", "start", "pause", "resume", "r
 # Commands in nodes that only read. Every other one counts as a change.
 _READS = re.compile(r"cat |pgrep |curl |crictl inspecti |kubectl .*(\bget |--dry-run)")
 _READING_SCRIPTS = (
-    certificates.LOOK,
-    volatile.LOOK,
+    certificates.EXPIRY_SCRIPT,
+    volatile.FIND_VOLATILE_SCRIPT,
     "echo missing",
     "-maxdepth 1",
     "echo no-etcd",
@@ -152,13 +152,13 @@ class CommandMachine:
             if state == "paused":
                 node.pause()
         if state == "busy":
-            self._held_locks.enter_context(locks.only_one("lab", "the drill drain"))
+            self._held_locks.enter_context(locks.lock_cluster("lab", "the drill drain"))
         elif state == "lost worker":
             self.provider.lose("lab-worker-2")
         elif state == "lost network":
             self.provider.drop_network("lab")
         elif state == "lab":
-            practice.note("lab", practice.Practice("no-room", 1.0))
+            practice.save_progress("lab", practice.LabProgress("no-room", 1.0))
         elif state == "fault":
             self.provider.node("lab-worker-2").stop()
             journal = Journal.of("lab")
@@ -295,23 +295,23 @@ class CommandMachine:
         patch.setattr(build, "upgrade_bundle", find_bundle)
         patch.setattr(build, "compiler_or_none", lambda: None)
         patch.setattr(components, "go_version", lambda: "go version go1.26.8 linux/amd64")
-        patch.setattr(kubectl, "offer", lambda: None)
+        patch.setattr(kubectl, "link_into_virtualenv", lambda: None)
         patch.setattr(manager, "survey", lambda _: {})
         patch.setattr(bench_machine, "describe", lambda *_: {})
         for module in (practice, status, upgrade, volatile):
             patch.setattr(module, "Kube", api)
 
-        patch.setattr(shell, "tied", _run_child_here)
+        patch.setattr(shell, "run_tied_child", _run_child_here)
         patch.setattr(foreign, "attach", lambda *_: cluster.attach(self.provider, "lab"))
 
         # A host on which root can install the one package that is missing.
-        found = replace(setup.look(lambda: True), root=True, packages=("curl",))
+        found = replace(setup.inspect_machine(lambda: True), root=True, packages=("curl",))
         found = replace(found, distribution=replace(found.distribution, id="debian"))
         real_setup = setup.setup
         patch.setattr(host.install, "setup", lambda **_: real_setup(look=lambda _: found))
 
         for owner, name in (
-            (setup, "apt"),
+            (setup, "run_apt"),
             (runner, "Narrator"),
             (webbrowser, "open"),
             (shell, "interactive"),

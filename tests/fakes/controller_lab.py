@@ -52,7 +52,7 @@ class ControllerLab:
         self.add_requirement = self.requirements.append
         self.controllers = ControllerDemands()
         self.cluster = SimpleNamespace(limit=lambda seconds: seconds)
-        self.monitor = SimpleNamespace(own=[])
+        self.monitor = SimpleNamespace(own_services=[])
         self.excuse = lambda _: Excuse(self.busy, "busy") if self.busy else None
         self.api = SimpleNamespace(pods=self._list_pods, items=self._list_leases)
         log = SimpleNamespace(read=self._read_log, rewind=_ignore, mark_cut=self.cuts.append)

@@ -28,7 +28,7 @@ class FakeChild:
     ) -> None:
         self.requests: list[DrillRequest] = []
         self.endings = endings
-        monkeypatch.setattr(shell, "tied", self._run)
+        monkeypatch.setattr(shell, "run_tied_child", self._run)
 
     def _run(
         self, _argv: object, request: DrillRequest, reply: Callable[[object], None], **_: object

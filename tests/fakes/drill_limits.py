@@ -16,6 +16,6 @@ def require(
 ) -> Requirement:
     """Return the requirement. Sampling ends with the last request, unless `until` is given."""
     until = more.pop("until", None) or max(sample.start for sample in samples) + lane.interval
-    figures = outages.figures(lane, samples, [], until)
+    figures = outages.compute_figures(lane, samples, [], until)
     sampling = rules.describe_sampling(lane, figures, **more)
-    return rules.of_requests(limit, figures, samples, sampling, when)
+    return rules.judge_requests(limit, figures, samples, sampling, when)

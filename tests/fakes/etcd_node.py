@@ -154,7 +154,7 @@ class Node:
             there = [word.replace(path, f"{self.root}/{place}") for word in there]
         env = {"PATH": f"{self.root}/bin:/usr/bin:/bin"}
         result = shell.run(there, stdin=stdin, env=env, check=check, timeout=timeout)
-        if text_files.READ not in argv:
+        if text_files.READ_SCRIPT not in argv:
             return result
         lines = []
         for encoded, _, content in (line.partition(" ") for line in result.stdout.splitlines()):

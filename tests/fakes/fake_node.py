@@ -18,7 +18,7 @@ from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.providers import text_files
 from kubedrill.providers.base import File, NodeSpec, Role, State
 from kubedrill.system import shell
-from kubedrill.system.shell import Result, pasteable
+from kubedrill.system.shell import Result, format_command_line
 
 if TYPE_CHECKING:  # the provider is made of this module
     from fake_provider import FakeProvider
@@ -175,7 +175,7 @@ class FakeNode:
 
     def _read_files(self, call: Call) -> Result | None:
         """Answer the command that reads files."""
-        if call.argv[:3] != ("sh", "-c", text_files.READ):
+        if call.argv[:3] != ("sh", "-c", text_files.READ_SCRIPT):
             return None
         files = self._files()
         wanted = [
@@ -302,7 +302,7 @@ class FakeNode:
             raise KubedrillError(f"the node {self.name} is paused and cannot {purpose}")
 
     def _pasteable(self, argv: Sequence[str]) -> str:
-        return pasteable(["fake-exec", self.name, *argv])
+        return format_command_line(["fake-exec", self.name, *argv])
 
 
 def parents(path: str | PurePosixPath) -> Sequence[PurePosixPath]:

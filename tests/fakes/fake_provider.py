@@ -21,7 +21,7 @@ from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import STORES
-from kubedrill.providers.metadata import JOINED, RESTORING
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, RESTORING
 
 
 @dataclass(frozen=True)
@@ -101,7 +101,7 @@ class FakeProvider:
         return {
             name: f"disk of {name}"
             for name, node in self._lost.items()
-            if node.cluster == cluster and JOINED in node.disk
+            if node.cluster == cluster and JOINED_MARKER_FILE in node.disk
         }
 
     def set_aside(self, cluster: str, node: str) -> str:

@@ -73,7 +73,7 @@ class FakeEngine:
         return tag in self.tags
 
     def image_labels(self, tag: str) -> dict[str, str]:
-        return {image.STAND_IN: "envoy"} if self.tags[tag] == "balancer" else {}
+        return {image.REPLACEMENT_LABEL: "envoy"} if self.tags[tag] == "balancer" else {}
 
     def tag_image(self, tag: str, another: str) -> None:
         self.tags[another] = tag

@@ -59,7 +59,7 @@ class FakeMonitor:
 
     def __init__(self) -> None:
         self.inside: list[str] = []
-        self.own: list[Any] = []
+        self.own_services: list[Any] = []
         self.stops = 0
         self.silent: set[str] = set()
         self.dead: set[str] = set()
@@ -82,7 +82,7 @@ class FakeMonitor:
         """Let the nodes wait for a core throughout a part of the run."""
         self.waits.totals = [(start, 0), (end, end - start)]
 
-    def list_own_failing(self) -> list[str]:
+    def list_failing_own_probes(self) -> list[str]:
         return []
 
     def start(self, inside: str, _every: float) -> None:
@@ -95,10 +95,10 @@ class FakeMonitor:
     def complete(self) -> None:
         assert self.stops
 
-    def await_clear_endings(self) -> None:
+    def await_proven_recoveries(self) -> None:
         """All samples are there already."""
 
-    def unasked(self, _name: str) -> str:
+    def explain_missing_requests(self, _name: str) -> str:
         """No pod was on a dead node."""
         return ""
 
@@ -119,7 +119,7 @@ class FakeMonitor:
             else:
                 samples.append(Sample(start, start, "ok"))
         return dict.fromkeys(
-            [*self.names(), "pod-dns", *(service.lane for service in self.own)], samples
+            [*self.names(), "pod-dns", *(service.lane for service in self.own_services)], samples
         )
 
     def works(self, name: str) -> bool:
@@ -135,7 +135,7 @@ class FakeMonitor:
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> ProbeFigures:
         self.faults = faults
-        found = outages.figures(
+        found = outages.compute_figures(
             self.find_probe(name), self.samples()[name], faults, self.count / 10
         )
         return replace(found, overhead=self.overhead, refused=self.refused.get(name, ()))
@@ -225,16 +225,18 @@ class World:
         ready = {"conditions": [{"type": "Ready", "status": "True"}]}
         for node in nodes:
             metadata = {"uid": node, "name": node, "namespace": "shop", "labels": {"app": "a"}}
-            watch.take(
+            watch.process_event(
                 {
                     "type": "ADDED",
                     "object": {"metadata": metadata, "spec": {"nodeName": node}, "status": ready},
                 },
                 0,
             )
-        watch.take({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, 0)
+        watch.process_event(
+            {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, 0
+        )
         recorder.services = [ServiceSelector(probe, "shop", {"app": "a"})]
-        recorder.share(watch)
+        recorder.reuse_pod_watch(watch)
 
     def observe_down(
         self, nodes: Sequence[str], down: tuple[float, float], etcd_later: float = 0

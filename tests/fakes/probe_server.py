@@ -21,7 +21,7 @@ from kubeconfigs import login
 from kubedrill.judge import outages
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
-from kubedrill.probes.manifest import READ
+from kubedrill.probes.manifest import READ_CONFIG_MAP
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.results.run import Outcome, ProbeInfo
 from kubedrill.system import shell
@@ -76,7 +76,10 @@ class Server:
         self.before: Callable[[Handler], bool] = lambda handler: True
         self.lock = threading.Condition()
         self.maps: dict[str, dict[str, Any]] = {
-            READ: {"kind": "ConfigMap", "metadata": {"name": READ, "resourceVersion": "1"}}
+            READ_CONFIG_MAP: {
+                "kind": "ConfigMap",
+                "metadata": {"name": READ_CONFIG_MAP, "resourceVersion": "1"},
+            }
         }
         self.events: list[bytes] = []
         self.revision = 100
@@ -271,5 +274,5 @@ def sampled(probe: Probe, seconds: float, during: Callable[[], None], timeout: f
     threading.Event().wait(seconds)
     recording = sampler.stop()
     assert recording.broken == ()
-    figures = outages.figures(probe.lane, recording.samples, [], time.monotonic() - origin)
+    figures = outages.compute_figures(probe.lane, recording.samples, [], time.monotonic() - origin)
     return recording, figures, origin

@@ -53,7 +53,7 @@ def write(
     blobs = [gzip.compress(layer, 1) for layer in tars] if zipped else tars
     rootfs = {"type": "layers", "diff_ids": list(map(oci.digest, tars))}
     about = {
-        "architecture": processor.of_nodes(),
+        "architecture": processor.node_architecture(),
         "os": "linux",
         "config": {"User": user},
         "rootfs": rootfs,

@@ -35,7 +35,7 @@ from kubedrill.results.run import Cell, ProbeInfo, Run, Sample, from_json
 
 CART = "shop/cart"
 DB = "shop/db"
-PROBES = {name: own_service.of_service(f"{name}:80/") for name in (CART, DB)}
+PROBES = {name: own_service.parse_service_flag(f"{name}:80/") for name in (CART, DB)}
 DRILL = "pod-network"
 HIT = EventPart("it happens", 10, (CART,), end=50)
 Samples = Sequence[Sample]
@@ -77,7 +77,7 @@ def waiting(share: float, since: float = 0, until: float = 60) -> Conditions:
 
 
 def kind_of(name: str) -> EventKind:
-    return EVENTS[name].kind if name in EVENTS else EventKind.of_drill(name)
+    return EVENTS[name].kind if name in EVENTS else EventKind.for_drill(name)
 
 
 def event(name: str, *parts: EventPart, **more: Any) -> PlayedEvent:
@@ -92,7 +92,7 @@ def measured(samples: Mapping[str, Samples], **more: Any) -> Run:
     for row, of_row in samples.items():
         lane = ProbeInfo(PROBES[row].lane, row, 0.1, "service", "new")
         lanes.append(lane)
-        figures.append(outages.figures(lane, of_row, [(10, 50)], 60))
+        figures.append(outages.compute_figures(lane, of_row, [(10, 50)], 60))
     about = ("rehearse", "", "inconclusive", "not judged", "2026-01-01T00:00:00+00:00", 60)
     return Run(*about, {}, "v1", "", lanes=tuple(lanes), figures=tuple(figures), **more)
 
@@ -116,7 +116,7 @@ def evidence_of(
     described = {
         name: TableRow(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()
     }
-    names = Rows(tuple(described.values()), PROBES).by_name()
+    names = Rows(tuple(described.values()), PROBES).map_limit_names()
     names["all"] = [row for row in names["all"] if row in rows]
     given = given_limits.parse_within(within, names, [*EVENTS, DRILL])
     return Evidence(

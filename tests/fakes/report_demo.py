@@ -239,7 +239,9 @@ def measured(
         samples[lane.name] = [
             Sample(at, at + 0.002, "failed" if at in failing else "ok") for at in starts
         ]
-    figures = tuple(availability.figures(lane, samples[lane.name], (), 60.0) for lane in lanes)
+    figures = tuple(
+        availability.compute_figures(lane, samples[lane.name], (), 60.0) for lane in lanes
+    )
     run = replace(nothing()[0], verdict="passed", reason="met", duration=60.0, steps=(), phases=())
     return replace(run, lanes=tuple(lanes), figures=figures, **fields), samples
 
@@ -263,7 +265,7 @@ def quorum_lost() -> tuple[Run, Samples]:
     stored = Requirement(
         "every write is stored", "118 acknowledged, 0 lost", True, {"kind": "writes"}
     )
-    return notes.noted(replace(run, requirements=(*limits, stored))), samples
+    return notes.note_failed_requests(replace(run, requirements=(*limits, stored))), samples
 
 
 def drained() -> tuple[Run, Samples]:
@@ -348,7 +350,7 @@ def _figures(lane: ProbeInfo, samples: Sequence[Sample]) -> ProbeFigures:
         latency=latency,
         stalled=2.5 if lane.name == "dns" else 0.02,
         overhead=0.013,
-        gaps=availability.gaps(samples, lane.interval, END - 3),
+        gaps=availability.list_gaps(samples, lane.interval, END - 3),
         until=END - 3,
         interval=lane.interval,
     )

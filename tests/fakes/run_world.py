@@ -120,7 +120,7 @@ def monitor_of(world: World) -> type:
             world.runs.append(run)
             assert folder.is_dir()
             self.sampling = False
-            self.own: list[Any] = []
+            self.own_services: list[Any] = []
             self.stopped = False
             self.kubectl = kubectl
             self.recorder = HistoryRecorder(cluster, now)
@@ -134,7 +134,7 @@ def monitor_of(world: World) -> type:
             self.sampling = True
             world.did.append("sample")
 
-        def await_clear_endings(self) -> None:
+        def await_proven_recoveries(self) -> None:
             """All samples are there already."""
 
         def stop(self) -> None:
@@ -149,11 +149,11 @@ def monitor_of(world: World) -> type:
         def find_probe(self, name: str) -> ProbeInfo:
             return LANE
 
-        def unasked(self, name: str) -> str:
+        def explain_missing_requests(self, name: str) -> str:
             """No pod was on a dead node."""
             return ""
 
-        def inside_names(self) -> list[str]:
+        def list_pod_probe_names(self) -> list[str]:
             return []
 
         def list_probes(self) -> list[ProbeInfo]:

@@ -25,10 +25,10 @@ def description(of: Built | None = None, **fields: object) -> Description:
     """The description of a build that fits this checkout, with some fields replaced."""
     of = of or built("kubedrill/node:0123456789abcdef", "kubedrill-store-v1.34.3-fedcba9876543210")
     fitting = Description(
-        architecture=processor.of_nodes(),
+        architecture=processor.node_architecture(),
         kubernetes=of.store.kubernetes,
         source=of.source,
-        recipes=saved_build.recipes(),
+        recipes=saved_build.hash_recipes(),
         node_layer="0" * 64,
         built=asdict(of),
     )

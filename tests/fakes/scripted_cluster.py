@@ -160,6 +160,7 @@ class ScriptedCluster:
         self.cluster = SimpleNamespace(
             nodes=self._nodes,
             slow=1,
+            slowdown=1,
             shares_kernel=False,
             spec=SimpleNamespace(name="lab"),
             limit=lambda seconds: seconds,
@@ -199,7 +200,7 @@ class ScriptedCluster:
         monkeypatch.setattr(steps, "prepare_site", prepare_site)
         monkeypatch.setattr(runner, "measure", self._measure)
         monkeypatch.setattr(pod_history, "record_pods", self._record_pods)
-        monkeypatch.setattr(adjustments, "journalled", self._journalled)
+        monkeypatch.setattr(adjustments, "apply_with_undo", self._journalled)
         monkeypatch.setattr(
             adjustments, "let_probes_watch_endpoints", lambda *_: contextlib.nullcontext()
         )
@@ -268,10 +269,10 @@ class ScriptedCluster:
         self.services = SimpleNamespace(watched=watched, add=self._add_service)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
-            own=[],
+            own_services=[],
             names=lambda: list(self._samples),
             stop=lambda: self.stopped_after.append(len(self.removed)),
-            unasked=lambda _: "",
+            explain_missing_requests=lambda _: "",
             pod_node="",
             recorder=SimpleNamespace(read=ClusterHistory),
             cores=CpuLog(self.now, lambda: None, 2),
@@ -282,7 +283,7 @@ class ScriptedCluster:
     def _record_pods(self, _: object, __: str, history: pod_history.PodHistory) -> Iterator[None]:
         self._history, self._told = history, {}
         self._tell_of_pods()
-        self._history.take(
+        self._history.process_event(
             {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, self.now()
         )
         yield
@@ -300,7 +301,7 @@ class ScriptedCluster:
                 }
                 pod["metadata"]["deletionTimestamp"] = "now"
                 pod["status"] = {"containerStatuses": [{"name": "main", "state": ended}]}
-            self._history.take(
+            self._history.process_event(
                 {"type": "ADDED" if uid in present else "DELETED", "object": pod}, self.now()
             )
         self._told = present
@@ -447,13 +448,13 @@ class ScriptedCluster:
 
     def figures(self, lane: str) -> Any:
         about = ProbeInfo(lane, lane, 0.1, "service", "new")
-        return outages.figures(about, self._samples[lane], [(3, self.now())], self.now())
+        return outages.compute_figures(about, self._samples[lane], [(3, self.now())], self.now())
 
     def _watch(self, probe: Any, service: Item) -> None:
         self.watched.append((probe.lane, service["metadata"]["name"]))
 
     def _add_service(self, probe: Any, _: Item | None) -> str:
-        self.monitor.own.append(probe)
+        self.monitor.own_services.append(probe)
         if probe.text.startswith("kubedrill/front-door"):
             self._probed[probe.lane] = {"metadata": {"name": "front-door"}}
         for service in self._of_kind("Service"):

@@ -150,7 +150,7 @@ def found(*objects: dict[str, Any]) -> list[str]:
 def patches(*objects: dict[str, Any]) -> dict[str, Any]:
     """The specs in the file of `--patch`, by their kind, without the directive."""
     there = inventory(*objects)
-    written = yaml.safe_load_all(patch_file.text(rules.findings_of(there), there))
+    written = yaml.safe_load_all(patch_file.render(rules.findings_of(there), there))
     return {one["kind"]: without(one["spec"], "$patch") for one in written}
 
 

@@ -7,7 +7,7 @@ import random
 from dataclasses import dataclass, field
 
 from kubedrill.judge import timelines
-from kubedrill.judge.timelines import Look
+from kubedrill.judge.timelines import Poll
 from kubedrill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.results.run import FaultSpan, ProbeInfo, Sample, Window
 
@@ -92,9 +92,9 @@ def observe(truth: Truth, chance: random.Random, *, is_blind: bool = False) -> C
     for node in (*WORKERS, *PLANES):
         times = [number * 0.5 + chance.uniform(0, 0.2) for number in range(int(2 * SECONDS))]
         looks = [
-            Look(time, time, not truth.is_down(node, time)) for time in times if delay(time) == time
+            Poll(time, time, not truth.is_down(node, time)) for time in times if delay(time) == time
         ]
-        nodes[node] = timelines.from_looks(looks, SECONDS, longest_pause=0.9)
+        nodes[node] = timelines.build_spans_from_polls(looks, SECONDS, longest_pause=0.9)
     pods = []
     for number, pod in enumerate(truth.pods):
         deleted = delay(pod.deleted)

@@ -82,6 +82,6 @@ def check(*items: Item, allow: str = "") -> list[Finding]:
 def summarize(*items: Item) -> list[str]:
     """Return 'SEVERITY RULE FIELD' of each finding."""
     return [
-        f"{finding.severity} {finding.rule} {objects.dotted(finding.path)}"
+        f"{finding.severity} {finding.rule} {objects.format_field_path(finding.path)}"
         for finding in check(*items)
     ]

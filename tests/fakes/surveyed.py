@@ -65,6 +65,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     return SimpleNamespace(
         spec=spec_loader.load(None, {}),
         slow=1,
+        slowdown=1,
         nodes=nodes,
         node=by_name.get,
         worker=by_name[WORKER],

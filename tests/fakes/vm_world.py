@@ -203,7 +203,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
             sink.write_bytes(b"a tar")
             return made.answers.get("tar", Result(0, "", ""))
 
-        def forget(self) -> None:
+        def disconnect(self) -> None:
             made.said.append(f"forget {self.address}")
 
         def terminal(self, argv: Sequence[str], environment: Mapping[str, str]) -> list[str]:

@@ -75,9 +75,9 @@ def with_build(system: System, say: Callable[[str], None]) -> Path:
 
 def _base(processor: Processor, say: Callable[[str], None]) -> Path:
     """Return a tar with the files of the nodes' base."""
-    packages = rootfs.packages(rootfs.recipe().read_text())
+    packages = rootfs.packages(rootfs.package_list_file().read_text())
     options = [f"--dpkgopt=path-exclude=/usr/share/{one}/*" for one in ("doc", "man", "locale")]
-    options += rootfs.MERGED.get(_SUITE.codename, [])
+    options += rootfs.MERGED_USR_ARGUMENTS.get(_SUITE.codename, [])
     return cache.ensure(
         disk.directory()
         / f"base-{processor.name}-{digest.content_address(_SUITE.codename, *packages)}.tar",

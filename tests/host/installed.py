@@ -40,7 +40,9 @@ def saved_build(say: Callable[[str], None]) -> Path:
     root = paths.repository()
 
     def save(file: Path) -> None:
-        loaded.program(metallb.COMPONENT, say)  # a saved build holds it only if it is compiled
+        loaded.ensure_binaries(
+            metallb.COMPONENT, say
+        )  # a saved build holds it only if it is compiled
         shell.run([sys.executable, "-m", "invoke", "build", "--save", str(file)], cwd=root)
 
     report = cache.timed(
@@ -122,7 +124,7 @@ def recipes() -> str:
     """Return the content address of all that decides what this checkout builds."""
     root = paths.repository()
     sources = [file.read_bytes() for file in sorted((root / "kubedrill" / "images").glob("*.py"))]
-    return digest.content_address(digest.of_tree(root / "images"), *sources)
+    return digest.content_address(digest.hash_tree(root / "images"), *sources)
 
 
 def _metadata() -> dict[str, str]:

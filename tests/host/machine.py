@@ -124,7 +124,7 @@ class Host:
         self, *words: str, stdin: str | None = None, check: bool = True, within: float = 600
     ) -> Result:
         """Run a command of kubedrill as the ordinary user, in the checkout."""
-        slowed = f"{speed.SLOWED}={self.factor} " if self.factor > 1 else ""
+        slowed = f"{speed.SLOWED_CLOCK_VARIABLE}={self.factor} " if self.factor > 1 else ""
         line = f". venv/bin/activate && cd kubedrill && {slowed}invoke {shlex.join(words)}"
         return self.run(line, stdin=stdin, check=check, within=within)
 

@@ -47,9 +47,9 @@ def make_sites(root: Path, kubernetes: str, base: Path) -> None:
 def download_modules(kubernetes: str, say: Callable[[str], None]) -> Path:
     """Download the Go modules that a first run compiles. Return a directory that is a GOPROXY."""
     go, environment = go_toolchain.go_command(say)
-    for part in sources.usual(sources.PACKAGES, kubernetes, rootfs.choose()):
+    for part in sources.choose_usual_parts(sources.PACKAGES, kubernetes, rootfs.choose()):
         if part.origin == parts.COMPILED:
-            directory = components.load(sources.component(part)).folder
+            directory = components.load(sources.name_component(part)).folder
             shell.run([*go, "mod", "download"], cwd=directory, env=environment)
     cache = shell.run([*go, "env", "GOMODCACHE"], env=environment).stdout.strip()
     return Path(cache, "cache", "download")

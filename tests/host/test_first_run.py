@@ -89,11 +89,15 @@ def test_the_first_run_ends_with_a_cluster(host: Host, say: Callable[[str], None
     assert " instead: " not in first.output
     ubuntu = base_images.UBUNTU
     suite = rootfs.Suite(ubuntu.distribution, ubuntu.codename, "", "", ubuntu.image)
-    assert origins(built_parts(host)) == origins(sources.usual(sources.PACKAGES, KUBERNETES, suite))
+    assert origins(built_parts(host)) == origins(
+        sources.choose_usual_parts(sources.PACKAGES, KUBERNETES, suite)
+    )
     base = host.run("docker exec lab-worker-1 cat /etc/kubedrill-base-image").stdout
     assert base.startswith(f"{ubuntu.image}@sha256:")
 
-    hello = f"{speed.SLOWED}={host.factor} .venv/bin/invoke scenario hello --name lab"
+    hello = (
+        f"{speed.SLOWED_CLOCK_VARIABLE}={host.factor} .venv/bin/invoke scenario hello --name lab"
+    )
     drill = host.run(f"cd kubedrill && {hello}", check=False)
     say(drill.output)
     using.require_passed(drill)

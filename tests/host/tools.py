@@ -59,5 +59,5 @@ def ensure(processor: Processor, say: Callable[[str], None]) -> None:
             todo=[f"sudo apt-get install --no-install-recommends {' '.join(names)}"],
         )
     say(f"installing {', '.join(names)}")
-    prerequisites.apt([*prerequisites.APT, "update"])
-    prerequisites.apt([*prerequisites.INSTALL, *names])
+    prerequisites.run_apt([*prerequisites.APT, "update"])
+    prerequisites.run_apt([*prerequisites.INSTALL, *names])

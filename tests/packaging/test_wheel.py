@@ -229,8 +229,8 @@ def test_what_nodes_are_made_of_is_the_same(shipped: Path) -> None:
     """Names, executable bits and contents: so an installed kubedrill finds what a
     checkout has built.
     """
-    assert digest.of_tree(shipped / "images") == digest.of_tree(ROOT / "images")
-    assert digest.of_tree(shipped / "images") != digest.of_tree(shipped / "images" / "files")
+    assert digest.hash_tree(shipped / "images") == digest.hash_tree(ROOT / "images")
+    assert digest.hash_tree(shipped / "images") != digest.hash_tree(shipped / "images" / "files")
 
 
 @pytest.mark.parametrize(

@@ -34,7 +34,7 @@ BUILDS = {
     "test_shop.py": 240,
     "test_stock_kernel.py": 45,
     "test_upgrade_": 180,
-    **{f"test_repairs.py*[{lab.name}: ": 300 for lab in catalogue.repairs() if lab.tools},
+    **{f"test_repairs.py*[{lab.name}: ": 300 for lab in catalogue.load_labs() if lab.tools},
 }
 
 
@@ -138,7 +138,7 @@ TESTS: dict[str, float] = {
     "test_rehearse_verdicts.py": 70,
     **{
         f"test_repairs.py::test_a_lab[{lab.name}: ": _estimate_lab(lab)
-        for lab in catalogue.repairs()
+        for lab in catalogue.load_labs()
     },
     "test_repairs.py*an_exam": 480,
     "test_repairs.py": 30,

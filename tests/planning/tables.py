@@ -49,7 +49,7 @@ BASICS = (
     "packaging/",
 )
 
-_LABS = [lab.name for lab in catalogue.repairs()]
+_LABS = [lab.name for lab in catalogue.load_labs()]
 _LESSON = "test_course_commands.py*[{}: "
 _LAB = "test_repairs.py*[{}: "
 _WEBHOOK = "test_rehearse_applications.py*a_webhook"

@@ -56,8 +56,8 @@ def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
 
 
 _IMAGES = paths.repository() / "images"
-_hash_tree = digest.of_tree
-_hash_tree_once = functools.cache(digest.of_tree)
+_hash_tree = digest.hash_tree
+_hash_tree_once = functools.cache(digest.hash_tree)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -69,5 +69,5 @@ def _images_are_hashed_once() -> Iterator[None]:
         return hash_tree(folder, **options)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(digest, "of_tree", of_tree)
+        patch.setattr(digest, "hash_tree", of_tree)
         yield

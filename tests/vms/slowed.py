@@ -56,7 +56,7 @@ def clock(directory: Path, factor: int, start: int) -> dict[str, str]:
     """Return the variables that slow the clocks of a process. The date was right at `start`."""
     return {
         "LD_PRELOAD": str(library(directory)),
-        speed.SLOWED: str(factor),
+        speed.SLOWED_CLOCK_VARIABLE: str(factor),
         "SLOW_CLOCK_START": str(start),
     }
 

@@ -134,7 +134,7 @@ class _Reader:
     def add_data(self, name: str, data: bytes, source: str = "") -> None:
         """Add the content of one file, unless it has no document."""
         self._enforce_size_limits(name, len(data))
-        self._append(ManifestFile(name, config_file.decoded(data, name), source))
+        self._append(ManifestFile(name, config_file.decode_text(data, name), source))
 
     def add(self, manifest: ManifestFile) -> None:
         """Add a part of a rendered chart, unless it has no document."""

@@ -291,7 +291,7 @@ def find_helm() -> str:
     from kubedrill.terminal.console import note
 
     # The download is a Linux binary for the nodes' architecture, so the host must match them.
-    if not processor.is_the_same():
+    if not processor.can_run_node_binaries():
         todo = ["install it: https://helm.sh/docs/intro/install/"]
         raise MissingPrerequisite("there is no command 'helm' on this machine", todo=todo)
     version = pinned.read_pins(conda_forge.CHANNEL)["helm"].version

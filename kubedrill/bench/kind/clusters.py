@@ -38,7 +38,7 @@ from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths, shell
-from kubedrill.system.locks import only_one
+from kubedrill.system.locks import lock_cluster
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -185,7 +185,7 @@ class Kind:
         admin_conf = self._await_admin_conf(first_node, creation)
         ports = self.docker.inspect_container(endpoint)["NetworkSettings"]["Ports"]
         port = ports[f"{network.API_PORT}/tcp"][0]["HostPort"]
-        api = Kube(kubeconfig.standalone(NAME, admin_conf, f"https://127.0.0.1:{port}"))
+        api = Kube(kubeconfig.create_standalone(NAME, admin_conf, f"https://127.0.0.1:{port}"))
         _await_api(api, first_node, creation)
         manifest = network.flannel_manifest(spec, self.image.flannel, endpoint)
         self.docker.put_archive(
@@ -220,7 +220,9 @@ class Kind:
         """
         result = self.docker.execute(container, list(argv))
         if result.status != 0:
-            raise CommandFailed(shell.pasteable(argv), result.status, result.output, container)
+            raise CommandFailed(
+                shell.format_command_line(argv), result.status, result.output, container
+            )
         return result.stdout
 
     def _export_logs(self) -> Path:
@@ -255,7 +257,7 @@ def provide_kind(
     program = components.build(image.COMPONENT, compiler, console.say) / "kind"
     image_name = image.ensure(docker, store, bundle, suite, compiler, console.say)
     node_image = config.KindImage(image_name, store.etcd_tag, store.dns_tag, store.flannel_image)
-    with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
+    with lock_cluster(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
         directory = Path(temporary)
         if platform.missing:  # Docker lacks capabilities, and so refuses --privileged
             _write_docker_wrapper(directory / "docker", docker_cli, platform.missing)

@@ -125,7 +125,7 @@ def ensure(
     # The storage driver's helper image needs a few binaries, taken from the base image.
     script_binaries = store.collect(docker, base_image, storage.HELPER_BINARIES)
     images += storage.describe_images(storage_driver, provisioner, script_binaries)
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         context = directory / "context.tar"
         with tarfile.open(context, "w") as tar:
             _add_node_files(tar, runtime, plugins, bundle.programs, planned.kubernetes)
@@ -158,7 +158,9 @@ def compute_balancer_name(suite: rootfs.Suite) -> str:
 
     Its tag is the content address of its inputs.
     """
-    tag = digest.content_address(rootfs.key(suite), digest.of_tree(_locate_recipes() / "balancer"))
+    tag = digest.content_address(
+        rootfs.key(suite), digest.hash_tree(_locate_recipes() / "balancer")
+    )
     return f"kubedrill/kind-balancer:{tag}"
 
 
@@ -255,7 +257,7 @@ def _add_images(
     _add_text(tar, "archives/sandbox-image", sandbox)
     for number, image in enumerate(images):
         archive = directory / "image.tar"
-        oci.archive(image, processor.of_nodes(), archive)
+        oci.archive(image, processor.node_architecture(), archive)
         _add_file(tar, f"archives/{number:02d}.tar", archive, 0o644)
 
 

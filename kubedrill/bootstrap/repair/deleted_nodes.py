@@ -16,7 +16,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ApiUnavailable, Kube, NodeSnapshot
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers import speed
-from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Steps
@@ -53,7 +53,7 @@ def register_again(
         nodes: the machines that have joined the cluster.
         slow: how many times slower than real hardware they are. It stretches the timeouts.
     """
-    within = speed.limit(_TIMEOUT_SECONDS, slow)
+    within = speed.stretch_timeout(_TIMEOUT_SECONDS, slow)
     node_objects = _await_nodes(api, names=[], within=within)  # only waits for the API
     deleted_nodes = _find_deleted(nodes, node_objects)
     control_planes = [node for node in nodes if node.role == "control-plane"]
@@ -85,9 +85,9 @@ def register_again(
 def _find_deleted(nodes: Sequence[Node], node_objects: Sequence[NodeSnapshot]) -> list[Node]:
     """Return the nodes that have no Node object, and whose kubelets could register again."""
     known_names = {node.name for node in node_objects}
-    # KUBERNETES holds the roles that have a Node object: control-plane and worker.
+    # KUBERNETES_ROLES holds the roles that have a Node object: control-plane and worker.
     unknown_nodes = [
-        node for node in nodes if node.role in KUBERNETES and node.name not in known_names
+        node for node in nodes if node.role in KUBERNETES_ROLES and node.name not in known_names
     ]
     # A kubelet that has lost its kubeconfig cannot register, so a restart would not help.
     return [node for node in unknown_nodes if has_file(node, reset_nodes.KUBELET_KUBECONFIG)]

@@ -21,7 +21,7 @@ from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.kube.components.etcd import forget_member
 from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
-from kubedrill.providers.metadata import JOINED, has_file
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, has_file
 from kubedrill.providers.record import Task, require_finished
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
@@ -245,11 +245,11 @@ def _suggest_upgrade(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> l
 def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:
     """Return the nodes that are part of their cluster, by host name.
 
-    A node gets the marker file JOINED at the end of its join. The load balancer never joins, and
-    always counts. Nodes that were reset afterwards are left out.
+    A node gets the marker file JOINED_MARKER_FILE at the end of its join. The load balancer never
+    joins, and always counts. Nodes that were reset afterwards are left out.
     """
     once_joined_nodes = [
-        node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)
+        node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED_MARKER_FILE)
     ]
     return {node.name: node for node in once_joined_nodes if not reset_nodes.was_reset(node)}
 

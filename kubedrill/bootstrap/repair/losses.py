@@ -20,8 +20,15 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.kube.network import FLANNEL_NAMESPACE
-from kubedrill.providers.base import KUBERNETES, CheckpointStore, DiskKeeper, File, Node, Provider
-from kubedrill.providers.metadata import READY, WAS_READY, has_file
+from kubedrill.providers.base import (
+    KUBERNETES_ROLES,
+    CheckpointStore,
+    DiskKeeper,
+    File,
+    Node,
+    Provider,
+)
+from kubedrill.providers.metadata import READY_MARKER_FILE, WAS_READY, has_file
 from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
@@ -45,24 +52,24 @@ def was_cluster(
     # it before all others, and they could not have joined without it.
     first_name = kubeadm_config.node_name(spec, "control-plane-1")
     has_first = any(node.name == first_name for node in nodes)
-    # KUBERNETES holds the roles control-plane and worker.
-    have_others_joined = any(node.role in KUBERNETES for node in joined.values())
+    # KUBERNETES_ROLES holds the roles control-plane and worker.
+    have_others_joined = any(node.role in KUBERNETES_ROLES for node in joined.values())
     if not has_first and have_others_joined:
         return True
     return bool(lost_disks(provider, spec.name) or list_checkpoints(provider, spec.name))
 
 
 def was_ready(nodes: Sequence[Node]) -> bool:
-    """Return whether a control plane has the marker file READY, left by a successful `up`."""
-    return any(has_file(node, READY) for node in nodes if node.role == "control-plane")
+    """Return whether a control plane has the marker file that a successful `up` leaves."""
+    return any(has_file(node, READY_MARKER_FILE) for node in nodes if node.role == "control-plane")
 
 
 def write_ready_markers(joined: Mapping[str, Node]) -> None:
-    """Write the marker file READY to every control plane, since any one of them may be lost."""
+    """Write the marker file to every control plane, since any one of them may be lost."""
     for node in joined.values():
-        if node.role == "control-plane" and not has_file(node, READY):
+        if node.role == "control-plane" and not has_file(node, READY_MARKER_FILE):
             with contextlib.suppress(NotFound):  # no files can be written to a VM that is off
-                node.write([File(READY, "")])
+                node.write([File(READY_MARKER_FILE, "")])
 
 
 def lost_disks(provider: Provider, name: str) -> Mapping[str, str]:

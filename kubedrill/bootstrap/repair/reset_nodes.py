@@ -1,8 +1,8 @@
 """Detect nodes on which the user has run `kubeadm reset`, so that `invoke up` joins them again.
 
 Such a node is reused, not recreated: it keeps its disk, and its Node object keeps its labels and
-taints. Nothing here resets a node or deletes etcd's data. JOINED is the marker file that kubedrill
-writes into a node at the end of its join; `kubeadm reset` leaves it in place.
+taints. Nothing here resets a node or deletes etcd's data. JOINED_MARKER_FILE is the marker file
+that kubedrill writes into a node at the end of its join; `kubeadm reset` leaves it in place.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterable
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
-from kubedrill.providers.metadata import JOINED, has_file
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, has_file
 
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
 # `kubeadm reset` removes all of these files. A node that still has any of them was not reset.
@@ -35,7 +35,7 @@ def was_reset(node: Node) -> bool:
     """
     if node.role == "load-balancer" or any(has_file(node, path) for path in KUBEADM_FILES):
         return False
-    return has_file(node, JOINED)
+    return has_file(node, JOINED_MARKER_FILE)
 
 
 def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
@@ -80,5 +80,5 @@ def report_not_ready(leader: Node, name: str) -> None:
 
 
 def mark_unfinished(node: Node) -> None:
-    """Remove the marker JOINED, so that `up` recreates the node if its new join is interrupted."""
-    node.run(["sh", "-c", f"rm -f {JOINED}"], show=False, timeout=_COMMAND_SECONDS)
+    """Remove the marker file, so that `up` recreates the node if its new join is interrupted."""
+    node.run(["sh", "-c", f"rm -f {JOINED_MARKER_FILE}"], show=False, timeout=_COMMAND_SECONDS)

@@ -33,7 +33,7 @@ from kubedrill.kube.components import loadbalancer, static_manifest
 from kubedrill.kube.components.storage import volumes_manifest
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system.wait import CheckResult
 
 T = TypeVar("T")
@@ -241,7 +241,7 @@ class FirstControlPlane:
             )
             upload_flags = ["--upload-certs"] if self.context.spec.control_planes > 1 else []
             self.context.run_kubeadm(
-                node, [*phases, *upload_flags], files_on_success=[File(JOINED, "")]
+                node, [*phases, *upload_flags], files_on_success=[File(JOINED_MARKER_FILE, "")]
             )
 
     def _run_phases_overlapping(
@@ -307,8 +307,10 @@ class FirstControlPlane:
         last_phases = init_phases.last_phases(
             has_further_control_planes=self.context.spec.control_planes > 1
         )
-        # JOINED is the marker file by which later runs know that this node is complete.
-        self.context.run_kubeadm(node, last_phases, files_on_success=[*logs, File(JOINED, "")])
+        # JOINED_MARKER_FILE is the marker file by which later runs know that this node is complete.
+        self.context.run_kubeadm(
+            node, last_phases, files_on_success=[*logs, File(JOINED_MARKER_FILE, "")]
+        )
 
     def await_controllers(self, leader: Node, api: Kube) -> None:
         """Wait until the controller manager works, as shown by the ConfigMap kube-root-ca.crt."""
@@ -468,7 +470,7 @@ class FirstControlPlane:
         endpoint = self.context.addresses.endpoint(spec)
         manifest = network.flannel_manifest(spec, self.flannel_image, endpoint)
         if find(self.parts, VOLUMES):
-            manifest += f"---\n{volumes_manifest(*essentials.volumes_images(self.parts))}"
+            manifest += f"---\n{volumes_manifest(*essentials.list_volume_image_names(self.parts))}"
         # Skip validation, since the manifest is kubedrill's own. Rendering the OpenAPI schema would
         # cost the API server a third of a CPU second, just when CPU is scarcest.
         kubectl = ["kubectl", "--kubeconfig", init_phases.SUPER_ADMIN_CONF]
@@ -477,7 +479,7 @@ class FirstControlPlane:
             # On slow nodes, etcd may be too busy for some of the objects.
             retry.retry_until_answered(
                 lambda: leader.run(command, stdin=manifest),
-                patience=speed.patience(self.context.slowdown()),
+                patience=speed.stretch_factor(self.context.slowdown()),
             )
 
     # Aliases under the names that earlier releases used.

@@ -26,7 +26,7 @@ from kubedrill.errors import TimedOut
 from kubedrill.kube import network
 from kubedrill.kube.components import etcd
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 
@@ -240,7 +240,9 @@ class Joins:
     def _run_last_phases(self, node: Node, command: list[str]) -> None:
         """Run the command that completes a join, and mark the node as joined."""
         with self._context.step(f"{node.name}: kubeadm join"):
-            self._context.run_kubeadm(node, command, files_on_success=[File(JOINED, "")])
+            self._context.run_kubeadm(
+                node, command, files_on_success=[File(JOINED_MARKER_FILE, "")]
+            )
 
     def _write_join_config(self, node: Node, key: str, discovery: str, *markers: str) -> None:
         """Write all files that `kubeadm join` needs into a node.

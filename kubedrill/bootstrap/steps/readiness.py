@@ -58,7 +58,7 @@ def await_ready_cluster(
     has_flannel = spec.has_flannel
     check_all = checks.cluster_ready(nodes, flannel=has_flannel)
     explain_failure = _combine_explanations(context, api, nodes, find_known_cause)
-    flannel = FlannelRestarts(leader, speed.patience(context.slowdown()))
+    flannel = FlannelRestarts(leader, speed.stretch_factor(context.slowdown()))
     quick_check_seconds = context.stretch_timeout(_QUICK_CHECK_SECONDS) if has_flannel else 0
     quick_checks_end = time.monotonic() + quick_check_seconds
 

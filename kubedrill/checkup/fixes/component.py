@@ -6,8 +6,8 @@ fields to change, or a whole new object. The component has a JSON patch for each
 a file for each new one. `apply` gives the same result in memory, without kustomize.
 
 A `Located` is a Kubernetes object that knows its file and line. Its `written` is the object exactly
-as the file has it, and `names_namespace` tells whether the file gives it a namespace. `key_of` is
-an object's kind, namespace and name.
+as the file has it, and `has_explicit_namespace` tells whether the file gives it a namespace.
+`key_of` is an object's kind, namespace and name.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 from kubedrill.application.metadata import api_group, key_of
 from kubedrill.application.objects import Located
-from kubedrill.application.sources.files import FIXES
+from kubedrill.application.sources.files import FIXES_HEADER
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.findings import Finding
 from kubedrill.checkup.fixes import json_patch, patch_file
@@ -31,7 +31,7 @@ from kubedrill.system import dry_run, writable
 
 # The comment at the top of kustomization.yaml.
 _HEADER = f"""\
-{FIXES}
+{FIXES_HEADER}
 # List this directory under `components` of a kustomization \
 whose resources are the examined objects.
 """
@@ -48,7 +48,7 @@ def match_written_namespace(
     # Copy through JSON. deepcopy would keep shared values, which YAML writes as aliases.
     copy: dict[str, Any] = json.loads(json.dumps(patch))
     target = inventory.by_key.get(key_of(patch), finding.subject)
-    if isinstance(target, Located) and not target.names_namespace:
+    if isinstance(target, Located) and not target.has_explicit_namespace:
         del copy["metadata"]["namespace"]
     return copy
 
@@ -100,7 +100,7 @@ def _build_patch_entry(file: str, item: Any) -> Object:
         "kind": item["kind"],
         "name": item.name.replace(".", r"\."),
         # Without a namespace, the target would be the objects of that name in all namespaces.
-        "namespace": item["metadata"]["namespace"] if item.names_namespace else "default",
+        "namespace": item["metadata"]["namespace"] if item.has_explicit_namespace else "default",
     }
     return {"path": file, "target": target}
 
@@ -121,11 +121,11 @@ def apply(
     fixed = []
     for item in objects:
         item_operations = by_origin.get(id(item.written), ())
-        fixed.append(item.like(json_patch.apply(item, item_operations)))
+        fixed.append(item.copy_with(json_patch.apply(item, item_operations)))
     for content in fixes.new.values():
         new = Located(content)
         new.file = FILE_OF_ADDED_OBJECTS
-        new.names_namespace = "namespace" in content["metadata"]
+        new.has_explicit_namespace = "namespace" in content["metadata"]
         fixed.append(new)
     return fixed
 

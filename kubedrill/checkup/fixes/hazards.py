@@ -6,8 +6,8 @@ template, it asks the functions here. Most return the reason as a phrase for the
 there is none.
 
 A hazard follows from the manifest, and rules the patch out. A "guess" is only a heuristic sign,
-which the user can overrule with `--allow`. `workload.fewest` is the number of replicas, or the
-minimum of the workload's autoscaler. This module does no I/O.
+which the user can overrule with `--allow`. `workload.min_replicas` is the number of replicas, or
+the minimum of the workload's autoscaler. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -102,7 +102,10 @@ def find_single_pod_setting(workload: Workload) -> str:
     strategy = workload.item["spec"].get("strategy", {})
     if strategy.get("type") == "Recreate":
         return "its strategy is Recreate"
-    if workload.fewest == 1 and strategy.get("rollingUpdate", {}).get("maxSurge") in _ZERO_AMOUNTS:
+    if (
+        workload.min_replicas == 1
+        and strategy.get("rollingUpdate", {}).get("maxSurge") in _ZERO_AMOUNTS
+    ):
         return "its maxSurge is 0"
     return ""
 
@@ -136,7 +139,7 @@ def find_new_template_hazard(
 
 def may_end_all_pods(workload: Workload) -> bool:
     """Return whether an update may end all pods before new ones serve."""
-    return count_unavailable(workload) >= workload.fewest
+    return count_unavailable(workload) >= workload.min_replicas
 
 
 def count_unavailable(workload: Workload) -> int:
@@ -144,13 +147,15 @@ def count_unavailable(workload: Workload) -> int:
     spec = workload.item["spec"]
     strategy = spec.get("strategy") or spec.get("updateStrategy") or {}
     if strategy.get("type") == "Recreate":
-        return workload.fewest
+        return workload.min_replicas
     if strategy.get("type") == "OnDelete":
         return 0
     rolling = strategy.get("rollingUpdate", {})
     if workload.kind != "Deployment":
-        return math.ceil(resolve_percent(rolling.get("maxUnavailable", 1), workload.fewest))
-    unavailable = math.floor(resolve_percent(rolling.get("maxUnavailable", "25%"), workload.fewest))
+        return math.ceil(resolve_percent(rolling.get("maxUnavailable", 1), workload.min_replicas))
+    unavailable = math.floor(
+        resolve_percent(rolling.get("maxUnavailable", "25%"), workload.min_replicas)
+    )
     # Without a surge, Kubernetes allows one unavailable pod, or the update could never begin.
     if rolling.get("maxSurge") in _ZERO_AMOUNTS:
         return max(unavailable, 1)

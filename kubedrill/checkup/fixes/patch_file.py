@@ -26,7 +26,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill.application.metadata import APPLIED, annotations_of, key_of
+from kubedrill.application.metadata import LAST_APPLIED_ANNOTATION, annotations_of, key_of
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.findings import Finding
 from kubedrill.errors import KubedrillError
@@ -98,7 +98,7 @@ def _add_apply_directives(patch: Object, live: Object) -> Object:
     spec = dict(patch["spec"])
     # Without a last-applied annotation, there are no deletions to replace, and kubectl would drop
     # a spec that has the directive.
-    if APPLIED in annotations_of(live):
+    if LAST_APPLIED_ANNOTATION in annotations_of(live):
         spec = {"$patch": "replace", **spec}
     elif patch["kind"] == "PodDisruptionBudget":
         # The object may get the annotation before this file is applied, and kubectl would then

@@ -6,10 +6,10 @@ unless it has `advice`, which is then shown instead. If the patch is only `safe_
 holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
 A "team" is all workloads behind one Service. A "stray" is a pod that belongs to no workload. A
-budget is `hopeless` if it allows no eviction even while all its pods are healthy. `workload.fewest`
-is the number of replicas, or the minimum of the workload's autoscaler. `inventory.other_homes`
-lists the namespaces that may turn out to be the same as an object's, because only some manifests
-name one.
+budget is `hopeless` if it allows no eviction even while all its pods are healthy.
+`workload.min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
+`inventory.list_possible_namespaces` lists the namespaces that may turn out to be the same as an
+object's, because only some manifests name one.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from dataclasses import replace
 from kubedrill.application.api_server import operators
 from kubedrill.application.budgets import Budget
 from kubedrill.application.label_index import selector_of
-from kubedrill.application.metadata import labels_of, named
+from kubedrill.application.metadata import labels_of, namespaced_name
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import state
 from kubedrill.checkup.declaration import ALWAYS_SAFE, NAMESPACE_ADVICE, Problem, rule
@@ -68,10 +68,10 @@ def _find_strays_with_several_budgets(
     """Yield a problem for each combination of budgets that selects a pod without a workload."""
     budgets_by_pod_id: dict[int, list[Budget]] = {}
     for budget in inventory.budgets:
-        for pod in inventory.stray_index.selected_by(budget.item):
+        for pod in inventory.unowned_pod_index.selected_by(budget.item):
             budgets_by_pod_id.setdefault(id(pod), []).append(budget)
     reported = set()
-    for pod in inventory.strays:
+    for pod in inventory.unowned_pods:
         budgets = budgets_by_pod_id.get(id(pod), [])
         names = _join_names(budgets)
         if len(budgets) > 1 and names not in reported:
@@ -102,7 +102,7 @@ def never_evicted(inventory: Inventory) -> Iterator[Problem]:
     """Find budgets that allow no eviction even while all of their pods are healthy."""
     for budget in inventory.budgets:
         covered = list(filter(_is_drained, inventory.workload_index.selected_by(budget.item)))
-        strays = inventory.stray_index.selected_by(budget.item)
+        strays = inventory.unowned_pod_index.selected_by(budget.item)
         if covered:
             yield from _report_blocked_workloads(budget, covered, inventory)
         # `count_pods` is 0 for an operator's predicted pods if their number is unknown.
@@ -165,7 +165,7 @@ def _blocks_when_scaled_down(budget: Budget, covered: Sequence[Workload]) -> boo
 
 def _count_minimum_pods(budget: Budget, covered: Sequence[Workload]) -> int:
     """Return how many pods a budget selects when all autoscalers have scaled down."""
-    fewest = sum(workload.fewest for workload in covered)
+    fewest = sum(workload.min_replicas for workload in covered)
     if any(workload.autoscaler for workload in covered):
         return fewest
     # The budget may select pods of other controllers, too.
@@ -219,14 +219,14 @@ def no_budget(inventory: Inventory) -> Iterator[Problem]:
             )
             problem = replace(problem, changes=(), advice=hazard, is_note=True)
         if problem.changes and not no_budget.is_accepted_for(workload):
-            taken_names.update(map(named, problem.changes))
+            taken_names.update(map(namespaced_name, problem.changes))
             covered.update(member_ids)
         yield problem
 
 
 def _find_useless_budgets(workload: Workload) -> Iterator[Problem]:
     for budget in workload.budgets:
-        if budget.keeps_none and _is_drained(workload):
+        if budget.allows_evicting_all and _is_drained(workload):
             yield Problem(
                 workload,
                 summary=f"its PodDisruptionBudget {budget} lets all of its pods be evicted",
@@ -241,7 +241,7 @@ def _find_budgets_elsewhere(inventory: Inventory) -> dict[int, Budget]:
     """Return by `id(workload)` a budget that would cover it if both were in the same namespace."""
     budgets = {}
     for budget in inventory.budgets:
-        for namespace in inventory.other_homes(budget.item):
+        for namespace in inventory.list_possible_namespaces(budget.item):
             for workload in inventory.workload_index.select(namespace, selector_of(budget.item)):
                 budgets[id(workload)] = budget
     return budgets
@@ -271,14 +271,16 @@ def _report_missing_budget(
     named_after = workload.item
     selector = workload.selector
     if team.is_shared:
-        summary = f"the pods of the Service {named(team.service)} have no PodDisruptionBudget"
+        summary = (
+            f"the pods of the Service {namespaced_name(team.service)} have no PodDisruptionBudget"
+        )
         named_after = team.service
         selector = {"matchLabels": team.service["spec"]["selector"]}
     elif workload.canary:
         summary = "the pods that Flagger runs for it have no PodDisruptionBudget"
         selector = _build_flagger_selector(workload, selector)
     problem = Problem(workload, summary, _ALL_EVICTED_IMPACT, field=("spec", "replicas"))
-    namespaces = (workload.namespace, *inventory.other_homes(workload.item))
+    namespaces = (workload.namespace, *inventory.list_possible_namespaces(workload.item))
     for namespace in namespaces:
         other_match = _find_other_match(namespace, selector, team, inventory)
         if other_match:
@@ -287,7 +289,7 @@ def _report_missing_budget(
     # If a tool such as Helm manages the workloads, or the autoscaler that would add the second pod,
     # then the budget belongs in that tool's source, too.
     sources: list[Object | None] = [member.item for member in team.members]
-    if workload.fewest == 1:
+    if workload.min_replicas == 1:
         sources.append(workload.autoscaler)
     name = _find_free_name(named_after["metadata"]["name"], namespaces, taken_names)
     return replace(
@@ -314,7 +316,7 @@ def _find_other_match(namespace: str, selector: Object, team: Team, inventory: I
     for workload in inventory.workload_index.select(namespace, selector):
         if id(workload) not in members:
             return f"{workload.kind} {workload.name}"
-    for pod in inventory.stray_index.select(namespace, selector):
+    for pod in inventory.unowned_pod_index.select(namespace, selector):
         return f"pod {pod['metadata']['name']}"
     for cron_job in inventory.cron_job_index.select(namespace, selector):
         return f"CronJob {cron_job['metadata']['name']}"

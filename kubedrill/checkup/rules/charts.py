@@ -17,8 +17,14 @@ import re
 from collections.abc import Iterator
 
 from kubedrill.application import pods, references
-from kubedrill.application.metadata import annotations_of, api_group, key_of, labels_of, named
-from kubedrill.application.objects import FieldPath, Located, dotted, list_hooks
+from kubedrill.application.metadata import (
+    annotations_of,
+    api_group,
+    key_of,
+    labels_of,
+    namespaced_name,
+)
+from kubedrill.application.objects import FieldPath, Located, format_field_path, list_hooks
 from kubedrill.application.workloads import CONTROLLERS, Inventory, Workload
 from kubedrill.checkup import immutable, state
 from kubedrill.checkup.declaration import Problem, rule
@@ -234,7 +240,7 @@ def _comes_later(item: Located, hook: Located, event: str) -> bool:
     """Return whether Helm creates `item` only after it has run `hook` for an event."""
     if event not in list_hooks(item):
         # A plain manifest beside a chart is applied before Helm begins.
-        return item.is_of_chart or not hook.is_of_chart
+        return item.is_from_chart or not hook.is_from_chart
     # Helm sorts hooks by their weight, and then by their name.
     return (_read_weight(item), item.name) > (_read_weight(hook), hook.name)
 
@@ -272,7 +278,8 @@ def stale_crd(inventory: Inventory) -> Iterator[Problem]:
         fails_upgrade = bool(instances) and before is None
         impact = "the program runs without it"
         if fails_upgrade:
-            impact = f"the API does not know the {kind} {named(instances[0])}, so the upgrade fails"
+            instance_name = namespaced_name(instances[0])
+            impact = f"the API does not know the {kind} {instance_name}, so the upgrade fails"
         yield Problem(
             crd,
             summary=f"this CRD is {change} in crds, which no upgrade installs",
@@ -446,7 +453,7 @@ def versioned_field(inventory: Inventory) -> Iterator[Problem]:
             if _is_version(value, item):
                 yield Problem(
                     workload,
-                    summary=f"{dotted(field)} holds a version, and cannot change",
+                    summary=f"{format_field_path(field)} holds a version, and cannot change",
                     impact="the API will refuse the release that changes the version",
                     advice="leave the label out there; after a release, that takes a new workload",
                     field=field,

@@ -39,7 +39,7 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
             advice = "correct it"
             # The user has rendered this chart beforehand, perhaps without the cluster's API
             # versions.
-            if item.template and not item.is_of_chart and field == ("apiVersion",):
+            if item.template and not item.is_from_chart and field == ("apiVersion",):
                 flag = f"--api-versions GROUP/VERSION/{item['kind']}"
                 advice += f"; if the chart chooses by the cluster, render it with {flag}"
             yield Problem(
@@ -49,7 +49,7 @@ def refused(inventory: Inventory) -> Iterator[Problem]:
                 advice=advice,
                 field=field,
             )
-    if not inventory.of_files:
+    if not inventory.is_from_files:
         return
     yield from _find_duplicate_entries(inventory)
 

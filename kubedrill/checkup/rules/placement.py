@@ -7,8 +7,8 @@ holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
 A "place" is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or
 `ZONE_LABEL`. A "team" is all workloads behind one Service; it `is_shared` if there are several. A
-problem of a team is reported once, for the member that represents it. `workload.fewest` is the
-number of replicas, or the minimum of the workload's autoscaler.
+problem of a team is reported once, for the member that represents it. `workload.min_replicas` is
+the number of replicas, or the minimum of the workload's autoscaler.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from kubedrill.kube.objects import Object
 def one_node(inventory: Inventory) -> Iterator[Problem]:
     """Find Services whose pods all run on one node, although there are more."""
     for workload in list_workloads_with_clients(inventory):
-        if inventory.of_files:
+        if inventory.is_from_files:
             yield from _check_pod_template(workload, inventory, HOST_LABEL)
         else:
             yield from _check_running_nodes(workload, inventory)
@@ -58,7 +58,7 @@ def one_node(inventory: Inventory) -> Iterator[Problem]:
 def one_zone(inventory: Inventory) -> Iterator[Problem]:
     """Find Services whose pods all run in one zone, although there are more."""
     for workload in list_workloads_with_clients(inventory):
-        if inventory.of_files:
+        if inventory.is_from_files:
             yield from _check_pod_template(workload, inventory, ZONE_LABEL)
         else:
             yield from _check_running_zones(workload, inventory)
@@ -132,7 +132,7 @@ def _explain_useless_spread(workload: Workload, inventory: Inventory, key: str) 
 
 def _check_pod_template(workload: Workload, inventory: Inventory, key: str) -> Iterator[Problem]:
     """Yield a problem if the template lets all pods share a place. Files show no running pods."""
-    if workload.kind == "DaemonSet" or workload.fewest < 2:
+    if workload.kind == "DaemonSet" or workload.min_replicas < 2:
         return
     # Skip a Service with several workloads. Also skip pods that share a ReadWriteOnce claim: no
     # spread would help them, and the rule `shared-volume` reports that.
@@ -217,5 +217,5 @@ def _selects_no_pod(term: Object, workload: Workload, inventory: Inventory) -> b
         return False
     selector = term.get("labelSelector")
     workloads = inventory.workload_index.select(workload.namespace, selector)
-    pods = inventory.stray_index.select(workload.namespace, selector)
+    pods = inventory.unowned_pod_index.select(workload.namespace, selector)
     return not (workloads or pods or placement.selects_own_pods(term, workload))

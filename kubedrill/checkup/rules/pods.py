@@ -6,9 +6,9 @@ unless it has `advice`, which is then shown instead. If the patch is only `safe_
 holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
 A "team" is all workloads behind one Service. A workload "has clients" unless its Services are only
-for metrics or are placeholders. `workload.fewest` is the number of replicas, or the minimum of the
-workload's autoscaler. `workload.rollout` is the Argo Rollout that runs its pods, if there is one.
-The functions of `hazards` return a reason against a change, or ''.
+for metrics or are placeholders. `workload.min_replicas` is the number of replicas, or the minimum
+of the workload's autoscaler. `workload.rollout` is the Argo Rollout that runs its pods, if there is
+one. The functions of `hazards` return a reason against a change, or ''.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from kubedrill.application import autoscalers, ports
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import placement, state
 from kubedrill.checkup.declaration import NAMESPACE_ADVICE, POD_SPEC_PATH, Problem, rule
@@ -55,7 +55,7 @@ _REPLICAS_PATH = ("spec", "replicas")
 def not_ready(inventory: Inventory) -> Iterator[Problem]:
     """Find workloads without a ready pod, or with a pod that has long been unready."""
     for workload in inventory.serving:
-        if inventory.of_files:
+        if inventory.is_from_files:
             yield from _find_impossible_probes(workload)
         elif not workload.ready() or _list_stuck_pods(workload) or _list_failure_messages(workload):
             yield _report_missing_pods(workload, inventory)
@@ -90,8 +90,10 @@ def _list_stuck_pods(workload: Workload) -> list[Object]:
 
 
 def _seconds_unready(pod: Object) -> float:
-    since = objects.ready(pod).get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")
-    return time.time() - objects.moment(since)
+    since = objects.find_ready_condition(pod).get("lastTransitionTime") or pod["metadata"].get(
+        "creationTimestamp"
+    )
+    return time.time() - objects.parse_time(since)
 
 
 def _list_failure_messages(workload: Workload) -> list[str]:
@@ -147,7 +149,7 @@ def _report_paused_rollout(workload: Workload) -> Problem:
 def split_store(inventory: Inventory) -> Iterator[Problem]:
     """Find Deployments with several pods of a database that do not know of each other."""
     for workload in list_workloads_with_clients(inventory):
-        count = max(workload.replicas, workload.fewest)
+        count = max(workload.replicas, workload.min_replicas)
         if workload.kind != "Deployment" or count < 2:
             continue
         database = state.find_unreplicated_database(workload)
@@ -226,7 +228,7 @@ def _find_replica_field(workload: Workload) -> Culprit:
     if workload.autoscaler:
         minimum_field, _ = autoscalers.FIELDS[workload.autoscaler["kind"]]
         return workload.autoscaler, ("spec", minimum_field)
-    return workload.scaled, _REPLICAS_PATH
+    return workload.scale_target, _REPLICAS_PATH
 
 
 def _report_single_worker(workload: Workload, inventory: Inventory) -> Problem:
@@ -245,11 +247,13 @@ def _report_single_worker(workload: Workload, inventory: Inventory) -> Problem:
 
 def _find_stray_autoscaler(workload: Workload, inventory: Inventory) -> str:
     """Return advice if an autoscaler in another namespace may be meant for this workload, or ''."""
-    # If only some manifests name a namespace, `other_homes` lists those that may be the same.
-    for namespace in inventory.other_homes(workload.item):
+    # If only some manifests name a namespace, `list_possible_namespaces` lists those that may be
+    # the same.
+    for namespace in inventory.list_possible_namespaces(workload.item):
         autoscaler = inventory.autoscalers_by_target.get((workload.kind, namespace, workload.name))
         if autoscaler:
-            return f"the autoscaler {named(autoscaler)} may be meant for it; {NAMESPACE_ADVICE}"
+            name = namespaced_name(autoscaler)
+            return f"the autoscaler {name} may be meant for it; {NAMESPACE_ADVICE}"
     return ""
 
 

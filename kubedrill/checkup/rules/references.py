@@ -4,8 +4,8 @@ Each function with `@rule` is one check of the `checkup` command, which inspects
 cluster. It yields a `Problem` for each case that it finds.
 
 A "route" is an Ingress or an HTTPRoute. An object's key is its kind, namespace and name.
-`inventory.other_homes` lists the namespaces that may turn out to be the same as an object's,
-because only some manifests name one.
+`inventory.list_possible_namespaces` lists the namespaces that may turn out to be the same as an
+object's, because only some manifests name one.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from kubedrill.application import ports, routes
-from kubedrill.application.metadata import APPLIED, annotations_of, named
+from kubedrill.application.metadata import LAST_APPLIED_ANNOTATION, annotations_of, namespaced_name
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import (
     CONTROLLERS,
@@ -62,8 +62,8 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
     service = inventory.by_key.get(key)
     if service is None:
         return _report_missing_object(route, key, backend.field, impact, inventory)
-    if inventory.of_files and not routes.is_granted(route, backend, inventory.unexamined):
-        summary = f"these files have no ReferenceGrant that lets it use {named(service)}"
+    if inventory.is_from_files and not routes.is_granted(route, backend, inventory.unexamined):
+        summary = f"these files have no ReferenceGrant that lets it use {namespaced_name(service)}"
         advice = f"add one to the namespace {backend.namespace}"
         return Problem(route, summary, f"without it, {impact}", advice=advice, field=backend.field)
     if service["spec"].get("type") == "ExternalName":
@@ -81,7 +81,7 @@ def _check_backend(route: Object, backend: routes.Backend, inventory: Inventory)
 
 
 def _find_missing_scale_targets(inventory: Inventory) -> Iterator[Problem]:
-    examined_kinds = (*CONTROLLERS, *CUSTOM_CONTROLLERS) if inventory.of_files else CONTROLLERS
+    examined_kinds = (*CONTROLLERS, *CUSTOM_CONTROLLERS) if inventory.is_from_files else CONTROLLERS
     field = ("spec", "scaleTargetRef")
     for autoscaler in inventory.autoscalers:
         key = target_key(autoscaler, "scaleTargetRef")
@@ -118,7 +118,7 @@ def _report_missing_object(
 ) -> Problem:
     """Return the problem that `item` refers, in `field`, to the missing object `key`."""
     kind, _, name = key
-    where = " in these files" if inventory.of_files else ""
+    where = " in these files" if inventory.is_from_files else ""
     may_exist_reason = _why_it_may_exist(item, key, inventory)
     return Problem(
         item,
@@ -135,10 +135,10 @@ def _why_it_may_exist(item: Object, key: tuple[str, ...], inventory: Inventory) 
     kind, namespace, name = key
     if namespace != item["metadata"]["namespace"]:
         return f"it may belong to another application, in the namespace {namespace}"
-    for other_namespace in inventory.other_homes(item):
+    for other_namespace in inventory.list_possible_namespaces(item):
         if (kind, other_namespace, name) in inventory.by_key:
             return f"there is {other_namespace}/{name}; {NAMESPACE_ADVICE}"
-    if inventory.custom:
+    if inventory.operator_resources:
         return "an operator may create it for one of the custom objects"
     return ""
 
@@ -170,7 +170,9 @@ def fixed_replicas(inventory: Inventory) -> Iterator[Problem]:
 
 def _manifest_sets_replicas(workload: Workload, inventory: Inventory) -> bool:
     # A live object always has `replicas`, so look at the manifest that was last applied.
-    manifest = workload.scaled if inventory.of_files else _read_last_applied(workload.item)
+    manifest = (
+        workload.scale_target if inventory.is_from_files else _read_last_applied(workload.item)
+    )
     match manifest:
         case {"spec": {"replicas": replicas}}:
             return replicas is not None
@@ -180,6 +182,6 @@ def _manifest_sets_replicas(workload: Workload, inventory: Inventory) -> bool:
 def _read_last_applied(item: Object) -> object:
     """Return the manifest that `kubectl apply` has recorded in an object; None if there is none."""
     try:
-        return json.loads(annotations_of(item)[APPLIED])
+        return json.loads(annotations_of(item)[LAST_APPLIED_ANNOTATION])
     except (KeyError, ValueError):
         return None

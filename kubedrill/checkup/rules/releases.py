@@ -17,8 +17,8 @@ from collections.abc import Iterator, Mapping
 
 from kubedrill.application import references, routes
 from kubedrill.application.api_server import schemas
-from kubedrill.application.metadata import annotations_of, key_of, labels_of, named
-from kubedrill.application.objects import FieldPath, Located, dotted, find_differences
+from kubedrill.application.metadata import annotations_of, key_of, labels_of, namespaced_name
+from kubedrill.application.objects import FieldPath, Located, find_differences, format_field_path
 from kubedrill.application.ports import Port, protocol_of
 from kubedrill.application.releases import exports
 from kubedrill.application.workloads import Inventory, Workload, sends_to
@@ -112,9 +112,10 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
             )
         field = immutable.find_conflicting_strategy(old, new)
         if field:
+            field_path = format_field_path(field)
             yield Problem(
                 new,
-                summary=f"the new {dotted(field)} contradicts the rollingUpdate that the API added",
+                summary=f"the new {field_path} contradicts the rollingUpdate that the API added",
                 impact="if that default stays, the API refuses the release",
                 advice="take two releases: first write out all of rollingUpdate, then replace it",
                 field=field,
@@ -144,10 +145,10 @@ def _describe_change(old: Located, new: Located, field: FieldPath) -> str:
     if field == ("spec", "template") and exports.is_exported(old):
         parts = [part for part in parts if immutable.read_field(new_value, part) is not None]
     if not parts:
-        return f"{dotted(field)} of this {new['kind']} changes"
+        return f"{format_field_path(field)} of this {new['kind']} changes"
 
     first_part, *other_parts = parts
-    text = f"{dotted((*field, *first_part))} of this {new['kind']} changes"
+    text = f"{format_field_path((*field, *first_part))} of this {new['kind']} changes"
     before = _quote(immutable.read_field(old_value, first_part))
     after = _quote(immutable.read_field(new_value, first_part))
     are_short = max(len(before), len(after)) <= _MAX_QUOTED_LENGTH
@@ -289,7 +290,7 @@ def _list_serving(service: Object, inventory: Inventory) -> list[Workload]:
     entries = service["spec"].get("ports", ())
     for workload in inventory.workload_index.selected_by(service):
         ports = [Port(service, entry, workload.template) for entry in entries]
-        if workload.replicas and any(port.for_clients for port in ports):
+        if workload.replicas and any(port.is_for_clients for port in ports):
             serving.append(workload)
     return serving
 
@@ -340,7 +341,7 @@ def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Prob
         port = Port(old, entry, pod)
         name = _name_port(entry)
         # Skip ports for metrics, debugging or health checks.
-        if port.for_operations:
+        if port.is_for_operations:
             continue
         before = (old, ("spec", "ports", number))
         if name not in entries:
@@ -408,11 +409,11 @@ def _find_route_changes(
             continue
         url = f"{route_rule.host}{route_rule.path}"
         has_old_pods = any(sends_to(service, workload.serving_pod) for workload in previous.serving)
-        if inventory.behind(service) and not has_old_pods:
+        if inventory.list_backends(service) and not has_old_pods:
             reported.add(backend)
             yield Problem(
                 new,
-                summary=f"{url} moves to {named(service)}, which has only new pods",
+                summary=f"{url} moves to {namespaced_name(service)}, which has only new pods",
                 impact="requests fail until the first new pod is ready",
                 advice="take two releases: first the new pods and their Service, then the route",
                 field=backend.field,
@@ -454,7 +455,7 @@ def _overrides_autoscaler(old: Workload, new_count: int) -> bool:
     if not old.autoscaler:
         return False
     old_count = old.item["spec"].get("replicas")
-    return old_count is None or new_count < min(old_count, old.fewest)
+    return old_count is None or new_count < min(old_count, old.min_replicas)
 
 
 @rule(

@@ -5,8 +5,8 @@ cluster. It yields a `Problem` for each case that it finds.
 
 A `Port` links one port of a Service to the pods: `target` is its targetPort, `container` the
 container that declares that port, and `probed` tells whether a kubelet probe uses it. A "stray" is
-a pod that belongs to no workload. `inventory.other_homes` lists the namespaces that may turn out to
-be the same as an object's, because only some manifests name one.
+a pod that belongs to no workload. `inventory.list_possible_namespaces` lists the namespaces that
+may turn out to be the same as an object's, because only some manifests name one.
 """
 
 from __future__ import annotations
@@ -54,13 +54,13 @@ def _list_services_to_check(inventory: Inventory) -> Iterator[Object]:
     for service in inventory.services:
         if not selector_of(service) or service["spec"].get("type") == "ExternalName":
             continue
-        if inventory.behind(service) or not inventory.stray_index.selected_by(service):
+        if inventory.list_backends(service) or not inventory.unowned_pod_index.selected_by(service):
             yield service
 
 
 def _find_workloads(service: Object, inventory: Inventory) -> list[Workload]:
     """Return the workloads that a Service selects, from the first lookup that finds any."""
-    with_replicas = inventory.behind(service)
+    with_replicas = inventory.list_backends(service)
     if with_replicas:
         return with_replicas
     scaled_to_zero = inventory.workload_index.selected_by(service)
@@ -78,7 +78,7 @@ def _find_by_pod_ordinal(service: Object, inventory: Inventory) -> list[Workload
     labels = dict(service["spec"]["selector"])
     name, _, number = labels.pop(_POD_NAME_LABEL, "").rpartition("-")
     number = labels.pop(_POD_INDEX_LABEL, number)
-    if not inventory.of_files or not number.isdecimal():
+    if not inventory.is_from_files or not number.isdecimal():
         return []
     workloads = _select_workloads(labels, service["metadata"]["namespace"], inventory)
     with_name = [workload for workload in workloads if name in ("", workload.name)]
@@ -91,8 +91,8 @@ def _select_workloads(labels: Object, namespace: str, inventory: Inventory) -> l
 
 def _report_no_pods(service: Object, inventory: Inventory) -> Problem:
     labels = ",".join(f"{key}={value}" for key, value in service["spec"]["selector"].items())
-    where = " in these files" if inventory.of_files else ""
-    may_come_reason = _why_pods_may_come(service, inventory) if inventory.of_files else ""
+    where = " in these files" if inventory.is_from_files else ""
+    may_come_reason = _why_pods_may_come(service, inventory) if inventory.is_from_files else ""
     return Problem(
         service,
         summary=f"this Service selects no pod{where}: {labels}",
@@ -106,7 +106,7 @@ def _report_no_pods(service: Object, inventory: Inventory) -> Problem:
 def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
     """Return why a cluster may have pods for a Service although the files have none."""
     selector = service["spec"]["selector"]
-    for namespace in inventory.other_homes(service):
+    for namespace in inventory.list_possible_namespaces(service):
         for workload in _select_workloads(selector, namespace, inventory):
             return f"it would select the pods of {workload}; {NAMESPACE_ADVICE}"
     # If all labels but one match, the program may set that label at run time, as a database does
@@ -121,7 +121,7 @@ def _why_pods_may_come(service: Object, inventory: Inventory) -> str:
         for workload in workloads:
             if other_labels or settings.may_label_pods(workload, inventory):
                 return f"the program of {workload.name} may set the label {key} itself"
-    if inventory.custom:
+    if inventory.operator_resources:
         return "an operator may create them for one of the custom objects"
     return ""
 
@@ -151,7 +151,7 @@ def _find_unknown_port_names(service: Object, workloads: Sequence[Workload]) -> 
             impact=f"each request to its port {entry['port']} fails",
             advice="an injected sidecar may have it" if is_injected else _COMPARE_ADVICE,
             # Clients of a headless Service choose the port themselves.
-            is_note=is_injected or port.for_metrics or ports.is_headless(service),
+            is_note=is_injected or port.is_for_metrics or ports.is_headless(service),
             field=("spec", "ports", index, "targetPort"),
         )
 
@@ -185,13 +185,13 @@ def wrong_port(inventory: Inventory) -> Iterator[Problem]:
     A program may listen on a port that its container does not declare, so that alone is no sign.
     """
     for service in inventory.services:
-        workloads = inventory.behind(service)
+        workloads = inventory.list_backends(service)
         for index, entry in enumerate(service["spec"].get("ports", ())):
             if not workloads or protocol_of(entry) != "TCP":
                 continue
             port = Port(service, entry, workloads[0].template)
             # Only a numeric targetPort for clients that no container declares is suspect.
-            if port.container or isinstance(port.target, str) or not port.for_clients:
+            if port.container or isinstance(port.target, str) or not port.is_for_clients:
                 continue
             unused = _find_unused_port(workloads[0])
             if unused and not any(_mentions_port(member, port, inventory) for member in workloads):
@@ -206,7 +206,7 @@ def _report_missed_port(port: Port, unused: Port, index: int) -> Problem:
         impact=f"each request fails, unless the program listens on {target} too",
         advice="correct targetPort, or declare that port in the container",
         # Clients of a headless Service choose the port themselves.
-        is_note=ports.is_headless(port.service) or not unused.probed,
+        is_note=ports.is_headless(port.service) or not unused.is_probed,
         field=("spec", "ports", index, "targetPort"),
     )
 
@@ -214,13 +214,13 @@ def _report_missed_port(port: Port, unused: Port, index: int) -> Problem:
 def _find_unused_port(workload: Workload) -> Port | None:
     """Return a declared port that seems to be for clients, but to which no Service leads."""
     used = {port.target for port in workload.ports}
-    is_reached = any(port.container and port.for_clients for port in workload.ports)
+    is_reached = any(port.container and port.is_for_clients for port in workload.ports)
     for declared in _list_ports(workload):
         # If clients already reach a declared port, an unnamed one is probably for health checks.
         if is_reached and "name" not in declared:
             continue
         port = Port(workload.services[0], {"port": declared["containerPort"]}, workload.template)
-        if port.container and used.isdisjoint(port.names) and not port.for_operations:
+        if port.container and used.isdisjoint(port.names) and not port.is_for_operations:
             return port
     return None
 
@@ -230,4 +230,4 @@ def _mentions_port(workload: Workload, port: Port, inventory: Inventory) -> bool
     workload_port = Port(port.service, port.port, workload.template)
     texts = [str(declared["containerPort"]) for declared in _list_ports(workload)]
     texts += settings.list_settings_and_files(workload, inventory)
-    return workload_port.probed or any(re.search(rf"\b{port.target}\b", text) for text in texts)
+    return workload_port.is_probed or any(re.search(rf"\b{port.target}\b", text) for text in texts)

@@ -5,7 +5,7 @@ cluster. It yields a `Problem` for each case that it finds. A problem's `changes
 unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
 holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
-`workload.fewest` is the number of replicas, or the minimum of the workload's autoscaler.
+`workload.min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
 `workload.ports[0]` is the Service port that clients most likely use: its `container` declares the
 port, its `server` is the container that responds (empty if unknown), and `probed` tells whether any
 kubelet probe uses it. A "team" is all workloads behind one Service. The functions of `state` and
@@ -53,10 +53,10 @@ def shared_volume(inventory: Inventory) -> Iterator[Problem]:
     """Find pods that share a claim for one node, and updates that start a second writer."""
     for workload in inventory.workloads:
         claim = state.find_claim_for_one_node(workload, inventory)
-        if claim and workload.fewest > 1 and not _stays_on_one_node(workload):
+        if claim and workload.min_replicas > 1 and not _stays_on_one_node(workload):
             yield Problem(
                 workload,
-                summary=f"its {workload.fewest} pods share {claim}",
+                summary=f"its {workload.min_replicas} pods share {claim}",
                 impact="a pod on another node than the first one waits for the volume for ever",
                 advice="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
                 field=("spec", "replicas"),
@@ -69,7 +69,7 @@ def _find_second_writer(workload: Workload, claim: str) -> Iterator[Problem]:
     recreate = {"strategy": {"type": "Recreate", "rollingUpdate": None}}
     if (
         workload.kind != "Deployment"
-        or workload.fewest != 1
+        or workload.min_replicas != 1
         or hazards.find_single_pod_setting(workload)
     ):
         return
@@ -125,14 +125,16 @@ def _find_strategy_problem(workload: Workload, inventory: Inventory) -> Problem 
     if workload.kind == "DaemonSet":
         # A DaemonSet with one pod is down during an update only because there is one node. A
         # percentage is reported, since it may affect all pods on a larger cluster, too.
-        if workload.fewest == 1 and "%" not in str(workload.item["spec"].get("updateStrategy")):
+        if workload.min_replicas == 1 and "%" not in str(
+            workload.item["spec"].get("updateStrategy")
+        ):
             return None
         return _report_all_pods_ending(
             workload, {"updateStrategy": _build_rolling_strategy(unavailable=1, surge=0)}
         )
     sign = hazards.find_single_pod_setting(workload) or state.find_declared_state(workload)
     no_room_reason = capacity.why_no_room(workload, inventory)
-    if workload.fewest == 1 and (sign or no_room_reason):
+    if workload.min_replicas == 1 and (sign or no_room_reason):
         return None  # the rule `one-replica` reports this
     # Start the new pod first, unless the cluster has no room for it.
     strategy = _build_rolling_strategy(unavailable=0, surge=1)
@@ -215,7 +217,7 @@ def _report_missing_probe(workload: Workload, inventory: Inventory) -> Problem:
         "a new pod gets requests before it listens, so some fail at each update, drain or crash"
     )
     field = _path_in_container(workload, port.server, "readinessProbe")
-    doubt = ports.why_not_probed(workload.ports)
+    doubt = ports.explain_unsafe_probe(workload.ports)
     is_undeclared = not port.container and isinstance(port.target, int)
     # Offer no patch if the serving container is unknown, or if another container has the port.
     if not port.server or not (is_undeclared or port.container == port.server):
@@ -236,11 +238,11 @@ def _find_probe_condition(workload: Workload, inventory: Inventory, doubt: str) 
     # The patch needs no confirmation if a probe already uses the port, or if it is declared. But
     # pods behind a headless Service may open it only once they have found each other.
     has_peers = any(map(ports.is_headless, workload.services))
-    if not port.probed:
+    if not port.is_probed:
         doubt = doubt or _find_loopback(workload, inventory)
     if doubt:
         safe_if += f" ({doubt})"
-    elif port.probed or (port.container and not has_peers):
+    elif port.is_probed or (port.container and not has_peers):
         safe_if = ALWAYS_SAFE
     return safe_if
 
@@ -330,13 +332,13 @@ def _report_early_end(workload: Workload, inventory: Inventory) -> Problem:
     fields: dict[str, object] = {"terminationGracePeriodSeconds": max(grace, 1) + _PRE_STOP_SECONDS}
     if not _has_pre_stop(workload):
         if not server:
-            hazard = ports.why_not_probed(workload.ports)
+            hazard = ports.explain_unsafe_probe(workload.ports)
             return Problem(workload, summary, impact, advice=hazard, field=field)
         hook = {"preStop": {"sleep": {"seconds": _PRE_STOP_SECONDS}}}
         fields["containers"] = [{"name": server["name"], "lifecycle": hook}]
     change = change_pods(workload, fields)
     safe_if = ALWAYS_SAFE
-    if workload.fewest == 1 and hazards.find_missing_leader_election(workload, inventory):
+    if workload.min_replicas == 1 and hazards.find_missing_leader_election(workload, inventory):
         safe_if = "an old pod may act beside a new one for 5 s longer"
     problem = Problem(workload, summary, impact, [change], safe_if=safe_if, field=field)
     return add_template_hazards(problem, inventory)

@@ -232,7 +232,7 @@ def _print_side_by_side(
 
 
 def _print_machine(console: Console, description: Mapping[str, str]) -> None:
-    facts = [stored_words.current(f"{key} {value}") for key, value in description.items()]
+    facts = [stored_words.modernize(f"{key} {value}") for key, value in description.items()]
     console.line("; ".join(facts))
 
 
@@ -293,4 +293,4 @@ def _print_comparison(console: Console, old: Bench, new: Bench) -> None:
 
 def _print_table(console: Console, titles: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     """Print a table. Outdated terms from files of older releases are replaced by current ones."""
-    console.table(titles, [[stored_words.current(cell) for cell in row] for row in rows])
+    console.table(titles, [[stored_words.modernize(cell) for cell in row] for row in rows])

@@ -24,7 +24,7 @@ from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT, require_one_cluster
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.access.kubeconfig import PREFIX
@@ -117,14 +117,14 @@ def checkup(
     commands = _CommandBuilder(our_flags, _list_kubectl_flags(login, kubeconfig))
     advice = [*backup_notes, *_list_advice(findings, commands, patch, namespace, gate), *gate_notes]
     proofs = _list_proofs(findings, inventory, commands)
-    result = formats.Checked(inventory, all_findings, advice, proofs)
+    result = formats.CheckupResult(inventory, all_findings, advice, proofs)
     checkup_files.print_result(console, result, form)
     return gate.status(findings)
 
 
 def _require_possible_drill(login: Login, workload: Workload, *, delete_data: bool) -> None:
     """Raise if no pod may be evicted, a permission is missing, or the cluster would refuse."""
-    proof.victim(workload, delete_data=delete_data)
+    proof.choose_node_to_drain(workload, delete_data=delete_data)
     rights.require(login.kubectl, rights.CHECKUP)
     obstacles.require_none(login.kubectl, rights.CHECKUP)
 
@@ -152,12 +152,12 @@ def _require_valid_flags(prove: str, form: str, *, delete_data: bool) -> None:
         raise InvalidSpec(
             "--prove is a drill, which has a report of its own", todo=["leave out --format"]
         )
-    formats.writer(form)  # raises for an unknown format
+    formats.choose_formatter(form)  # raises for an unknown format
 
 
 def _write_patches(file: str, findings: Sequence[Finding], inventory: Inventory) -> list[str]:
     """Write the patches to a file. If its old content was backed up, return a note about that."""
-    backup = patch_file.write(Path(file), patch_file.text(findings, inventory))
+    backup = patch_file.write(Path(file), patch_file.render(findings, inventory))
     return [f"{file} had other content, which is now in {backup}"] if backup else []
 
 
@@ -220,7 +220,7 @@ def _build_proof_commands(
 
     Return none if the finding cannot be demonstrated, or if that would restart pods with data.
     """
-    if finding.provable is None or state.holds(workload):
+    if finding.provable is None or state.find_data_sign(workload):
         return []
     if finding.provable is Disruption.ROLLOUT or workload.kind == "DaemonSet":
         restart = ("rollout", "restart", workload.kind.lower(), workload.name)
@@ -230,12 +230,12 @@ def _build_proof_commands(
         ]
     # `victim` is called only to see whether it raises, in which case the drill would refuse to run.
     try:
-        proof.victim(workload)
+        proof.choose_node_to_drain(workload)
     except KubedrillError:
         return []
     # Pods that are pinned to one node cannot move, so the downtime would last until the drill gives
     # up.
-    if placement.why_pinned(workload, inventory, placement.HOST):
+    if placement.explain_pinning(workload, inventory, placement.HOST_LABEL):
         return []
     return [commands.invoke("checkup", "--prove", str(workload))]
 
@@ -276,10 +276,10 @@ def _build_no_workloads_error(login: Login, inventory: Inventory, namespace: str
         problem += f" in {namespace}"
         namespaces = _list_namespaces(login)
         if namespaces and namespace not in namespaces:
-            problem = f"there is no namespace '{namespace}'{nearest(namespace, namespaces)}"
+            problem = f"there is no namespace '{namespace}'{did_you_mean(namespace, namespaces)}"
     todo = ["see all namespaces: kubectl get services --all-namespaces"]
     # The last line of `left_out` lists what checkup can never examine, which is no evidence here.
-    return NotFound(problem, evidence=scope.left_out(inventory)[:-1], todo=todo)
+    return NotFound(problem, evidence=scope.describe_left_out(inventory)[:-1], todo=todo)
 
 
 def _list_namespaces(login: Login) -> list[str]:

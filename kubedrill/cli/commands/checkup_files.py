@@ -24,9 +24,9 @@ from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import chart_values, formats, rules, scope
 from kubedrill.checkup.chart_values import ValueFixes
-from kubedrill.checkup.findings import ACCEPT, Finding
+from kubedrill.checkup.findings import ACCEPT_ANNOTATION, Finding
 from kubedrill.checkup.fixes import component
-from kubedrill.checkup.formats import Checked
+from kubedrill.checkup.formats import CheckupResult
 from kubedrill.checkup.gate import NEVER, CheckupGate
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console, raw
@@ -71,7 +71,9 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     would_pass = status == 0
     if would_pass and application.old:
         _require_common_objects(inventory)
-    result = Checked(inventory, all_findings, advice, only_new=gate.only_new, values=fixes.settings)
+    result = CheckupResult(
+        inventory, all_findings, advice, only_new=gate.only_new, values=fixes.settings
+    )
     print_result(console, result, form)
     if would_pass and gate.fail_on != NEVER:
         _require_examined_workloads(inventory, application.namespace)
@@ -79,7 +81,7 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
 
 
 def _require_valid_flags(patch: str, form: str) -> None:
-    formats.writer(form)  # raises for an unknown format
+    formats.choose_formatter(form)  # raises for an unknown format
     if Path(patch).suffix in (".yaml", ".yml", ".json"):
         raise InvalidSpec(
             "with --filename, --patch names a new directory for a kustomize component; "
@@ -102,7 +104,7 @@ def build_cluster_flags_error(*, has_filename: bool, has_name: bool) -> InvalidS
 
 def _write_component(directory: Path, findings: Sequence[Finding], inventory: Inventory) -> None:
     """Write the patches as a kustomize component, if there are any."""
-    files = component.files(findings, inventory)
+    files = component.render_files(findings, inventory)
     if files:
         component.write(directory, files)
 
@@ -164,7 +166,7 @@ def _find_chart_value_fixes(
         fixable = [finding for finding in fixable if finding.rule != "abrupt-end"]
     if chart is None or not fixable:
         return ValueFixes()
-    other_objects = [item for item in application.new.objects if not item.is_of_chart]
+    other_objects = [item for item in application.new.objects if not item.is_from_chart]
 
     def render(settings: Sequence[str]) -> Inventory:
         """Return the inventory that the chart gives with additional `--set` values."""
@@ -177,16 +179,16 @@ def _find_chart_value_fixes(
         gate.annotate(inventory)
         return inventory
 
-    return chart_values.find(fixable, findings, rendering.read_defaults(chart), render)
+    return chart_values.find_value_fixes(fixable, findings, rendering.read_defaults(chart), render)
 
 
 def _parse_minor(version: str) -> int:
     return int(version.split(".")[1])
 
 
-def print_result(console: Console, result: Checked, form: str) -> None:
+def print_result(console: Console, result: CheckupResult, form: str) -> None:
     """Print a result in the format `form`. Only the format `text` is wrapped and colored."""
-    text = formats.writer(form)(result)
+    text = formats.choose_formatter(form)(result)
     if form != "text":
         raw(text)
         return
@@ -206,7 +208,7 @@ def list_warnings(findings: Sequence[Finding]) -> Iterator[str]:
         example = new_problems[-1] if new_problems else problems[-1]
         yield (
             f"to ignore a finding: --accept {example.rule}:{example.workload}, "
-            f"or annotate its object: {ACCEPT}={example.rule}"
+            f"or annotate its object: {ACCEPT_ANNOTATION}={example.rule}"
         )
 
 

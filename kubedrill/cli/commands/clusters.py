@@ -176,8 +176,10 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
     if name and "name" not in settings.model_fields_set:
         valid_name = spec.load_mapping({"name": name}, source=f"${variable}").name
         settings = settings.model_copy(update={"name": valid_name})
-    program_name.about(settings.name)  # commands suggested from here on name this cluster
-    if settings.kind.elsewhere:  # the nodes are pods of another cluster, the host cluster
+    program_name.set_hinted_cluster(
+        settings.name
+    )  # commands suggested from here on name this cluster
+    if settings.kind.is_pod:  # the nodes are pods of another cluster, the host cluster
         from kubedrill.remote.login import Login
 
         Login.of(settings.host_cluster.context).begin()  # fails early if the context is unknown
@@ -211,7 +213,7 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
         network_note = cluster_status(ready_cluster).waits
         if network_note:
             console.say(network_note)
-    kubectl.offer()  # links kubectl into the virtual environment if the machine has none
+    kubectl.link_into_virtualenv()
     _print_export_command(console)
     console.line()
     console.next_commands(
@@ -225,7 +227,7 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
 
 def _print_export_command(console: Console) -> None:
     """Print the command that corrects $KUBECONFIG, if the variable needs one."""
-    export = kubeconfig_files.export()
+    export = kubeconfig_files.build_export_command()
     if export:
         console.line(f"{export}    # kubectl does not expand ~")
 
@@ -241,7 +243,7 @@ def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> Cl
     network = provider.network(requested_spec.name)
     if network is None or "spec" not in network.metadata:
         return requested_spec
-    stored_spec = ClusterSpec.of_metadata(network.metadata)
+    stored_spec = ClusterSpec.from_metadata(network.metadata)
     given_settings = _select_given_fields(requested_spec)
     if "host_cluster" in given_settings:
         host_settings = _select_given_fields(requested_spec.host_cluster)

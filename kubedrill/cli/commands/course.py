@@ -196,7 +196,7 @@ def prepare_cluster(
     platform.provider.check()
     if name not in platform.provider.clusters():
         up.up(platform, practice.build_cluster_spec(first_lab, name), console)
-        kubectl.offer()  # links kubectl into the virtual environment if the machine has none
+        kubectl.link_into_virtualenv()
     with lock_cluster(console, name) as (_, lab_cluster):
         _require_no_exam(name)
         lab = choose_lab(lab_cluster.spec)
@@ -331,10 +331,10 @@ def _run_checks(
 ) -> Sequence[tuple[Question, CheckResult]]:
     """Run a lab's checks while the terminal shows a progress line."""
     if not wait:
-        with live_line.running("the checks of the lab"):
+        with live_line.waiting_for("the checks of the lab"):
             return practice.check(lab_cluster, repair)
     time_limit = pages.format_duration(practice.compute_settle_seconds(repair))
-    with live_line.running(f"the checks to pass, up to {time_limit}"):
+    with live_line.waiting_for(f"the checks to pass, up to {time_limit}"):
         return practice.check_until_settled(lab_cluster, repair)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster
 from kubedrill.clusters.down import down as remove_cluster
-from kubedrill.clusters.down import everything as list_removable_clusters
+from kubedrill.clusters.down import list_all_clusters as list_removable_clusters
 from kubedrill.errors import NotFound
 from kubedrill.system import dry_run
 from kubedrill.terminal import program_name

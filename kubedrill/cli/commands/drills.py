@@ -22,14 +22,14 @@ from kubedrill._renamed import moved_names
 from kubedrill.cli.commands import drill_list, dropping
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
-from kubedrill.config.value_types import nearest
+from kubedrill.config.value_types import did_you_mean
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults import injection
 from kubedrill.faults.model import ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES, Power
 from kubedrill.faults.perform import NoControlPlane, running_control_planes, running_members
 from kubedrill.faults.undo import whole_cluster
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.host.cpu import DISTURBED
+from kubedrill.host.cpu import DISTURBED_SHARE
 from kubedrill.judge.words import sentences
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import hand
@@ -58,7 +58,7 @@ def heal(console: Console, name: str) -> None:
         KubedrillError: some faults could not be undone. The other faults are still undone, in every
             cluster that can be reached.
     """
-    names = [name] if name else fault_journals.clusters()
+    names = [name] if name else fault_journals.list_clusters()
     if not names:
         console.say("nothing to undo in any cluster")
     elif len(names) == 1:
@@ -86,7 +86,7 @@ def _heal_cluster(console: Console, name: str) -> None:
     if not remote_login:
         _heal_own_cluster(console, name, journal)
         return
-    with locks.only_one(name), dropping.advising_drop_commands(name):
+    with locks.lock_cluster(name), dropping.advising_drop_commands(name):
         remote_cluster = foreign.attach(*remote_login)
         _stop_dry_run(name, journal)
         nodes = RemoteNodes.of(remote_cluster, {})
@@ -104,10 +104,10 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
         # Raise if the cluster does not exist: a mistyped name must not look like a healthy cluster.
         healthy_cluster = cluster.attach(platform.provider, name)
         console.say(f"nothing to undo in {name}")
-        caretaker.tell_of_probes(healthy_cluster, console)
+        caretaker.warn_of_running_probe_pods(healthy_cluster, console)
         return
     platform.provider.check()
-    with locks.only_one(name), dropping.advising_drop_commands(name):
+    with locks.lock_cluster(name), dropping.advising_drop_commands(name):
         if name not in platform.provider.clusters():
             dry_run.stop_before_change(f"forget the faults of {name}, which no longer exists")
             fault_journals.forget(name)
@@ -123,7 +123,7 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
         # If the faults belonged to a lab (a course exercise), the lab is over.
         fault_journals.lab_file(name).unlink(missing_ok=True)
         # Attach again, since the undo may have restored a checkpoint, which replaces the nodes.
-        caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)
+        caretaker.warn_of_running_probe_pods(cluster.attach(platform.provider, name), console)
 
 
 def _stop_dry_run(name: str, journal: Journal) -> None:
@@ -210,7 +210,7 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
         dry_run.stop_before_change(f"judge {directory} again, and replace its report")
         old_run, new_run = _judge_again(directory)
         change = f"was {old_run.verdict}, is {new_run.verdict}"
-        reason = sentences.verdict(new_run)
+        reason = sentences.describe_verdict(new_run)
         console.line(f"{new_run.drill} of {new_run.started}: {change}: {reason}")
     if index:
         dry_run.stop_before_change("write the index of all runs")
@@ -249,7 +249,7 @@ def _build_no_report_error(runs: Path, drill: str) -> NotFound:
     drill_names = {_RUN_NAME_PREFIX.sub("", directory.name) for directory in directories}
     problem = f"there is no report of {drill}" if drill else "there is no report"
     if drill and drill_names:
-        problem += nearest(drill, sorted(drill_names))
+        problem += did_you_mean(drill, sorted(drill_names))
     return NotFound(problem, todo=["run a drill first: invoke scenario NAME"])
 
 
@@ -286,7 +286,7 @@ def publish(console: Console) -> None:
 
 def show_trends(console: Console) -> None:
     """Write and open the page of trends, and print each figure that changed more than noise."""
-    records, skipped_count = history.kept()
+    records, skipped_count = history.parse_history()
     if not records:
         raise _build_no_history_error(skipped_count)
     if skipped_count:
@@ -302,16 +302,16 @@ def show_trends(console: Console) -> None:
 
 def _print_unjudged_series(console: Console, records: Sequence[history.Record]) -> None:
     """Say how many series could not be judged. A series is the values of one figure over time."""
-    count = changes.counted(records)
+    count = changes.count_series(records)
     if count.short:
         console.line(
             f"not judged: {count.short} of {count.series} series, "
-            f"since they have fewer than {changes.FEWEST} earlier runs that count"
+            f"since they have fewer than {changes.MIN_EARLIER_VALUES} earlier runs that count"
         )
     if count.disturbed:
         console.line(
             f"not judged: {count.disturbed} newest values, since the hypervisor took more than "
-            f"{DISTURBED:.0%} of the cores"
+            f"{DISTURBED_SHARE:.0%} of the cores"
         )
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import InvalidSpec, NotFound
-from kubedrill.faults.errors import DROP, BrokenJournal, HealFailed
+from kubedrill.faults.errors import DROP_ENTRY_ADVICE, BrokenJournal, HealFailed
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console
@@ -33,7 +33,7 @@ def drop(console: Console, name: str, entry_id: str) -> None:
     """
     name = _find_cluster(name, entry_id)
     journal = Journal.of(name)
-    with locks.only_one(name):
+    with locks.lock_cluster(name):
         dry_run.stop_before_change()
         # `claim` reads the entries, and raises Busy if a running process owns one. An unreadable
         # entry is not among them, so `entry` may be None.
@@ -57,8 +57,9 @@ def advising_drop_commands(name: str) -> Iterator[None]:
     except (HealFailed, BrokenJournal) as error:
         todo = []
         for advice in error.todo:
-            # DROP is generic advice to drop an entry. Replace it by the exact commands.
-            if advice == DROP:
+            # DROP_ENTRY_ADVICE is generic advice to drop an entry. Replace it by the exact
+            # commands.
+            if advice == DROP_ENTRY_ADVICE:
                 todo += _list_drop_commands(name)
             else:
                 todo.append(advice)
@@ -83,7 +84,7 @@ def _list_drop_commands(name: str) -> list[str]:
 
 def _find_cluster(name: str, entry_id: str) -> str:
     """Return the cluster whose journal has an entry. Raise unless there is exactly one."""
-    names = [name] if name else fault_journals.clusters()
+    names = [name] if name else fault_journals.list_clusters()
     try:
         matching_clusters = [cluster for cluster in names if entry_id in Journal.of(cluster).ids()]
     except ValueError as error:

@@ -36,11 +36,11 @@ def check(
         drills: the drills that will run.
         settings: the values of `--setting`.
     """
-    endpoint_swap.require_takers(drills, all_drills)  # each drill must support --endpoint
+    endpoint_swap.require_endpoint_support(drills, all_drills)  # each drill must support --endpoint
     layout.arrange(directory.read(name))  # raises if the set-up cannot be mapped to a cluster
     if name != directory.DEFAULT:
         cluster_spec = spec_loader.load(None, cluster_settings.parse(settings))
-        install.require_possible(cluster_spec)
+        install.require_supported_cluster(cluster_spec)
 
 
 def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> None:
@@ -107,8 +107,12 @@ def _describe_predictions(setup_layout: Layout) -> list[str]:
 def _describe_outage(setup_layout: Layout, harm: causes.Harm) -> str:
     """Return the predicted outage in words that complete 'new connections would fail ...'."""
     predictions = causes.predict(setup_layout, harm)
-    # `explain_holders` returns UNKNOWN unless a setting makes several nodes hold the virtual IP.
-    if setup_layout.floating and causes.explain_holders(setup_layout) != causes.UNKNOWN:
+    # `explain_multiple_holders` returns UNKNOWN_CAUSE unless a setting makes several nodes hold the
+    # virtual IP.
+    if (
+        setup_layout.floating
+        and causes.explain_multiple_holders(setup_layout) != causes.UNKNOWN_CAUSE
+    ):
         return "unknown: several nodes would hold the address"
     if any(prediction.seconds is None for prediction in predictions):
         return "unknown: that depends on what your script does"

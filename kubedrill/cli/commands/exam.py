@@ -155,7 +155,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
             dry_run.stop_before_change(f"hand in the open tasks of the exam in {name}")
             if open_exam.form == exam.FORM_IN_TURN and not as_json:
                 console.line(exam_pages.format_handing_in(open_exam, language))
-            with live_line.running("the checks"):
+            with live_line.waiting_for("the checks"):
                 open_exam = exam.hand_in(exam_cluster, open_exam, progress)
         if not open_exam.result:
             _prepare_next_task(console, exam_cluster, open_exam)

@@ -101,7 +101,9 @@ def _run_drill(console: Console) -> tuple[int, DrillOutcome]:
     """Return the command's exit status, and how the drill ended."""
     # The drill runs in a child process, and the ledger receives its outcome.
     ledger = Ledger()
-    request = DrillRequest(names=(DRILL,), directories=(discovery.own(),), fresh=True)
+    request = DrillRequest(
+        names=(DRILL,), directories=(discovery.built_in_directory(),), fresh=True
+    )
     launch.run_drills(request, ledger, ledger.expect([DRILL]), console)
     (drill,) = ledger.outcomes
     if ledger.is_interrupted:

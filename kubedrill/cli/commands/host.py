@@ -66,7 +66,7 @@ def doctor(
     is_built = _is_built(platform.docker, wanted_spec)
     try:
         # If Docker runs on another host, this builds the image that examines that host.
-        surroundings.require_image(platform.docker, wanted_spec, console)
+        surroundings.ensure_inspection_image(platform.docker, wanted_spec, console)
         docker_host = surroundings.read_docker_host(platform.docker, wanted_spec)
     except DaemonUnavailable:
         docker_host = None
@@ -77,7 +77,7 @@ def doctor(
         unreachable=official_packages.unreachable,
         nodes=docker_host,
     )
-    findings += surroundings.findings(
+    findings += surroundings.list_doctor_findings(
         platform.provider, platform.docker, wanted_spec, platform.missing
     )
     if docker_host is not None:
@@ -121,11 +121,11 @@ def set_up_containers() -> list[str]:
     """
 
     def inspect_without_build_packages(docker_responds: Callable[[], bool]) -> install.Machine:
-        machine = install.look(docker_responds)
+        machine = install.inspect_machine(docker_responds)
         packages = tuple(name for name in machine.packages if name not in _BUILD_PACKAGES)
         return replace(machine, packages=packages)
 
-    if loaded_builds.builds():
+    if loaded_builds.list_builds():
         return install.setup(look=inspect_without_build_packages)
     return install.setup()
 
@@ -144,11 +144,11 @@ def build(
         built = ensure_built(console, kubernetes, source, extras=extras)
     if not box:
         return
-    for driver in setup_vms.drivers():
+    for driver in setup_vms.list_usable_drivers():
         step = "box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"
         with dry_run.preparing(), console.step(step):
             docker = cluster.local_platform(console).docker
-            vm_images = node_specs.of_vms(docker, built, console, driver)
+            vm_images = node_specs.images_for_vms(docker, built, console, driver)
         console.say(f"box {vm_images.image}, disk {', '.join(vm_images.stores.values())}")
 
 
@@ -172,11 +172,11 @@ def ensure_built(
     console.say(f"node image {built.node_image}, image store {built.store.volume}")
     if extras or building.compiler_or_none() is not None:
         drill_binaries = (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT)
-        binaries = saving.AT_FIRST_USE if extras else drill_binaries
+        binaries = saving.OPTIONAL_COMPONENTS if extras else drill_binaries
         with console.step("binaries that drills use"):
             for name in binaries:
                 # Compiles the binary, unless it is cached or a loaded build contains it.
-                loaded_builds.program(name, console.say)
+                loaded_builds.ensure_binaries(name, console.say)
     return built
 
 
@@ -249,7 +249,7 @@ def _find_needed_builds(docker: Docker, *, keep_current: bool) -> frozenset[str]
     needed = pruning.in_use(docker, paths.state() / "vagrant")
     # Keep the loaded builds of existing clusters. Without them, repairing a cluster or adding a
     # node would need a new build. `addresses` extracts the content addresses from a text.
-    needed |= pruning.addresses(" ".join(loaded_builds.needed_by(needed)))
+    needed |= pruning.addresses(" ".join(loaded_builds.list_directories_in_use(needed)))
     if keep_current:
         needed |= pruning.addresses(" ".join(_list_current_builds(docker)))
     return needed

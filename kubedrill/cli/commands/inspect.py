@@ -51,7 +51,7 @@ def components(
     """
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
-            f"there is no component '{component}'{spec.nearest(component, inspect.NAMES)}",
+            f"there is no component '{component}'{spec.did_you_mean(component, inspect.NAMES)}",
             todo=["see all components: invoke components"],
         )
     platform = cluster.local_platform(console)
@@ -87,9 +87,9 @@ def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
     console.line(f"\nParts of the nodes (in trends: parts={fingerprint(named_cluster.parts)})")
     rows = []
     for part in named_cluster.parts:
-        name = stored_words.current(part.name)  # older releases stored other names
+        name = stored_words.modernize(part.name)  # older releases stored other names
         short_digest = part.digest[:19]  # "sha256:" and 12 digits
-        rows.append((name, part.version or "-", part.how(), short_digest or "-"))
+        rows.append((name, part.version or "-", part.describe_origin(), short_digest or "-"))
     console.table(("part", "version", "origin", "digest"), rows)
 
 

@@ -213,7 +213,7 @@ def compute_cache_key(minor: str, compiler: str) -> str:
     recipes = sorted(path for path in images.iterdir() if path.is_file())
     inputs: list[str | bytes] = [minor, compiler]
     for directory in directories:
-        inputs.append(digest.content_address(directory.name, digest.of_tree(directory)))
+        inputs.append(digest.content_address(directory.name, digest.hash_tree(directory)))
     for recipe in recipes:
         inputs += [recipe.name, recipe.read_bytes()]
     return digest.content_address(*inputs)
@@ -302,7 +302,7 @@ def _read_durations() -> DurationLookup:
 
 def _plan_for_this_host(table: Table, drills: Sequence[Scenario]) -> MatrixPlan:
     """Return the plan of all jobs that this host can run."""
-    why_no_vms = setup_vms.unavailable()
+    why_no_vms = setup_vms.why_unavailable()
     unavailable_providers = {node_settings.VMS: why_no_vms} if why_no_vms else {}
     return planning.build_plan(table, drills, _read_durations(), unavailable_providers)
 

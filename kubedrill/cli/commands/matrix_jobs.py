@@ -75,7 +75,7 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
     """
     provider = job.cell.get("provider", CONTAINERS)
     try:
-        host.setup(console, provider if KINDS[provider].virtual else CONTAINERS)
+        host.setup(console, provider if KINDS[provider].is_vm else CONTAINERS)
     except KubedrillError as error:
         fail(error)
         for indexes in indexes_by_group:
@@ -96,7 +96,7 @@ def _build_request(group: Group) -> DrillRequest:
     words = tuple(settings.words(group.settings))
     return DrillRequest(
         names=tuple(group.drills),
-        directories=(discovery.own(),),
+        directories=(discovery.built_in_directory(),),
         settings=words,
         fresh=True,
         command_line=CommandLine("scenario", {"setting": words, "fresh": True}),

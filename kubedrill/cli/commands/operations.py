@@ -18,7 +18,7 @@ from functools import partial
 
 from kubedrill.clusters import checkpoints, cluster, fault_journals, lifecycle, surroundings
 from kubedrill.clusters.add_ons import addon_manager
-from kubedrill.clusters.add_ons.upstream import binary as upstream_binary
+from kubedrill.clusters.add_ons.upstream import fetch_binary as upstream_binary
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load as loading
 from kubedrill.clusters.container_images import loaded_images, spare_images
@@ -38,7 +38,7 @@ def stop(console: Console, name: str) -> None:
     """Shut down all nodes of a cluster cleanly."""
     with lock_cluster(console, name) as (_, target):
         # Warn about data that the nodes hold only in memory.
-        volatile.tell_losses(target, console.say)
+        volatile.warn_about_losses(target, console.say)
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
     console.say(f"{name} is {state}; start it with: invoke start --name {name}")
@@ -49,7 +49,7 @@ def start(console: Console, name: str) -> None:
     with lock_cluster(console, name) as (platform, target):
         surroundings.require_usable_docker(platform.docker, target.spec)
         # If a drill has left faults, this is the error to raise should the cluster stay unhealthy.
-        leftover_faults = fault_journals.announce_left(name, console.say)
+        leftover_faults = fault_journals.announce_leftover_faults(name, console.say)
         has_changed = lifecycle.start_and_wait(target, console, leftover_error=leftover_faults)
         # The add-on manager's credentials may have expired while the cluster was stopped.
         addon_manager.renew(target, console.say)
@@ -128,7 +128,7 @@ def restore(console: Console, checkpoint: str, name: str) -> None:
     # `docker system prune` removes the network of a stopped cluster. Create it again first, since
     # `lock_cluster` needs it to find the cluster.
     if name in provider.clusters():
-        with locks.only_one(name):
+        with locks.lock_cluster(name):
             checkpoints.restore_network(provider, name, checkpoint)
     with lock_cluster(console, name) as (platform, _):
         restored = checkpoints.restore(platform.provider, name, checkpoint, console)
@@ -244,9 +244,9 @@ def _provide_source(
     console: Console, platform: Platform, target: Cluster, image: str
 ) -> contextlib.AbstractContextManager[object]:
     """Return a context that yields `image`, or a built archive if kubedrill builds that image."""
-    spare_image = spare_images.named(image, target.spec.kubernetes, platform.docker)
+    spare_image = spare_images.match_name(image, target.spec.kubernetes, platform.docker)
     if spare_image:
-        return spare_images.built(spare_image, target.spec.kubernetes, console.say)
+        return spare_images.build_archive(spare_image, target.spec.kubernetes, console.say)
     return contextlib.nullcontext(image)
 
 
@@ -322,7 +322,7 @@ def lock_cluster(console: Console, name: str) -> Iterator[tuple[Platform, Cluste
     platform = cluster.local_platform(console)
     platform.provider.check()
     cluster.attach(platform.provider, name)  # raises if the cluster does not exist
-    with locks.only_one(name):
+    with locks.lock_cluster(name):
         Journal.of(name).claim()  # raises if a running process has injected faults
         # Read the cluster again: another process may have changed it just before the lock was
         # taken.

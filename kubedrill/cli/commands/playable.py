@@ -35,9 +35,9 @@ def list_findings(
     needs_by_event = {name: event.kernel for name, event in EVENTS.items()}
     needs_by_drill = {}
     drills_lacking_vms = {}
-    for drill in discovery.drills(discovery.own()):
+    for drill in discovery.drills(discovery.built_in_directory()):
         provider = drill.needs.get("provider", CONTAINERS)
-        needs_vms = KINDS[provider].virtual
+        needs_vms = KINDS[provider].is_vm
         if not needs_vms:
             needs_by_drill[drill.name] = drill.kernel
         elif no_vms:
@@ -68,9 +68,9 @@ def _build_row(
     reason_by_refused_name = {}
     undecided = []
     for name, kernel_needs in needs_by_name.items():
-        missing_features = needs.lacks_of_kernel(features, kernel_needs)
+        missing_features = needs.find_kernel_lacks(features, kernel_needs)
         if missing_features:
-            reason_by_refused_name[name] = needs.describe(missing_features)
+            reason_by_refused_name[name] = needs.describe_lacks(missing_features)
         elif any(_is_unknown(need, features) for need in kernel_needs):
             undecided.append(name)
 
@@ -97,4 +97,4 @@ def _summarize(reason_by_name: Mapping[str, str], undecided: Sequence[str]) -> s
 
 def _is_unknown(need: str, features: Sequence[Feature]) -> bool:
     """Return whether a need depends on a kernel feature that cannot be detected yet."""
-    return any(feature.state == "unknown" for feature in needs.features_of(need, features))
+    return any(feature.state == "unknown" for feature in needs.select_features(need, features))

@@ -14,7 +14,7 @@ from pathlib import Path
 from kubedrill.cli.commands import drills
 from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal import steps
 from kubedrill.rehearsal.plan import rehearsal_plan
@@ -59,7 +59,9 @@ def rehearse(
     except NothingToRelease as error:
         # The user asked to rehearse a release, but the files show that it cannot be measured.
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
-        ledger.outcomes.append(DrillOutcome(rehearsal_plan.NAME, "inconclusive", reason=error.what))
+        ledger.outcomes.append(
+            DrillOutcome(rehearsal_plan.EVENTS_RUN_NAME, "inconclusive", reason=error.what)
+        )
         return EXIT_STATUS_BY_VERDICT["inconclusive"]
     return EXIT_STATUS_BY_VERDICT[result.run.verdict]
 
@@ -78,9 +80,9 @@ def _find_named_drills(events: Sequence[str]) -> list[Scenario]:
     drill_by_name = {drill.name: drill for drill in drills.load_drills(discovery.folders())}
     for name in drill_names:
         if name not in drill_by_name:
-            # If no name is similar, `nearest` returns "; known: ..." with all names. Drop that
+            # If no name is similar, `did_you_mean` returns "; known: ..." with all names. Drop that
             # list.
-            guess, _, _ = nearest(name, [*EVENTS, *drill_by_name]).partition("; known")
+            guess, _, _ = did_you_mean(name, [*EVENTS, *drill_by_name]).partition("; known")
             raise InvalidSpec(
                 f"there is no event or drill '{name}'{guess}",
                 todo=[_describe_events(), "see all drills: invoke scenario --list"],

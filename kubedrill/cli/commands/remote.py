@@ -43,7 +43,7 @@ def export_probe_image(console: Console, target: str) -> None:
         _, bundle = build.upgrade_bundle(
             platform.docker, versions.DEFAULT, platform.missing, console.say
         )
-        with cache.workplace(paths.cache()) as directory:
+        with cache.locked_temporary_directory(paths.cache()) as directory:
             shutil.copyfile(bundle.archive(HELLO, directory), file)
 
     pushed_name = push.deliver(target, write_archive, console.say)

@@ -24,7 +24,7 @@ from kubedrill.remote import doctor, hosting, rights
 from kubedrill.remote.login import Login
 from kubedrill.results import stored_words
 from kubedrill.terminal.console import Console, note, raw
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 
 def examine(console: Console, context: str, kubeconfig: str, *, allow: str, as_json: bool) -> int:
@@ -62,10 +62,12 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
     """Print findings as a table or as JSON; return 1 if one of them is a failure, else 0."""
     if as_json:
         document = json.dumps([asdict(finding) for finding in findings], indent=1)
-        raw(hinted(document) + "\n")  # `hinted` adapts suggested commands to the program's name
+        raw(
+            adapt_hints(document) + "\n"
+        )  # `adapt_hints` adapts suggested commands to the program's name
     else:
         rows = [
-            (finding.verdict, stored_words.current(finding.name), finding.found, finding.follows)
+            (finding.verdict, stored_words.modernize(finding.name), finding.found, finding.follows)
             for finding in findings
         ]
         console.table(("", "what", "found", "what follows"), rows)

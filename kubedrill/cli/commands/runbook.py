@@ -52,10 +52,10 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     expected_work = _find_expected_work(runbook, drills)
     runbook_files = files.collect(runbook)
     spec = _find_spec(console, request, runbook_drills.with_runbook(drills[0], runbook))
-    preparation.require_possible(spec)
+    preparation.require_confinable(spec)
     if runbook.upgrade_to:
         # The target version must be newer than the cluster's, by one minor version at most.
-        offer.require_next(spec.kubernetes, runbook.upgrade_to)
+        offer.require_valid_step(spec.kubernetes, runbook.upgrade_to)
 
     file_count = several(len(runbook_files.contents), "file")
     lines = [f"the runbook would get {file_count} of {runbook_files.directory}"]
@@ -118,7 +118,7 @@ def _find_expected_work(runbook: Runbook, drills: Sequence[Scenario]) -> Sequenc
         return [Work.RESTORE]
     if has_snapshot:
         raise InvalidSpec("this drill takes no snapshot for {snapshot}", todo=[Work.RESTORE.advice])
-    return work.OF_UPGRADE if runbook.upgrade_to else ()
+    return work.UPGRADE_WORK if runbook.upgrade_to else ()
 
 
 def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> ClusterSpec:
@@ -160,7 +160,7 @@ def _fetch_upgrade_version(console: Console, runbook: Runbook) -> list[str]:
         platform.docker, runbook.upgrade_to, platform.missing, console.say, version_only=True
     )
     version = built.store.kubernetes.removeprefix("v")
-    console.say(f"apt will offer Kubernetes {version}-{preparation.REVISION}")
+    console.say(f"apt will offer Kubernetes {version}-{preparation.PACKAGE_REVISION}")
     cgroup = daemon_host.inspect_host(platform.docker).cgroup_version()
     values = [*runbook.variables.values(), *runbook.arguments]
     return offer.list_warnings(version, values, cgroup=cgroup)

@@ -50,7 +50,7 @@ def save(
     """
     location = saved_location.parse_target(target, _resolve_version(kubernetes))
     docker = cluster.local_platform(console).docker
-    saving.require_free(docker, location, overwrite=overwrite)
+    saving.require_free_target(docker, location, overwrite=overwrite)
     # A dry run stops in this block, and reports the save together with any build that it needs.
     with dry_run.preparing(lambda: (f"save the build to {location}", ())):
         built = host.ensure_built(console, kubernetes, source, extras=extras)
@@ -86,7 +86,9 @@ def _say_contents(console: Console, verb: str, description: Description) -> None
         f"{verb} Kubernetes {description.kubernetes} for {description.architecture}, "
         f"from {description.source}"
     )
-    missing_binaries = [name for name in saving.AT_FIRST_USE if name not in description.programs]
+    missing_binaries = [
+        name for name in saving.OPTIONAL_COMPONENTS if name not in description.programs
+    ]
     if missing_binaries:
         advice = " (to include all, add --extras)" if verb == "saved" else ""
         console.say(f"not included, and built at first use: {', '.join(missing_binaries)}{advice}")

@@ -122,7 +122,7 @@ def with_provider(settings: Sequence[str], provider: str) -> tuple[str, ...]:
     """Return the values of `--setting`, extended by `provider=...` if `--provider` is given."""
     if not provider:
         return tuple(settings)
-    if any(cluster_settings.path_of(pair) == ["provider"] for pair in settings):
+    if any(cluster_settings.split_key(pair) == ["provider"] for pair in settings):
         raise InvalidSpec("the provider is given twice", todo=["leave out --setting provider"])
     return *settings, f"provider={provider}"
 
@@ -137,7 +137,7 @@ def _require_known_drills(
     todo = ["see all drills: invoke scenario --list", "or run all: invoke scenario --all"]
     unknown_names = [name for name in names if name not in drill_names]
     if unknown_names:
-        evidence = [f"'{name}'{spec.nearest(name, drill_names)}" for name in unknown_names]
+        evidence = [f"'{name}'{spec.did_you_mean(name, drill_names)}" for name in unknown_names]
         raise InvalidSpec("there is no such drill", evidence=evidence, todo=todo)
     if not names and not everything:
         raise InvalidSpec("name at least one drill", evidence=["none was named"], todo=todo)
@@ -202,8 +202,11 @@ def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> d
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
     flag_settings = cluster_settings.parse(request.settings)
-    # `lenient` drops the settings that the drill only prefers, so that the file can override them.
-    return cluster_settings.read_file(path, drill.lenient().needs, console.say, flag_settings)
+    # `without_preferred_settings` drops the settings that the drill only prefers, so that the file
+    # can override them.
+    return cluster_settings.read_file(
+        path, drill.without_preferred_settings().needs, console.say, flag_settings
+    )
 
 
 def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:

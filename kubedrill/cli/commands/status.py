@@ -18,7 +18,7 @@ from kubedrill.clusters.health import outage
 from kubedrill.clusters.health.status import ANSWERS, ClusterStatus, cluster_status, without_address
 from kubedrill.errors import KubedrillError
 from kubedrill.terminal.console import Console, fail, raw
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 
 class _StatusReport(NamedTuple):
@@ -52,8 +52,8 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     statuses = [report.status for report in reports]
     if as_json:
         document = json.dumps([asdict(status) for status in statuses], indent=1)
-        # `hinted` adapts the commands suggested in the text to the program's name.
-        raw(hinted(document, keep_names=True) + "\n")
+        # `adapt_hints` adapts the commands suggested in the text to the program's name.
+        raw(adapt_hints(document, keep_names=True) + "\n")
     elif not cluster_names:
         console.line("there is no cluster; create one with: invoke up")
     else:
@@ -135,7 +135,7 @@ def _list_next_steps(status: ClusterStatus) -> list[str]:
     for name in status.without_etcd:
         lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(status.name, name)}")
     if status.left_faults:
-        return [*lines, *fault_journals.describe_left(status.name, status.left_faults)]
+        return [*lines, *fault_journals.describe_leftover_faults(status.name, status.left_faults)]
     # After an interrupted command, such as an upgrade, the text in `status.kubernetes` or
     # `status.api` already names the command that continues it. Do not advise another one.
     if _suggests_command(status.kubernetes):

@@ -27,9 +27,9 @@ _EXIT_INTERRUPTED = 2
 def main() -> int:
     """Run the drills that the parent asks for, and return the exit status."""
     # Inside this block, SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does.
-    with endings.heeded():
+    with endings.raising_interrupts():
         try:
-            locks.serve_parent()  # cluster locks will name the parent process, too
+            locks.record_parent_command()  # cluster locks will name the parent process, too
             parent = Parent()
             return run(parent.receive_request(), parent.reply)
         except KeyboardInterrupt:

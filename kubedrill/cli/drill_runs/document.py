@@ -22,7 +22,7 @@ from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import raw
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 # The version of the JSON format.
 SCHEMA = 1
@@ -40,7 +40,7 @@ def reporting(command: str, *, as_json: bool) -> Iterator[Ledger]:
         return
     ending: BaseException | None = None
     try:
-        with contextlib.redirect_stdout(sys.stderr), live_line.shown():
+        with contextlib.redirect_stdout(sys.stderr), live_line.enabled():
             try:
                 yield ledger
             except dry_run.Stopped as stop:
@@ -117,7 +117,7 @@ def _build_error(
     todo: Sequence[str] = (),
 ) -> dict[str, Any]:
     return {
-        "message": hinted(message),
+        "message": adapt_hints(message),
         "evidence": _adapt_commands(evidence),
         "advice": _adapt_commands(todo),
     }
@@ -125,7 +125,7 @@ def _build_error(
 
 def _adapt_commands(lines: Sequence[str]) -> list[str]:
     """Adapt the commands suggested in lines to the program the user ran: invoke or kubedrill."""
-    return [hinted(line, keep_names=True) for line in lines]
+    return [adapt_hints(line, keep_names=True) for line in lines]
 
 
 def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
@@ -138,7 +138,7 @@ def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
         entry["run"] = outcome.run_number
     return entry | {
         "verdict": outcome.verdict,
-        "reason": hinted(outcome.reason, keep_names=True),
+        "reason": adapt_hints(outcome.reason, keep_names=True),
         "cause": outcome.cause,
         "page": str(page.absolute()) if page else None,
         "junit": str(junit.absolute()) if junit else None,

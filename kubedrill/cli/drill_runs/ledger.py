@@ -64,7 +64,7 @@ class Ledger:
         """Add the outcome of a run that was executed in this process, and not in a child."""
         from kubedrill.judge.words import sentences
 
-        reason = sentences.verdict(run)
+        reason = sentences.describe_verdict(run)
         page = directory / "index.html"
         outcome = DrillOutcome(run.drill, run.verdict, run.duration, reason, page, cause=run.cause)
         self.outcomes.append(outcome)
@@ -100,7 +100,7 @@ class Ledger:
                 directory = paths.new_folder(paths.state() / "runs", after="-unfinished")
                 self._junit_file = directory / "junit.xml"
             if unfinished:
-                paths.write_whole(self._junit_file, junit.of_unfinished(unfinished))
+                paths.write_atomically(self._junit_file, junit.build_unfinished_xml(unfinished))
                 return
             self._junit_file.unlink()
             self._junit_file.parent.rmdir()

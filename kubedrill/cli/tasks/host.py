@@ -105,7 +105,7 @@ def doctor(
     from kubedrill.config.node_kinds import KINDS
 
     # A provider's nodes are `elsewhere` if they run as pods of another cluster.
-    has_nodes_in_pods = provider in KINDS and KINDS[provider].elsewhere
+    has_nodes_in_pods = provider in KINDS and KINDS[provider].is_pod
     is_about_other_cluster = any((context, kubeconfig, allow, rbac, user, has_nodes_in_pods))
     if is_about_other_cluster:
         from kubedrill.cli.commands import remote_doctor

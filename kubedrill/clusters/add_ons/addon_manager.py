@@ -28,7 +28,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.control_planes import run_on_any, running_control_planes
 from kubedrill.providers.metadata import has_file
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -42,7 +42,9 @@ KUBECTL = "kubectl --request-timeout=20s"
 # Path of the manager's static pod manifest during a pause. The manager and the kubelet ignore names
 # that start with a dot.
 PAUSED = f"{manifests.DIRECTORY}/.{manifests.NAME}.yaml"
-_PRINT_KUBECONFIG = kubeconfig.script(manifests.USER, group=manifests.GROUP, kubectl=KUBECTL)
+_PRINT_KUBECONFIG = kubeconfig.build_new_user_command(
+    manifests.USER, group=manifests.GROUP, kubectl=KUBECTL
+)
 # Shell script that creates the manager's kubeconfig on a control plane that lacks it.
 CREDENTIALS = (
     f"test -e {manifests.KUBECONFIG} || {{ umask 077; "
@@ -166,7 +168,7 @@ def ask(cluster: Cluster, *arguments: str, check: bool = True) -> Result:
 
 
 def _control_planes(cluster: Cluster) -> list[Node]:
-    return of_role(cluster.nodes, "control-plane")
+    return filter_by_role(cluster.nodes, "control-plane")
 
 
 def _nodes_with_manager(cluster: Cluster) -> list[Node]:

@@ -38,10 +38,10 @@ from kubedrill.kube.components.policies import policies_manifest
 from kubedrill.kube.components.storage import volumes_manifest
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.kube.network import Addresses
-from kubedrill.providers.base import KUBERNETES, File, Node, names
+from kubedrill.providers.base import KUBERNETES_ROLES, File, Node, names
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.metadata import has_file
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import paths
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
@@ -71,9 +71,9 @@ def install_essentials(
     Args:
         new: the nodes that have just joined. In a new cluster, these are all nodes.
     """
-    nodes = of_role(cluster.nodes, *KUBERNETES)
-    new_nodes = of_role(new, *KUBERNETES)
-    control_plane = of_role(nodes, "control-plane")[0]
+    nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
+    new_nodes = filter_by_role(new, *KUBERNETES_ROLES)
+    control_plane = filter_by_role(nodes, "control-plane")[0]
     volumes_image, *helper_images = essentials.list_volume_image_names(cluster.parts)
     manifests = _render_manifests(cluster, volumes_image, helper_images)
 
@@ -110,7 +110,7 @@ def _install_in_existing_cluster(
         manifests: {image name: manifest}.
         volumes_image: the key of the volume provisioner in `manifests`.
     """
-    control_plane = of_role(nodes, "control-plane")[0]
+    control_plane = filter_by_role(nodes, "control-plane")[0]
     compiled_images = _select_compiled(manifests)
     _send_essentials(docker, nodes, compiled_images, console)
     if _find_nodes_without([control_plane], *compiled_images):
@@ -211,12 +211,12 @@ def await_running(cluster: Cluster, console: Reporter) -> None:
     """
     if cluster.spec.has_flannel and not _find_control_plane_with(cluster, _PODS_WERE_READY_MARKER):
         _await_pods(cluster, console)
-        of_role(cluster.nodes, "control-plane")[0].write([File(_PODS_WERE_READY_MARKER, "")])
+        filter_by_role(cluster.nodes, "control-plane")[0].write([File(_PODS_WERE_READY_MARKER, "")])
 
 
 def _await_pods(cluster: Cluster, console: Reporter) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
-    node_names = names(of_role(cluster.nodes, *KUBERNETES))
+    node_names = names(filter_by_role(cluster.nodes, *KUBERNETES_ROLES))
 
     def has_ready_pod(add_on: str) -> bool:
         namespace, selector = _POD_SELECTORS[add_on]
@@ -258,7 +258,7 @@ def install_metallb(cluster: Cluster, addresses: Addresses, console: Reporter) -
     """
     if _find_control_plane_with(cluster, METALLB_DIRECTORY):
         return
-    control_plane = of_role(cluster.nodes, "control-plane")[0]
+    control_plane = filter_by_role(cluster.nodes, "control-plane")[0]
     list_deployments = ["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]
     deployments = control_plane.run(list_deployments).stdout.split()
     if deployments:
@@ -280,12 +280,12 @@ def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
     """
     if upstream_manifest := upstream.metallb_manifest(cluster, console.say):
         return metallb_manifest(upstream_manifest, "")
-    _send_metallb(of_role(cluster.nodes, *KUBERNETES), console)
+    _send_metallb(filter_by_role(cluster.nodes, *KUBERNETES_ROLES), console)
     return metallb_manifest(metallb.published_manifest(), metallb.image_name())
 
 
 def _find_control_plane_with(cluster: Cluster, path: str) -> Node | None:
-    for node in of_role(cluster.nodes, "control-plane"):
+    for node in filter_by_role(cluster.nodes, "control-plane"):
         if has_file(node, path):
             return node
     return None
@@ -345,10 +345,10 @@ def _send_essentials(
     firewall_layer = store.collect(docker, rootfs_image, store.FIREWALL)
     with (
         console.step("images for volumes and network policies"),
-        cache.workplace(paths.cache()) as directory,
+        cache.locked_temporary_directory(paths.cache()) as directory,
     ):
         for image in essentials.images(volumes, policies, firewall_layer):
-            oci.archive(image, processor.of_nodes(), directory / "image.tar")
+            oci.archive(image, processor.node_architecture(), directory / "image.tar")
             load.archive(directory / "image.tar", lacking)
     return True
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from kubedrill.bootstrap.node_specs import BALANCER
 from kubedrill.clusters.add_ons import hollow_parts, services
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.host.cpu import Stopwatch, Taken
+from kubedrill.host.cpu import Stopwatch, TimeAndLoad
 from kubedrill.images.saved import loaded
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import ApiUnavailable, Kube
@@ -36,7 +36,7 @@ def add(
     api: Kube,
     console: Reporter,
     kwok: Path | None = None,
-) -> Taken:
+) -> TimeAndLoad:
     """Create the hollow nodes that are missing, and wait until all of them are Ready.
 
     kwok is installed on the load balancer, or on the only control plane if there is no load
@@ -94,7 +94,7 @@ def _create_nodes(control_plane: Node, numbers: Sequence[int]) -> None:
 def _install_kwok(spec: ClusterSpec, kwok_node: Node, control_plane: Node, binary: Path) -> None:
     """Give kwok its RBAC permissions and a kubeconfig, and start it as a systemd unit."""
     control_plane.run(["kubectl", "apply", "-f", "-"], stdin=hollow_parts.render_rbac())
-    print_kubeconfig = ["sh", "-c", kubeconfig.script(hollow_parts.USER)]
+    print_kubeconfig = ["sh", "-c", kubeconfig.build_new_user_command(hollow_parts.USER)]
     credentials = control_plane.run(print_kubeconfig, show=False).stdout
     path = services.install_binary(kwok_node, binary)
     kwok_node.write(

@@ -133,8 +133,8 @@ def render_rbac() -> str:
     user = {"kind": "User", "name": USER, "apiGroup": rbac.GROUP}
     return to_yaml(
         [
-            *rbac.grant(USER, rules, user),
-            *rbac.grant(USER, leases, user, namespace=_LEASE_NAMESPACE),
+            *rbac.role_with_binding(USER, rules, user),
+            *rbac.role_with_binding(USER, leases, user, namespace=_LEASE_NAMESPACE),
         ]
     )
 

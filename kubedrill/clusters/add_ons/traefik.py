@@ -17,7 +17,7 @@ from typing import Any
 from kubedrill.errors import BuildFailed
 from kubedrill.host.go import go_toolchain
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.access.rbac import identity, rule
+from kubedrill.kube.access.rbac import rule, service_account_with_role
 from kubedrill.system import shell
 
 # Path of Traefik's binary on one node, which the pod mounts. An image would store these 200 MB
@@ -94,7 +94,7 @@ def objects(node: str) -> list[dict[str, Any]]:
         for name, (port, node_port) in _PORTS.items()
     ]
     return [
-        *identity(_NAME, _NAMESPACE, rules),
+        *service_account_with_role(_NAME, _NAMESPACE, rules),
         {
             "apiVersion": "networking.k8s.io/v1",
             "kind": "IngressClass",

@@ -24,7 +24,7 @@ from kubedrill.images.prebuilt import official_downloads
 from kubedrill.images.saved import loaded
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import paths
 
 # {add-on: (image, path of the static binary in the image)}. `{}` stands for a version such as
@@ -74,7 +74,7 @@ def fetch_binary(cluster: Cluster, component: str, say: Callable[[str], None]) -
         (directory / Path(copy_in_node).name).rename(directory / component)
 
     # The key is a hash of the image's name and the nodes' CPU architecture.
-    cache_key = digest.content_address(image, *processor.mark())
+    cache_key = digest.content_address(image, *processor.cache_key_parts())
     target = paths.cache() / "packages" / f"official-{component}-{cache_key}"
     try:
         progress = cache.timed(say, f"pulling {image}", f"pulled {image}")
@@ -96,7 +96,7 @@ def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
         for image in re.findall(r"^ +image: (\S+)$", published, flags=re.MULTILINE):
             say(f"pulling {image}")
             _pull(_first_control_plane(cluster), image)
-            for node in of_role(cluster.nodes, "control-plane", "worker"):
+            for node in filter_by_role(cluster.nodes, "control-plane", "worker"):
                 _point_at_mirror(node, image)
     except _FAILURES as error:
         say(_describe_fallback("MetalLB", error))
@@ -105,7 +105,7 @@ def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
 
 
 def _first_control_plane(cluster: Cluster) -> Node:
-    return of_role(cluster.nodes, "control-plane")[0]
+    return filter_by_role(cluster.nodes, "control-plane")[0]
 
 
 def _pull(node: Node, image: str) -> None:

@@ -26,9 +26,9 @@ from kubedrill.clusters.container_images import shared_images
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache, processor
 from kubedrill.images.formats import archives
-from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import paths
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import several
@@ -46,7 +46,7 @@ CTR_IMAGES = ("ctr", "--namespace", "k8s.io", "images")
 
 def platform() -> str:
     """Return the platform of nodes, such as linux/amd64. An archive may have several."""
-    return f"linux/{processor.of_nodes()}"
+    return f"linux/{processor.node_architecture()}"
 
 
 @old_parameters(engine="docker")
@@ -149,7 +149,7 @@ def _export_from_docker(docker: Docker, image: str, new_name: str) -> Iterator[A
         # Use the name that the user typed. If the user typed an ID, use the image's first name.
         typed_name = archives.full_name(image)
         new_name = typed_name if typed_name in names else names[0]
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         export = directory / "image.tar"
         with export.open("wb") as sink:
             for piece in docker.export_image(image):
@@ -177,7 +177,7 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
         nodes: load balancers and nodes of an external etcd are skipped.
     """
     with _convert_to_archive(file) as converted:
-        import_into_each(converted, of_role(nodes, *KUBERNETES))
+        import_into_each(converted, filter_by_role(nodes, *KUBERNETES_ROLES))
 
 
 @contextlib.contextmanager
@@ -190,7 +190,7 @@ def _convert_to_archive(
         name: the image's new name; '' keeps its names.
         trusted: Docker has just written the source, so its layers need not be hashed again.
     """
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         target = directory / "image.tar"
         digests = archives.convert_with_digests(source, target, platform(), name, trusted=trusted)
         yield Archive(target, tuple(digests), digests)
@@ -230,7 +230,7 @@ def distribute(
         into(nodes, archive.file)
         return ""
 
-    targets = of_role(nodes, *KUBERNETES)
+    targets = filter_by_role(nodes, *KUBERNETES_ROLES)
     unpacked_images = []
     fallback_reasons: list[str] = []
     if targets and shared_images.have_shared_volume(targets):

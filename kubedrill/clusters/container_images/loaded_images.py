@@ -28,8 +28,8 @@ from kubedrill.clusters.container_images import load, shared_images
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
-from kubedrill.providers.base import KUBERNETES, CheckpointStore, Node, Provider, names
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.base import KUBERNETES_ROLES, CheckpointStore, Node, Provider, names
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import paths
 from kubedrill.terminal.console import Reporter
 
@@ -82,7 +82,7 @@ def copy_to_new_nodes(
         new_nodes: the nodes that have just joined. If a node has the same name for a different
             image, that name is overwritten only on a new node.
     """
-    kubernetes_nodes = [*of_role(nodes, "control-plane"), *of_role(nodes, "worker")]
+    kubernetes_nodes = [*filter_by_role(nodes, "control-plane"), *filter_by_role(nodes, "worker")]
     names_by_node = _read_from_each(kubernetes_nodes, _list_names)
 
     def lacks(node: Node, name: _ImageName) -> bool:
@@ -110,7 +110,7 @@ def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> 
 
     An image stays while any node has a container of it. The caller must hold the cluster's lock.
     """
-    kubernetes_nodes = of_role(cluster.nodes, *KUBERNETES)
+    kubernetes_nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
     try:
         _remove_untagged_images(kubernetes_nodes)
         # Remove shared layers only if all nodes can be asked. The disk that a missing node has left
@@ -252,7 +252,7 @@ def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by:
     )
     try:
         result = source.run(["bash", "-c", script, "bash", *image], show=False, timeout=600)
-        with cache.workplace(paths.cache()) as directory:
+        with cache.locked_temporary_directory(paths.cache()) as directory:
             archive = directory / "image.tar"
             with archive.open("wb") as sink:
                 for name in result.stdout.split():

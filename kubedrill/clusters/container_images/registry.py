@@ -26,8 +26,8 @@ from kubedrill.clusters.health import logs
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound, TimedOut
 from kubedrill.images.formats import push
 from kubedrill.kube.network import to_yaml
-from kubedrill.providers.base import KUBERNETES, File, Node
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.base import KUBERNETES_ROLES, File, Node
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 
@@ -145,7 +145,7 @@ def host(nodes: Sequence[Node]) -> Node:
     Registries stay on their node if the cluster gets a load balancer later. The first one starts on
     the load balancer, or on the first control plane if there is none.
     """
-    candidates = [*of_role(nodes, "load-balancer"), *of_role(nodes, "control-plane")]
+    candidates = [*filter_by_role(nodes, "load-balancer"), *filter_by_role(nodes, "control-plane")]
     for node in candidates:
         if registries_on(node):
             return node
@@ -238,7 +238,7 @@ def point(
     _require_registry_name(source)
     dry_run.stop_before_change(f"point the nodes at the cache of {source}")
     addresses = [registry.address for registry in (lab, mirror) if registry]
-    for node in of_role(nodes, *KUBERNETES):
+    for node in filter_by_role(nodes, *KUBERNETES_ROLES):
         old_text = _read_texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
         text = _with_hosts(old_text, hosts(source, lab, mirror), addresses)
         node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
@@ -270,13 +270,13 @@ def point_like(node: Node, others: Sequence[Node]) -> None:
         for path, text in _read_texts(node, CERTS).items()
     ]
     for other in others:
-        if files and other.role in KUBERNETES:
+        if files and other.role in KUBERNETES_ROLES:
             other.write(files)
 
 
 def forget(nodes: Sequence[Node], address: str) -> None:
     """Remove the registries at `address`, whose node is going away, from all hosts.toml files."""
-    for node in of_role(nodes, *KUBERNETES):
+    for node in filter_by_role(nodes, *KUBERNETES_ROLES):
         new_texts = {
             f"{PurePosixPath(CERTS).parent}/{path}": _with_hosts(text, "", [address])
             for path, text in _read_texts(node, CERTS).items()

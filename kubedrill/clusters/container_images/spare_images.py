@@ -26,7 +26,7 @@ from kubedrill.images.nodes import store
 from kubedrill.images.saved import loaded
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run, paths, shell
 
 METRICS_SERVER = "metrics-server"
@@ -56,8 +56,8 @@ def build_archive(spare: str, kubernetes: str, say: Callable[[str], None]) -> It
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
     binary = loaded.ensure_binaries(component, say) / spare
     image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": binary}, [f"/{spare}"])
-    with cache.workplace(paths.cache()) as directory:
-        oci.archive(image, processor.of_nodes(), directory / "image.tar")
+    with cache.locked_temporary_directory(paths.cache()) as directory:
+        oci.archive(image, processor.node_architecture(), directory / "image.tar")
         yield directory / "image.tar"
 
 
@@ -87,7 +87,7 @@ def load_into_nodes(cluster: Cluster, spare: str, say: Callable[[str], None]) ->
     if cluster.pulls and not loaded.find_binaries(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)
-    nodes = of_role(cluster.nodes, *KUBERNETES)
+    nodes = filter_by_role(cluster.nodes, *KUBERNETES)
     with ThreadPoolExecutor(max_workers=8) as pool:
         presence = pool.map(lambda node: _has_image(node, image), nodes)
         lacking = [node for node, is_present in zip(nodes, presence, strict=True) if not is_present]

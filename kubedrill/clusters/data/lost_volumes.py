@@ -6,11 +6,11 @@ a missing node, it copies volumes back from the old disk if Docker still has tha
 
 Most losses are visible as a missing node or a missing directory. But on a new node of the same
 name, the kubelet creates an empty directory for a hostPath volume, which hides the loss. So volumes
-get an annotation when their node's disk goes away: LOST names the node, and KEPT names the
-directory on the host in which the data has survived.
+get an annotation when their node's disk goes away: DATA_LOST_ANNOTATION names the node, and
+DATA_KEPT_ANNOTATION names the directory on the host in which the data has survived.
 
-A `Survey` is a snapshot of the cluster's volumes, nodes and pods. `Volume.terms` is a volume's node
-affinity, and `Volume.local` says that its type is `local` rather than hostPath.
+A `Survey` is a snapshot of the cluster's volumes, nodes and pods. `affinity_terms` is a volume's
+node affinity, and `Volume.local` says that its type is `local` rather than hostPath.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube import volumes
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import HOLLOW, Kube
-from kubedrill.kube.volumes import KEPT, LOST, Volume
+from kubedrill.kube.volumes import DATA_KEPT_ANNOTATION, DATA_LOST_ANNOTATION, Volume
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.storage import salvage
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable
 
@@ -74,12 +74,12 @@ def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
     node_names = [node_name(cluster.spec, key) for key in cluster.spec.node_keys()]
     # Leave out hollow nodes, which are simulated and have no disk.
     node_objects = api.items("/api/v1/nodes", labelSelector=f"!{HOLLOW}")
-    node_labels = volumes.labels_of(node_objects, node_names)
+    node_labels = volumes.map_node_labels(node_objects, node_names)
     # For each volume with a directory and a node affinity: the nodes that can use it.
     nodes_by_volume = {
         volume.name: volume.nodes(node_labels)
         for volume in bound_volumes
-        if volume.terms and volume.path
+        if volume.affinity_terms and volume.path
     }
     # Inspect the directory of each `local` volume that is pinned to exactly one node.
     contents: dict[str, str] = {}
@@ -122,7 +122,7 @@ def _find_loss(
     """
     if content == node_files.FILES:
         return None
-    if volume.annotation(KEPT) and content != node_files.MISSING:
+    if volume.annotation(DATA_KEPT_ANNOTATION) and content != node_files.MISSING:
         return None
     cluster_name = cluster.spec.name
     has_no_usable_node = usable_nodes == []
@@ -133,7 +133,7 @@ def _find_loss(
         )
         return LostClaim(volume.claim, volume.name, node, reason, steps)
 
-    if marked_node := volume.annotation(LOST):
+    if marked_node := volume.annotation(DATA_LOST_ANNOTATION):
         node = printable(marked_node)
         return build_lost_claim(node, f"the volume {volume.name} was on the former disk of {node}")
     if has_no_usable_node:
@@ -162,7 +162,7 @@ def _find_loss(
 
 def _find_removed_node(cluster_name: str, volume: Volume) -> str:
     """Return the name of a cluster's node that occurs in a volume's node affinity; '' for none."""
-    match = re.search(rf"'({cluster_name}-(worker|control-plane)-\d+)'", str(volume.terms))
+    match = re.search(rf"'({cluster_name}-(worker|control-plane)-\d+)'", str(volume.affinity_terms))
     return match[1] if match else ""
 
 
@@ -177,7 +177,7 @@ def _list_recovery_steps(
     if volume.path and not volume.local and not has_no_usable_node:
         return (
             "once you have restored the data or given it up: "
-            f"{kubectl} annotate pv {volume.name} {LOST}-",
+            f"{kubectl} annotate pv {volume.name} {DATA_LOST_ANNOTATION}-",
         )
     pods = [
         pod["metadata"]["name"]
@@ -196,7 +196,7 @@ def _list_recovery_steps(
 def annotate_volumes(
     control_plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter
 ) -> bool:
-    """Annotate the PersistentVolumes of a node whose disk is gone, as LOST or KEPT.
+    """Annotate the PersistentVolumes of a node whose disk is gone: their data is lost, or kept.
 
     Return whether any volume has lost its data.
     """
@@ -207,10 +207,10 @@ def annotate_volumes(
             console.say(
                 f"the data of the volume {volume.name} stays on the host: {printable(host_path)}"
             )
-            annotation = f"{KEPT}={host_path}"
+            annotation = f"{DATA_KEPT_ANNOTATION}={host_path}"
         else:
             has_lost_data = True
-            annotation = f"{LOST}={node}"
+            annotation = f"{DATA_LOST_ANNOTATION}={node}"
         annotate = ["kubectl", "annotate", "--overwrite", "persistentvolume"]
         # The volume may have been deleted meanwhile.
         control_plane.run([*annotate, volume.name, annotation], check=False, timeout=60)
@@ -260,7 +260,7 @@ def restore_after_replacement(
     """
     spec = cluster.spec
     replaced = _list_replaced(cluster, kept_nodes)
-    old_disks = salvage.kept_disks(docker, spec.name)
+    old_disks = salvage.find_set_aside_disks(docker, spec.name)
     if not replaced and not old_disks:
         return
     survey = earlier_survey or Survey.read(cluster.nodes, cluster.slowdown)
@@ -278,7 +278,7 @@ def restore_after_replacement(
         lost_data = [item for item in data if item.in_use and item not in copied]
         for item in lost_data:
             console.say(_describe_loss(name, item, old_disk))
-        control_plane = of_role(cluster.nodes, "control-plane")[0]
+        control_plane = filter_by_role(cluster.nodes, "control-plane")[0]
         if annotate_volumes(control_plane, spec, name, lost_data, console):
             has_lost_data = True
     if has_lost_data:
@@ -312,7 +312,7 @@ def _copy_back(
 
 
 def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:
-    is_already_lost = data.volume and data.volume.annotation(LOST)
+    is_already_lost = data.volume and data.volume.annotation(DATA_LOST_ANNOTATION)
     return not node_data.find_host_path(spec, node, data.path) and not is_already_lost
 
 

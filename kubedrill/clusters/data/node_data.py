@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from kubedrill.application import volumes as pod_volumes
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.pods import pod_spec
 from kubedrill.clusters.data import node_files
 from kubedrill.clusters.data.node_files import EMPTY, FILES
@@ -25,8 +25,8 @@ from kubedrill.kube import volumes
 from kubedrill.kube.components import storage
 from kubedrill.kube.volumes import Item, Volume, is_below
 from kubedrill.providers import speed
-from kubedrill.providers.base import KUBERNETES, Node, names
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.base import KUBERNETES_ROLES, Node, names
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable
 
@@ -94,19 +94,21 @@ class Survey:
         Raises:
             NoSurvey: no API server responds.
         """
-        timeout = f"--request-timeout={speed.limit(30, slowdown):g}s"
+        timeout = f"--request-timeout={speed.stretch_timeout(30, slowdown):g}s"
         command = ["kubectl", "get", KINDS, "--all-namespaces", timeout, "-o", "json"]
         evidence = ["no control plane is running"]
-        for control_plane in of_role(nodes, "control-plane"):
+        for control_plane in filter_by_role(nodes, "control-plane"):
             if control_plane.state() != "running":
                 continue
             try:
-                result = control_plane.run(command, show=False, timeout=speed.limit(120, slowdown))
+                result = control_plane.run(
+                    command, show=False, timeout=speed.stretch_timeout(120, slowdown)
+                )
             except CommandFailed as error:
                 last_lines = error.output.strip().splitlines()[-1:]
                 evidence = [f"{control_plane.name}: {line}" for line in last_lines]
                 continue
-            node_names = [*names(of_role(nodes, *KUBERNETES)), *missing]
+            node_names = [*names(filter_by_role(nodes, *KUBERNETES_ROLES)), *missing]
             return cls(json.loads(result.stdout)["items"], node_names)
         raise NoSurvey(
             "cannot tell which volumes are on the nodes, because the API does not respond; "
@@ -121,12 +123,12 @@ class Survey:
 
     def volumes_on(self, node_name: str) -> Iterator[Data]:
         """Yield the PersistentVolumes that may have data on a node."""
-        node_labels = volumes.labels_of(self._select("Node"), self.names)
+        node_labels = volumes.map_node_labels(self._select("Node"), self.names)
         pods = self._pods_on(node_name)
         for volume in self.volumes():
             possible_nodes = volume.nodes(node_labels)
             # `terms` is the volume's node affinity.
-            is_pinned = bool(volume.terms) and possible_nodes == [node_name]
+            is_pinned = bool(volume.affinity_terms) and possible_nodes == [node_name]
             has_user_path = volume.path and not pod_volumes.is_system_path(volume.path)
             # The user has deleted this volume's claim, so its data is about to be deleted anyway.
             is_given_up = volume.phase == "Released" and volume.policy == "Delete"
@@ -134,7 +136,7 @@ class Survey:
                 continue
             is_bound_here = is_pinned and volume.phase == "Bound"
             is_used = is_bound_here or any(volume.used_by(pod) for pod in pods)
-            in_use = is_used and not volume.annotation(volumes.LOST)
+            in_use = is_used and not volume.annotation(volumes.DATA_LOST_ANNOTATION)
             claim = f" of the PersistentVolumeClaim {volume.claim}" if volume.claim else ""
             description = f"PersistentVolume {volume.name}{claim} ({volume.phase}, {volume.policy})"
             yield Data(description, volume.path, volume, in_use=in_use)
@@ -151,7 +153,7 @@ class Survey:
         for item in (*pods_on_node, *self._select("Pod", "Deployment", "StatefulSet", "CronJob")):
             if _is_system(item) or item["metadata"]["namespace"] in ignored_namespaces:
                 continue
-            for volume in pod_volumes.mounted(pod_spec(item)):
+            for volume in pod_volumes.list_mounted(pod_spec(item)):
                 path = volume.host_path
                 if path and path not in seen_paths and not pod_volumes.is_system_path(path):
                     seen_paths.add(path)
@@ -163,11 +165,13 @@ class Survey:
     ) -> Iterator[Data]:
         """Yield the emptyDir volumes that a drain of a node deletes, except in some namespaces."""
         for pod in self._evicted_from(node_name, ignored_namespaces):
-            for volume in pod_volumes.written(pod["spec"]):
+            for volume in pod_volumes.list_writable(pod["spec"]):
                 if volume.type == pod_volumes.EMPTY_DIR:
                     path = pod_volumes.empty_dir_path(pod, volume)
                     yield Data(
-                        f"emptyDir '{volume.name}' of {_describe(pod)}", path, pod=named(pod)
+                        f"emptyDir '{volume.name}' of {_describe(pod)}",
+                        path,
+                        pod=namespaced_name(pod),
                     )
 
     def list_unmanaged_pods(
@@ -183,7 +187,7 @@ class Survey:
             Data(
                 f"{_describe(pod)}, which no controller creates again",
                 needs_permission=False,
-                pod=named(pod),
+                pod=namespaced_name(pod),
             )
             for pod in pods
         ]
@@ -229,7 +233,7 @@ def select_existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
     def exists(data: Data) -> bool:
         # Without a directory to look at, assume that the data exists unless it is marked as lost.
         if not data.path:
-            return not (data.volume and data.volume.annotation(volumes.LOST))
+            return not (data.volume and data.volume.annotation(volumes.DATA_LOST_ANNOTATION))
         if not can_examine(data):
             return True
         content = contents.get(data.path)
@@ -245,13 +249,15 @@ def find_host_path(spec: ClusterSpec, node: str, path: str) -> str:
     """
     mounts = spec.settings(node.removeprefix(f"{spec.name}-")).mounts
     enclosing_mounts = [
-        mount for mount in mounts if path and is_below(path, volumes.normal(mount.node_path))
+        mount
+        for mount in mounts
+        if path and is_below(path, volumes.normalize_path(mount.node_path))
     ]
     if not enclosing_mounts:
         return ""
     innermost = max(enclosing_mounts, key=lambda mount: len(mount.node_path))
-    relative_path = path.removeprefix(volumes.normal(innermost.node_path))
-    return volumes.normal(f"{innermost.host_path}/{relative_path}")
+    relative_path = path.removeprefix(volumes.normalize_path(innermost.node_path))
+    return volumes.normalize_path(f"{innermost.host_path}/{relative_path}")
 
 
 def list_data_on_disk(
@@ -266,7 +272,7 @@ def list_data_on_disk(
             StorageClasses are found, which are the subdirectories of `storage.FOLDER`.
         ignored_namespaces: namespaces whose pods do not count.
     """
-    if node.role not in KUBERNETES:
+    if node.role not in KUBERNETES_ROLES:
         return []
     node_name = node.name
     are_volumes_on_host = bool(find_host_path(spec, node_name, storage.FOLDER))
@@ -360,4 +366,4 @@ def _owner_kinds(item: Item) -> set[str]:
 
 
 def _describe(item: Item) -> str:
-    return f"{item['kind'].lower()} {named(item)}"
+    return f"{item['kind'].lower()} {namespaced_name(item)}"

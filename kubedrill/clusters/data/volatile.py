@@ -18,8 +18,8 @@ from kubedrill.config import node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import Kube
-from kubedrill.providers.base import KUBERNETES, Node
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.base import KUBERNETES_ROLES, Node
+from kubedrill.providers.nodes import filter_by_role
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -52,7 +52,7 @@ def warn_about_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
 
     If the API or a node does not respond, print a general warning instead of raising.
     """
-    states = {node.name: node.state() for node in of_role(cluster.nodes, *KUBERNETES)}
+    states = {node.name: node.state() for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES)}
     if all(state == "stopped" for state in states.values()):
         return
     running = [node for node in cluster.nodes if states.get(node.name) == "running"]
@@ -85,12 +85,12 @@ def describe_host_mounts(spec: ClusterSpec) -> list[str]:
     for key in spec.node_keys():
         for mount in spec.settings(key).mounts:
             if not mount.read_only:
-                path_in_node = node_paths.normal(mount.node_path)
+                path_in_node = node_paths.normalize(mount.node_path)
                 paths_by_host_path.setdefault(mount.host_path, []).append(path_in_node)
     lines = []
     for host_path, paths in paths_by_host_path.items():
         line = f"the mount {host_path} (in nodes: {', '.join(dict.fromkeys(paths))})"
-        if node_paths.VOLUMES in paths:
+        if node_paths.VOLUME_DIRECTORY in paths:
             line += ", with the data of PersistentVolumes"
         lines.append(line)
     return lines
@@ -111,7 +111,7 @@ def list_candidate_paths(
     return {
         path: owner
         for path, owner in owners.items()
-        if node_paths.normal(path) != _FLANNEL_DIRECTORY
+        if node_paths.normalize(path) != _FLANNEL_DIRECTORY
     }
 
 
@@ -119,8 +119,8 @@ def _list_pod_paths(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield (path on the node, owner) for a pod's writable hostPaths and in-memory emptyDirs."""
     metadata = pod["metadata"]
     # Skip read-only hostPaths. If one is in memory, a service of the node writes it again.
-    written = pod_volumes.written(pod["spec"])
-    for volume in pod_volumes.declared(pod["spec"]):
+    written = pod_volumes.list_writable(pod["spec"])
+    for volume in pod_volumes.list_declared(pod["spec"]):
         owner = f"volume {volume.name} of pod {metadata['namespace']}/{metadata['name']}"
         if volume.host_path and volume in written:
             yield volume.host_path, owner

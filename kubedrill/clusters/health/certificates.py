@@ -22,7 +22,7 @@ from kubedrill.kube.access.kubeconfig import pem_of
 from kubedrill.kube.components import static_pods
 from kubedrill.kube.network import etcd_client, to_yaml
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run
 
 if TYPE_CHECKING:
@@ -45,11 +45,11 @@ printf '%s:\\n' $files $configs
 # has only some of kubeadm's certificates.
 _RENEW_ON_ETCD_NODE = f"""set -e
 for c in {" ".join(external_etcd.CERTIFICATES)} apiserver-etcd-client; do
-    kubeadm certs renew $c --config {external_etcd.CONFIG}
+    kubeadm certs renew $c --config {external_etcd.KUBEADM_CONFIG}
 done"""
 # Shell script that restarts the static pods, and also the kubelet. Otherwise the kubelet's
 # crash-loop backoff could delay the containers by minutes.
-_RESTART = f"{static_pods.restart()}; systemctl restart kubelet"
+_RESTART = f"{static_pods.build_restart_command()}; systemctl restart kubelet"
 _RENEWED_KUBELET_PEM = "/var/lib/kubelet/pki/kubelet-client-renewed.pem"
 _TIMEOUT_SECONDS = 120
 
@@ -113,8 +113,8 @@ def renew(cluster: Cluster, console: Steps) -> bool:
     _require_valid_cas(name, expired_by_node)
     dry_run.stop_before_change(f"renew the expired certificates of {name}")
     running = [node for node in cluster.nodes if node.state() == "running"]
-    control_planes = of_role(running, "control-plane")
-    etcd_nodes = of_role(running, "etcd")
+    control_planes = filter_by_role(running, "control-plane")
+    etcd_nodes = filter_by_role(running, "etcd")
     nodes_to_restart = [
         node
         for node in running

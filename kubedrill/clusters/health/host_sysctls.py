@@ -33,7 +33,7 @@ def is_protected(mountinfo: str) -> bool:
 
 def describe_danger(spec: ClusterSpec, node: Node) -> list[str]:
     """Return a warning and advice if a running node does not protect the host; otherwise []."""
-    if spec.kind.virtual:
+    if spec.kind.is_vm:
         return []  # a VM has its own kernel
     mountinfo = node.run(["cat", "/proc/1/mountinfo"], show=False).stdout
     if is_protected(mountinfo):

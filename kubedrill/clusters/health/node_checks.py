@@ -13,16 +13,16 @@ from dataclasses import dataclass
 from kubedrill.bootstrap.repair import reset_nodes
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 
 # The words that SCRIPT prints for the two problems.
 RESET = "reset"
 NO_ETCD = "no-etcd"
 # Shell script whose argument is 'member' if the node should run etcd. A node was reset if it has
-# kubedrill's marker file JOINED, but none of kubeadm's files.
+# kubedrill's marker file JOINED_MARKER_FILE, but none of kubeadm's files.
 # For etcd, only the process is checked, because a request could time out on a busy host. A stopped
 # or zombie process does not count as running. pgrep's status 1 means that no process matched.
-SCRIPT = f"""[ -e {JOINED} ] || exit 0
+SCRIPT = f"""[ -e {JOINED_MARKER_FILE} ] || exit 0
 for path in {" ".join(reset_nodes.KUBEADM_FILES)}; do [ ! -e $path ] || found=yes; done
 [ -n "$found" ] || {{ echo {RESET}; exit 0; }}
 [ "$1" = member ] || exit 0

@@ -152,7 +152,7 @@ def is_starting(node: Node, slow: float) -> bool:
     return (
         restarts == "0"
         and seconds.isdigit()
-        and int(seconds) < speed.limit(KUBELET_START_SECONDS, slow)
+        and int(seconds) < speed.stretch_timeout(KUBELET_START_SECONDS, slow)
     )
 
 

@@ -29,8 +29,8 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.kube import checks, client, plugins
 from kubedrill.kube.client import Kube, NodeSnapshot
 from kubedrill.kube.components import etcd, metallb
-from kubedrill.providers.base import KUBERNETES, Node
-from kubedrill.providers.metadata import half_restored
+from kubedrill.providers.base import KUBERNETES_ROLES, Node
+from kubedrill.providers.metadata import describe_unfinished_restore
 from kubedrill.providers.record import describe, resume_command
 
 # Time limit for one response of the API or a node. `cluster.limit` allows slow nodes up to six
@@ -219,7 +219,7 @@ def _read_api(
         states: the state of each container or VM, by node name.
     """
     if cluster.restoring:
-        return _ApiReport(state=half_restored(cluster.spec.name, cluster.restoring))
+        return _ApiReport(state=describe_unfinished_restore(cluster.spec.name, cluster.restoring))
     if reason := _explain_stopped_endpoint(cluster, states):
         return _ApiReport(state=reason)
     report = _ApiReport()
@@ -365,7 +365,7 @@ def _explain_stopped_endpoint(cluster: Cluster, states: Mapping[str, str]) -> st
 
 
 def _describe_node_object(role: str, node: NodeSnapshot | None) -> str:
-    if role not in KUBERNETES:
+    if role not in KUBERNETES_ROLES:
         return "-"
     if node is None:
         return "unknown"

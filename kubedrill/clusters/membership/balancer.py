@@ -29,7 +29,7 @@ from kubedrill.host import facts
 from kubedrill.kube.components import loadbalancer
 from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, Provider
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.providers.record import LOCALHOST, ClusterRecord
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
@@ -66,8 +66,8 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     _reload(balancer, {first_name: addresses.node("control-plane-1")})
 
     endpoint.move(
-        of_role(cluster.nodes, "control-plane"),
-        of_role(cluster.nodes, "worker"),
+        filter_by_role(cluster.nodes, "control-plane"),
+        filter_by_role(cluster.nodes, "worker"),
         old_address,
         new_address,
         console,
@@ -82,7 +82,9 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
 
 def _start_balancer_node(platform: Platform, cluster: Cluster, console: Reporter) -> Node:
     """Create the load balancer's node, unless an interrupted run has done so, and return it."""
-    existing_balancers = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
+    existing_balancers = {
+        node.name: node for node in filter_by_role(cluster.nodes, "load-balancer")
+    }
     images = up.ensure_node_images(platform, cluster.spec, console)
     bring_up = up.bring_up(platform, cluster, images, console, existing_balancers)
     return bring_up.start_balancer()
@@ -156,8 +158,8 @@ def bypass(
     old_address = addresses.endpoint(cluster.spec)
     new_address = addresses.endpoint(single_spec)
     endpoint.move(
-        of_role(staying_nodes, "control-plane"),
-        of_role(staying_nodes, "worker"),
+        filter_by_role(staying_nodes, "control-plane"),
+        filter_by_role(staying_nodes, "worker"),
         old_address,
         new_address,
         console,

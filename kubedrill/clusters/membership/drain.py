@@ -17,7 +17,7 @@ from typing import Any
 
 from kubedrill._renamed import old_parameters
 from kubedrill.application.budgets import Budget as Budget
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.membership import drain_time
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.kube.client import Kube
@@ -80,7 +80,7 @@ def require_new_pods(control_plane: Node, api: Kube, retry_command: str) -> None
     if result.status == 0 or "does not support dry run" in result.output:
         return
     # There is advice only for known refusals that do not end by themselves. Ignore all others.
-    todo = refusals.todo(api, result.output, "kube-system")
+    todo = refusals.suggest_fixes(api, result.output, "kube-system")
     if todo:
         last_line = result.output.strip().splitlines()[-1]
         reason = re.sub(r"^Error from server( \(\w+\))?: ", "", last_line)
@@ -187,7 +187,7 @@ def select_blocked_pods(
         pod_budgets = [budget for budget in all_budgets if budget.selects(pod)]
         has_several = len(pod_budgets) > 1  # Kubernetes refuses to evict such a pod
         if has_several or any(budget.keeps(pod, hopeless=hopeless) for budget in pod_budgets):
-            blocked_pods[named(pod)] = pod_budgets
+            blocked_pods[namespaced_name(pod)] = pod_budgets
     return blocked_pods
 
 
@@ -203,7 +203,7 @@ def read_pods(control_plane: Node, node_name: str, pod_names: Collection[str]) -
     pods = _get_items(
         control_plane, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={node_name}"
     )
-    return [pod for pod in pods if named(pod) in pod_names]
+    return [pod for pod in pods if namespaced_name(pod) in pod_names]
 
 
 def describe_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> str:
@@ -281,7 +281,9 @@ def _build_kubectl_error(
     else:
         reasons = [error.what, *error.evidence]
     main_reason = reasons[0]
-    todo = refusals.todo(None, main_reason, "")  # advice for a known refusal of the API server
+    todo = refusals.suggest_fixes(
+        None, main_reason, ""
+    )  # advice for a known refusal of the API server
     return _build_error(control_plane, node_name, main_reason, reasons[1:], todo, retry_command)
 
 

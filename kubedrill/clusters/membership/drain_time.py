@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from kubedrill.application.budgets import Budget
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.pods import grace_period
 from kubedrill.kube.objects import Object
 
@@ -31,7 +31,7 @@ def estimate_seconds(pods: Sequence[Object], budgets: Sequence[Budget]) -> float
     for pod in pods:
         budget = next((budget for budget in budgets if budget.selects(pod)), None)
         if budget is None:
-            seconds_by_group[f"pod {named(pod)}"] = grace_period(pod["spec"])
+            seconds_by_group[f"pod {namespaced_name(pod)}"] = grace_period(pod["spec"])
         else:
             seconds_by_group[f"budget {budget}"] += grace_period(pod["spec"]) + _start_seconds(pod)
     return min(_MARGIN_SECONDS + max(seconds_by_group.values(), default=0), _MAX_SECONDS)

@@ -62,7 +62,7 @@ def move(
     """
     first_control_plane = control_planes[0]
     # How many times slower than real hardware the node is. Flags and time limits depend on it.
-    slowness = control_plane_flags.slowness_of(first_control_plane)
+    slowness = control_plane_flags.read_slowdown(first_control_plane)
     is_moving_to_balancer = new_address not in [node.address for node in control_planes]
     with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):
         configuration = with_endpoint(
@@ -79,7 +79,9 @@ def move(
         with console.step(f"{first_control_plane.name}: flags for several control planes"):
             control_plane_flags.apply(first_control_plane, configuration, slowness)
     with console.step(f"API responding at {new_address}"):
-        _await_api_at(first_control_plane, new_address, speed.limit(_SERVE_SECONDS, slowness))
+        _await_api_at(
+            first_control_plane, new_address, speed.stretch_timeout(_SERVE_SECONDS, slowness)
+        )
 
     daemons = _list_daemons(flannel=flannel, proxy=proxy)
     # These names are only for the progress line.
@@ -182,7 +184,7 @@ def finish_move_back(
                     ["kubectl", "--namespace", namespace, *status], timeout=_ROLLOUT_SECONDS + 30
                 )
     with console.step(f"{first_control_plane.name}: flags for a single control plane"):
-        slowness = control_plane_flags.slowness_of(first_control_plane)
+        slowness = control_plane_flags.read_slowdown(first_control_plane)
         old_configuration = first_control_plane.run(READ_CLUSTER_CONFIG).stdout
         configuration = control_plane_flags.replace_flags(
             old_configuration, slowness, is_single=True

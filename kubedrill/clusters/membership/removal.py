@@ -30,7 +30,7 @@ from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.kube.components import etcd
 from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
-from kubedrill.providers.nodes import of_role, until_api_serves
+from kubedrill.providers.nodes import await_api_server, filter_by_role
 from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
@@ -75,7 +75,7 @@ class NodeRemoval:
         self._direct_api = (
             balancer.record_without(self._record).api if leaves_one_control_plane else None
         )
-        self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
+        self._balancer = next(iter(filter_by_role(cluster.nodes, "load-balancer")), None)
         # None if an interrupted removal has deleted the node already.
         self._node = next((node for node in cluster.nodes if node.name == self._name), None)
         self._other_nodes = [node for node in cluster.nodes if node.name != self._name]
@@ -154,7 +154,7 @@ class NodeRemoval:
             with self._console.step(f"{first_control_plane.name}: {change}"):
                 etcd.form_new_cluster(first_control_plane, self._cluster.slowdown)
             with self._console.step(f"the API of {first_control_plane.name} responds"):
-                until_api_serves(first_control_plane, self._cluster.limit(_API_SECONDS))
+                await_api_server(first_control_plane, self._cluster.limit(_API_SECONDS))
 
     def _await_api(self, first_control_plane: Node) -> None:
         """Raise if the API does not respond.
@@ -166,7 +166,7 @@ class NodeRemoval:
             return
         # The interrupted run may have left etcd with a single member, whose node has just started.
         with self._console.step(f"the API of {first_control_plane.name} responds"):
-            until_api_serves(first_control_plane, self._cluster.limit(_API_SECONDS))
+            await_api_server(first_control_plane, self._cluster.limit(_API_SECONDS))
 
     def _drain(self, first_control_plane: Node, retry_command: str) -> None:
         with self._console.step(f"{self._name}: drained"):

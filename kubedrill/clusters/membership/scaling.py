@@ -28,7 +28,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.images import build
 from kubedrill.providers import record
 from kubedrill.providers.base import Provider, ProviderHooks
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
 
@@ -89,7 +89,7 @@ def _resume_interrupted_command(platform: Platform, cluster: Cluster, console: R
         # The stored spec lacks the new node. That happens only if the command was adding a second
         # control plane, and was interrupted while it created the load balancer.
         return _add_node(platform, cluster, "control-plane", console)
-    if of_role(cluster.nodes, "load-balancer"):
+    if filter_by_role(cluster.nodes, "load-balancer"):
         balancer.configure(cluster, spec, platform.provider)
     return _create_missing_nodes(platform, spec, console)
 

@@ -99,7 +99,7 @@ class PluginInstaller:
         kubeconfig_file.touch(0o600)
         kubeconfig_file.write_text(kubeconfig)
         # Clear the variables that could point Helm at another cluster.
-        environment = dict.fromkeys(rendering.OVERRIDES, "")
+        environment = dict.fromkeys(rendering.HELM_OVERRIDE_VARIABLES, "")
         environment |= {"KUBECONFIG": str(kubeconfig_file), "KUBECACHEDIR": str(plugin.directory)}
 
         flags = [

@@ -153,8 +153,8 @@ class PluginSource:
         # The version may still be a word such as 'default', which Helm would not understand.
         is_version_known = spec.kubernetes[:1].isdigit()
         version = spec.kubernetes if is_version_known else ""
-        (chart,) = charts.of_flags(path, kubernetes=version, release=self._plugin.release)
-        chart = rendering.identify(chart)
+        (chart,) = charts.build_from_flags(path, kubernetes=version, release=self._plugin.release)
+        chart = rendering.add_chart_metadata(chart)
         _require_version(self._plugin, chart)
 
         # Merge the chart's defaults and the user's files as Helm would. Then translate the result,
@@ -221,7 +221,7 @@ def _render(chart: HelmChart, namespace: str, translator: AddressTranslator) -> 
 
 def _read_text(name: str) -> str:
     try:
-        return config_file.decoded(Path(name).read_bytes(), name)
+        return config_file.decode_text(Path(name).read_bytes(), name)
     except OSError as error:
         raise InvalidSpec(
             f"network: cannot read {name}: {error.strerror}", todo=[_CORRECT_VALUES]

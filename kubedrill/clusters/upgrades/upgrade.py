@@ -41,7 +41,7 @@ from kubedrill.clusters.upgrades.upgrade_etcd import EtcdNodes
 from kubedrill.clusters.upgrades.upgrade_kubelet import API_SECONDS, Kubelets
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
+from kubedrill.errors import USE_CONTAINERS_HINT, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import cache
 from kubedrill.images import build
 from kubedrill.images.nodes.bundle import Bundle
@@ -54,7 +54,7 @@ from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.metadata import has_file, require_no_unfinished_restore
-from kubedrill.providers.nodes import of_role, until_api_serves
+from kubedrill.providers.nodes import await_api_server, filter_by_role
 from kubedrill.providers.record import ClusterRecord
 from kubedrill.system import dry_run, paths
 from kubedrill.system.shell import Result
@@ -196,7 +196,9 @@ def upgrade(
 def _require_upgradable(cluster: Cluster) -> None:
     """Raise if this kind of node has no upgrades, or another command must be finished first."""
     if not cluster.spec.kind.upgrades:
-        raise KubedrillError(f"{cluster.spec.kind.plural} cannot be upgraded", todo=[OF_CONTAINERS])
+        raise KubedrillError(
+            f"{cluster.spec.kind.plural} cannot be upgraded", todo=[USE_CONTAINERS_HINT]
+        )
     # An interrupted upgrade may be continued whatever else is unfinished, except a restore.
     if cluster.upgrading:
         require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
@@ -295,13 +297,13 @@ class _UpgradeSteps:
         self._retry_command = retry_command
         self._cluster = cluster
         self._console = console
-        self._control_planes = of_role(cluster.nodes, "control-plane")
-        self._nodes = [*self._control_planes, *of_role(cluster.nodes, "worker")]
+        self._control_planes = filter_by_role(cluster.nodes, "control-plane")
+        self._nodes = [*self._control_planes, *filter_by_role(cluster.nodes, "worker")]
         # The only node of a cluster is not drained, because no other could take its pods.
         self._nodes_to_drain = self._nodes if len(self._nodes) > 1 else []
-        self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
+        self._balancer = next(iter(filter_by_role(cluster.nodes, "load-balancer")), None)
         self._first_control_plane = self._control_planes[0]
-        members = of_role(cluster.nodes, "etcd")
+        members = filter_by_role(cluster.nodes, "etcd")
         self._etcd = EtcdNodes(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
         self._api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
         self._drain_flags = ["--ignore-daemonsets", "--delete-emptydir-data"]
@@ -425,7 +427,7 @@ class _UpgradeSteps:
             drain.unprotect_dns(self._first_control_plane, BUDGET)
 
     def _copy_kubeadm_and_images(self, bundle: Bundle) -> None:
-        with cache.workplace(paths.cache()) as directory:
+        with cache.locked_temporary_directory(paths.cache()) as directory:
             for node in self._nodes:
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
                     carry_images(node, bundle, directory)
@@ -456,7 +458,7 @@ class _UpgradeSteps:
             with self._console.step(f"{node.name}: kubeadm upgrade node"):
                 self._run_kubeadm(node, "node")
         if is_control_plane:
-            until_api_serves(node, self._serve_seconds)
+            await_api_server(node, self._serve_seconds)
         if node is self._control_planes[-1]:  # kubeadm upgrades add-ons with the last control plane
             self._await_add_ons(version)
 

@@ -19,7 +19,7 @@ from kubedrill.kube.client import ApiUnavailable, Kube, NodeSnapshot, PodSnapsho
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
-from kubedrill.providers.nodes import until_api_serves
+from kubedrill.providers.nodes import await_api_server
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
@@ -116,7 +116,7 @@ class Kubelets:
         raise NotFound(f"the API knows no node {name}", todo=["see: invoke status"])
 
     def _limit(self, seconds: float) -> float:
-        return speed.limit(seconds, self.slow)
+        return speed.stretch_timeout(seconds, self.slow)
 
     def _await_static_pods(self, node: Node, old_hashes: Mapping[str, str]) -> None:
         """Wait until a new kubelet has either restarted its static pods, or left them alone.
@@ -137,7 +137,7 @@ class Kubelets:
         self._read_until(
             lambda: self.api.pods("kube-system"), are_settled, f"static pods of {node.name}"
         )
-        until_api_serves(node, self._limit(API_SECONDS))
+        await_api_server(node, self._limit(API_SECONDS))
 
     def _read_until(
         self,

@@ -19,7 +19,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.build import Built
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.etcd import DataDirectory
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 
 
 def require_compatible_etcd(cluster: Cluster, wanted: str) -> None:
@@ -51,7 +51,7 @@ def require_configured_etcd_directory(cluster: Cluster) -> None:
     configured = _read_local_etcd_settings(cluster).get("dataDir", "").rstrip("/")
     if not configured:
         return
-    for node in of_role(cluster.nodes, "control-plane"):
+    for node in filter_by_role(cluster.nodes, "control-plane"):
         manifest = static_manifest.find(node, "etcd")
         directory = DataDirectory.of(manifest).on_node if manifest else configured
         if directory != configured:
@@ -69,7 +69,7 @@ def require_configured_etcd_directory(cluster: Cluster) -> None:
 
 def _read_local_etcd_settings(cluster: Cluster) -> dict[str, Any]:
     """Return `etcd.local` of kubeadm's ClusterConfiguration; empty for an external etcd."""
-    control_plane = of_role(cluster.nodes, "control-plane")[0]
+    control_plane = filter_by_role(cluster.nodes, "control-plane")[0]
     configuration = yaml.safe_load(
         control_plane.run(endpoint.READ_CLUSTER_CONFIG, timeout=60, show=False).stdout
     )

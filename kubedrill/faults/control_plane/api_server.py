@@ -156,15 +156,15 @@ class ApiServerFlags(OnNodes):
         written = self._written_copy
         directory = mounted_directory(self.purpose)
         new_text = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
-        is_unchanged = text_files.has_text(_MANIFEST, manifest.text)
+        is_unchanged = text_files.build_content_test(_MANIFEST, manifest.text)
         # Each `write_script` writes its standard input to a path.
         script = f"""set -e
 {is_unchanged} || {{ echo {_MANIFEST} has just changed; exit 1; }}
 cp -p {_MANIFEST} {saved}.new
 mv {saved}.new {saved}
-{text_files.write_script(written, new_text)} || exit 1
+{text_files.build_write_script(written, new_text)} || exit 1
 {_FIND_OLD_CONTAINERS}
-{text_files.write_script(_MANIFEST, new_text)} <{written} || exit 1
+{text_files.build_write_script(_MANIFEST, new_text)} <{written} || exit 1
 {_STOP_OLD_CONTAINERS}"""
         return Command.shell(manifest.node, script, stdin=new_text)
 

@@ -189,7 +189,7 @@ def _list_save_steps(cluster: ClusterView, nodes: list[str]) -> list[Command]:
         require_movable(manifests)
         for manifest in manifests:
             shared_text = manifest.with_flags(flags(component)).text
-            write = text_files.write_script(f"{HOME}/.new/{component}.shared", shared_text)
+            write = text_files.build_write_script(f"{HOME}/.new/{component}.shared", shared_text)
             script = f"mkdir -p -m 700 {HOME}/.new && {write}"
             commands.append(Command.shell(manifest.node, script, stdin=shared_text))
     return [*commands, *(Command.shell(node, _SAVE_ORIGINALS) for node in nodes)]

@@ -14,7 +14,7 @@ import time
 from collections.abc import Sequence
 
 from kubedrill.application.budgets import Budget
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.pods import grace_period
 from kubedrill.clusters.membership import drain, drain_time
 from kubedrill.clusters.membership.drain import DrainFailed
@@ -45,15 +45,16 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
     pods, budgets = _read_pods_and_budgets(control_planes, evictions)
     _require_satisfiable_budgets(node, pods, budgets)
 
-    # `speed.limit` lengthens a timeout by the factor by which the cluster's nodes are slow.
+    # `speed.stretch_timeout` lengthens a timeout by the factor by which the cluster's nodes are
+    # slow.
     limit = evictions.limit
     if limit is None:
-        limit = speed.limit(drain_time.estimate_seconds(pods, budgets), cluster.slow)
+        limit = speed.stretch_timeout(drain_time.estimate_seconds(pods, budgets), cluster.slow)
     argv = ["kubectl", "drain", node, *evictions.flags, f"--timeout={limit:g}s"]
-    kill_after_seconds = limit + speed.limit(_EXIT_SECONDS, cluster.slow)
+    kill_after_seconds = limit + speed.stretch_timeout(_EXIT_SECONDS, cluster.slow)
     try:
         # Show a "waiting for ..." status line in the terminal meanwhile.
-        with live_line.running(f"the pods to leave {node}, for up to {limit:g} s"):
+        with live_line.waiting_for(f"the pods to leave {node}, for up to {limit:g} s"):
             _run_drain(control_planes, argv, timeout=kill_after_seconds)
     except CommandFailed as error:
         if not _has_timed_out(error):
@@ -76,7 +77,7 @@ def _read_pods_and_budgets(
     """
     for control_plane in control_planes:
         with contextlib.suppress(CommandFailed, NotFound):
-            pod_names = drain.name_evicted_pods(control_plane, evictions.node, evictions.flags)
+            pod_names = drain.list_evicted_pod_names(control_plane, evictions.node, evictions.flags)
             if not pod_names:  # nothing to evict
                 break
             pods = drain.read_pods(control_plane, evictions.node, pod_names)
@@ -129,13 +130,15 @@ def _explain_remaining_pods(pods: Sequence[Object], budgets: Sequence[Budget]) -
         metadata = pod["metadata"]
         # deletionTimestamp is the end of the grace period. `moment` converts it to a Unix
         # timestamp, or to 0 if the pod is not being deleted.
-        deadline = objects.moment(metadata.get("deletionTimestamp"))
+        deadline = objects.parse_time(metadata.get("deletionTimestamp"))
         period = f"its grace period of {grace_period(pod['spec'])} s"
         if deadline > time.time():
-            reasons.append(f"pod {named(pod)} is still terminating, within {period}")
+            reasons.append(f"pod {namespaced_name(pod)} is still terminating, within {period}")
         elif deadline and metadata.get("finalizers"):
             finalizer = metadata["finalizers"][0]
-            reasons.append(f"the finalizer {finalizer} keeps pod {named(pod)} after {period}")
+            reasons.append(
+                f"the finalizer {finalizer} keeps pod {namespaced_name(pod)} after {period}"
+            )
     blocked_pods = drain.select_blocked_pods(pods, budgets, hopeless=False)
     if blocked_pods:
         return [drain.describe_budgets(blocked_pods), *drain.explain_blocks(blocked_pods), *reasons]

@@ -38,8 +38,14 @@ class SilenceHollowNodes(OnNodes):
         are_ready = Command(ANY_CONTROL_PLANE, wait, timeout=120)
         plan = Plan(
             before=(are_ready,),
-            inject=(Command(ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.PLAYED}-")),),
-            undo=(Command(ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.PLAYED}=runs")),),
+            inject=(
+                Command(ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.SIMULATED_LABEL}-")),
+            ),
+            undo=(
+                Command(
+                    ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.SIMULATED_LABEL}=runs")
+                ),
+            ),
             healed=(are_ready,),
         )
         return (plan,)

@@ -25,7 +25,7 @@ from kubedrill.faults.model import (
     Plan,
     Text,
 )
-from kubedrill.kube.namespaces import PROBE_LABEL
+from kubedrill.kube.namespaces import PROBE_APP_NAME
 
 _KUBECTL = ("kubectl", "--request-timeout=10s")
 _KUBECTL_LINE = " ".join(_KUBECTL)
@@ -116,7 +116,7 @@ class Drain(OnNode):
         if self.only:
             flags.append(f"--pod-selector={self.only}")
         else:
-            flags += ["--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_LABEL}"]
+            flags += ["--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_APP_NAME}"]
         plan = _plan_cordon(node, Evictions(node, tuple(flags), self.limit))
 
         undo = plan.undo

@@ -6,8 +6,8 @@ that `invoke heal` can run them after a crash), are retried until they succeed, 
 run twice.
 
 Most of these steps protect edits that a user has made while the fault was active. They compare
-three versions: `before` the fault, as `written` by the fault, and the `current` one. `Runs` is any
-node that can run commands.
+three versions: `before` the fault, as `written` by the fault, and the `current` one.
+`NodeCommandRunner` is any node that can run commands.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults.undo import merge
 from kubedrill.kube.components import etcd, static_manifest
 from kubedrill.providers import text_files
-from kubedrill.providers.text_files import Runs
+from kubedrill.providers.text_files import NodeCommandRunner
 from kubedrill.system import paths
 
 # The directory on a node that receives a version of a file which an undo has to displace.
@@ -48,7 +48,7 @@ class FaultStep:
 
     node: str
 
-    def perform(self, node: Runs) -> str:
+    def perform(self, node: NodeCommandRunner) -> str:
         """Run the step on a node. Return a notice for the user, or '' if there is none.
 
         Raises:
@@ -66,7 +66,7 @@ class RunsAsWritten(FaultStep):
     def __str__(self) -> str:
         return f"{self.component} on {self.node} runs as its manifest says, and is healthy"
 
-    def perform(self, node: Runs) -> str:
+    def perform(self, node: NodeCommandRunner) -> str:
         """Raise NotYet unless the check holds."""
         for check in (static_manifest.runs_as_written, static_manifest.is_healthy):
             holds, reason = check(node, self.component)
@@ -109,7 +109,7 @@ class KeepEdits(FaultStep):
     def _kept_path(self) -> str:
         return f"{KEPT_DIRECTORY}/{self.path.rpartition('/')[2]}.{self.mark}"
 
-    def perform(self, node: Runs) -> str:
+    def perform(self, node: NodeCommandRunner) -> str:
         """Adjust the saved copy. Return where another version is kept, if there is one."""
         names = (self.path, self.saved, self.written, self._kept_path)
         # Leave out an empty `written`, and a `path` that names an object.
@@ -128,7 +128,7 @@ class KeepEdits(FaultStep):
                 is_kept |= self._carry_edits_over(node, before, written, current)
         return self._describe_kept_version(node) if is_kept else ""
 
-    def _describe_kept_version(self, node: Runs) -> str:
+    def _describe_kept_version(self, node: NodeCommandRunner) -> str:
         location = f"{self.path} on {node.name}"
         if self.merges and not self.written:
             return f"your new {location} stays; the old one is in {self._kept_path}"
@@ -139,7 +139,7 @@ class KeepEdits(FaultStep):
         return bool(self.own_mark) and self.own_mark.encode() in content
 
     def _carry_edits_over(
-        self, node: Runs, before: bytes | None, written: bytes | None, current: bytes
+        self, node: NodeCommandRunner, before: bytes | None, written: bytes | None, current: bytes
     ) -> bool:
         """Merge the edits into the saved copy. Return whether a version had to be set aside."""
         print_command = self.read or f"cat {shlex.quote(self.path)}"
@@ -161,7 +161,7 @@ class KeepEdits(FaultStep):
         self._store_in_kept_directory(node, print_command)
         return True
 
-    def _store_in_kept_directory(self, node: Runs, print_command: str) -> None:
+    def _store_in_kept_directory(self, node: NodeCommandRunner, print_command: str) -> None:
         """Store the output of a command in KEPT_DIRECTORY."""
         kept = shlex.quote(self._kept_path)
         # A version that an earlier try has kept gets a number.
@@ -172,7 +172,7 @@ class KeepEdits(FaultStep):
             node, f"umask 077; mkdir -p {KEPT_DIRECTORY}; {print_command} >{kept}.new; {move}"
         )
 
-    def _run_script(self, node: Runs, script: str) -> str:
+    def _run_script(self, node: NodeCommandRunner, script: str) -> str:
         return node.run(["sh", "-c", f"set -e; {script}"], show=False, timeout=_TIMEOUT).stdout
 
 
@@ -194,7 +194,7 @@ class TakeBackKey(FaultStep):
     def __str__(self) -> str:
         return f"take back the change of {self.key} in {self.namespace}/{self.config_map}"
 
-    def perform(self, node: Runs) -> str:
+    def perform(self, node: NodeCommandRunner) -> str:
         """Write the key. Return where the edited value is kept, if it could not stay."""
         target = ("configmap", "--namespace", self.namespace, self.config_map)
         result = node.run([*_KUBECTL, "get", *target, "-o", "json"], show=False, timeout=_TIMEOUT)
@@ -227,7 +227,7 @@ class KeepObjects(FaultStep):
     def __str__(self) -> str:
         return "keep a copy of edited objects"
 
-    def perform(self, node: Runs) -> str:
+    def perform(self, node: NodeCommandRunner) -> str:
         """Return where the edited objects are kept, if there are any."""
         get = [*_KUBECTL, "get", "--ignore-not-found", "-o", "json", "-f", "-"]
         output = node.run(get, stdin=self.before, show=False, timeout=_TIMEOUT).stdout
@@ -261,7 +261,7 @@ class StartMember(FaultStep):
     def __str__(self) -> str:
         return f"start the new member of etcd on {self.node}"
 
-    def perform(self, node: Runs) -> str:
+    def perform(self, node: NodeCommandRunner) -> str:
         """Write the manifest, unless it is in place. Return which flag has changed, if any."""
         path = static_manifest.path_of("etcd")
         files = text_files.read(node, self.moved_to, path)
@@ -274,13 +274,15 @@ class StartMember(FaultStep):
         members[own_url] = old_manifest.flag("name")
         new_manifest = _set_initial_cluster(old_manifest, members)
         # Also stop the node's API server, if it has one; the kubelet starts it again.
-        script = f"{text_files.write_script(path, new_manifest.text)} && {etcd.END_API_SERVER}"
+        script = (
+            f"{text_files.build_write_script(path, new_manifest.text)} && {etcd.END_API_SERVER}"
+        )
         node.run(["sh", "-c", script], stdin=new_manifest.text, timeout=_TIMEOUT)
         if new_manifest is old_manifest:
             return ""
         return f"--initial-cluster in {path} on {node.name} now names the current members of etcd"
 
-    def _read_members(self, node: Runs, own_url: str) -> dict[str, str]:
+    def _read_members(self, node: NodeCommandRunner, own_url: str) -> dict[str, str]:
         """Return the name of each member by its peer URL.
 
         A member that has not started has no name yet. Its ID stands for the name, as in kubeadm.

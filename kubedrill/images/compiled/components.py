@@ -144,7 +144,7 @@ def go_version() -> str:
 
     For example: 'go version go1.26.8 linux/amd64'.
     """
-    return f"{go_version_here().rpartition(' ')[0]} linux/{processor.of_nodes()}"
+    return f"{go_version_here().rpartition(' ')[0]} linux/{processor.node_architecture()}"
 
 
 def go_version_here() -> str:

@@ -142,7 +142,7 @@ def deliver(
             write_unless_dry(file, f"write the image to {target}")
         return None
     name = Reference.of(target)
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         archive = directory / "image.tar"
         write_unless_dry(archive, f"push the image to {name}")
         push(archive, f"https://{name.host}", name.path, name.tag, say)

@@ -52,7 +52,7 @@ class Bundle:
         # Name the file after the image's position, because image names contain slashes.
         target = folder / f"{list(self.images).index(name)}.tar"
         if not target.exists():
-            oci.archive(self.images[name], processor.of_nodes(), target)
+            oci.archive(self.images[name], processor.node_architecture(), target)
         return target
 
 

@@ -41,7 +41,7 @@ def build_archive(say: Callable[[str], None]) -> Iterator[Path]:
         dir=paths.cache(), prefix=f".{COMPONENT}-"
     ) as temporary_directory:
         archive = Path(temporary_directory) / "image.tar"
-        oci.archive(image, processor.of_nodes(), archive)
+        oci.archive(image, processor.node_architecture(), archive)
         yield archive
 
 

@@ -21,7 +21,7 @@ from kubedrill.images.build import Built
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.nodes.node_image import PROXY_PROGRAM
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.files import tar_of
 
@@ -68,7 +68,7 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
         built.node_image,
         ["sh", "-c", _COPY_STORE, "sh", f"{STORES}/{built.store.kubernetes}"],
         host={"binds": [f"{built.store.volume}:/store:ro"]},
-        labels={BUILDER: "pod"},
+        labels={TEMPORARY_LABEL: "pod"},
         archives=[("/", proxy_tar)],
         keep=tag,
     )

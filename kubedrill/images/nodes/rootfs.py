@@ -109,7 +109,7 @@ def choose(
 
     bases = base_images.BASES
     default_base = bases[0]
-    base = base_images.usable()
+    base = base_images.find_usable_base()
     if base and _is_archive_usable(base):
         why = "the default" if base == default_base else _why_unusable(default_base)
         return suite_from_image(base, why)
@@ -123,8 +123,8 @@ def choose(
 
 
 def _is_archive_usable(base: base_images.Base) -> bool:
-    """Return whether to rely on the apt repository of an image that `base_images.usable` chose."""
-    if base.archive:  # the URL is known, so `usable` has checked it
+    """Return whether to rely on the apt repository of the chosen base image."""
+    if base.archive:  # the URL is known, so `find_usable_base` has checked it
         return True
     if not workshop.has_mmdebstrap():  # there is no alternative, so a check would be pointless
         return True
@@ -180,7 +180,7 @@ def choose_for_mmdebstrap(
     """
     host_distribution, host_codename = _host_release(etc)
     # Use this host's apt sources only if the nodes have its CPU architecture.
-    if host_distribution == "ubuntu" and host_codename and processor.is_the_same():
+    if host_distribution == "ubuntu" and host_codename and processor.can_run_node_binaries():
         sources = read_host_apt_sources(etc, host_codename)
         return Suite("ubuntu", host_codename, sources, "this machine's own apt sources")
 
@@ -198,7 +198,7 @@ def choose_for_mmdebstrap(
     if keyring and not is_built(host_distribution, host_codename) and does_ubuntu_respond():
         return _from_ubuntu_archive(keyring)
 
-    if host_distribution == "debian" and host_codename and processor.is_the_same():
+    if host_distribution == "debian" and host_codename and processor.can_run_node_binaries():
         if keyring:
             why = "Ubuntu's archive does not respond"
         else:
@@ -309,7 +309,7 @@ def key(suite: Suite, extra: Sequence[str] = ()) -> str:
         suite.codename,
         *packages(package_list_file().read_text()),
         *extra,
-        *processor.mark(),
+        *processor.cache_key_parts(),
         *script,
     )
 
@@ -446,7 +446,7 @@ def _parse_os_release(text: str) -> Mapping[str, str]:
 
 
 def _ubuntu_host() -> str:
-    return UBUNTU_ARCHIVE if processor.of_nodes() == "amd64" else _UBUNTU_PORTS
+    return UBUNTU_ARCHIVE if processor.node_architecture() == "amd64" else _UBUNTU_PORTS
 
 
 def _does_ubuntu_archive_respond() -> bool:

@@ -278,7 +278,7 @@ def fill(
     docker.remove_builders(store.volume)
     docker.remove_volume(store.volume)
     docker.create_volume(store.volume, {LABEL: build_id})
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         inputs = directory / "load.tar"
         texts = {
             "sandbox-image": store.sandbox_image,
@@ -339,7 +339,7 @@ def _write_record(docker: Docker, store: Store, build_id: str, node_image: str) 
         labels={"kubedrill.builder": "record"},
         archives=[("/store", tar_of({FINISHED: (text.encode(), 0o644)}))],
     )
-    paths.write_whole(_record_file(store.volume), text)
+    paths.write_atomically(_record_file(store.volume), text)
 
 
 @old_parameters(engine="docker")
@@ -359,7 +359,7 @@ def adopt(docker: Docker, volume: str, node_image: str) -> Store | None:
     if result.status != 0:
         return None
     with contextlib.suppress(OSError):  # without the record, the next command asks Docker again
-        paths.write_whole(_record_file(volume), result.stdout)
+        paths.write_atomically(_record_file(volume), result.stdout)
     return _parse_record(docker, volume, result.stdout)
 
 
@@ -532,7 +532,7 @@ def _pack_inputs(
         for number, image in enumerate(images):
             archive = image if isinstance(image, Path) else directory / "image.tar"
             if isinstance(image, oci.Image):
-                oci.archive(image, processor.of_nodes(), archive)
+                oci.archive(image, processor.node_architecture(), archive)
             tar.add(archive, f"build/{number:02d}.tar")
 
 

@@ -172,7 +172,7 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
         _require_prerequisites(kind)
         dry_run.stop_before_change("build the Vagrant box")
         base = rootfs.build(suite, say, extra=packages(suite, machine), hooks=_initramfs_hooks())
-        with cache.workplace(directory) as workplace:
+        with cache.locked_temporary_directory(directory) as workplace:
             try:
                 kernel = _unpack(base, workplace / "root")
                 programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]

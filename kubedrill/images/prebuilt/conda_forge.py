@@ -62,7 +62,7 @@ def releases() -> Mapping[str, Release]:
     """
     # conda-forge builds Kubernetes only for amd64: see meta.yaml in
     # conda-forge/kubernetes-feedstock.
-    if processor.of_nodes() != "amd64":
+    if processor.node_architecture() != "amd64":
         return {}
     try:
         listing = _client("list", CHANNEL, _PLATFORMS["amd64"], *PACKAGES, timeout=_INDEX_SECONDS)
@@ -79,7 +79,7 @@ def releases() -> Mapping[str, Release]:
         for version, downloads in by_version.items()
         if len(downloads) == len(PACKAGES)
     }
-    paths.write_whole(_releases_file(), json.dumps(complete))
+    paths.write_atomically(_releases_file(), json.dumps(complete))
     return complete
 
 
@@ -144,7 +144,7 @@ def _find_packages(part: str, version: str) -> Release:
     wanted_versions = {_PACKAGE_NAMES.get(part, part): version}
     if part == parts.RUNC:
         wanted_versions |= _SECCOMP
-    platform = _PLATFORMS.get(processor.of_nodes())
+    platform = _PLATFORMS.get(processor.node_architecture())
     if not platform:
         return ()
     listing = _client("list", CHANNEL, platform, *wanted_versions, timeout=_INDEX_SECONDS)
@@ -159,11 +159,11 @@ def _find_packages(part: str, version: str) -> Release:
 def key(version: str, part: str = parts.KUBERNETES) -> str:
     """Return a hash that identifies the binaries of a part in the cache."""
     pin_digest = find_pin(part, version).digest()
-    return digest.content_address(CHANNEL, part, version, pin_digest, *processor.mark())
+    return digest.content_address(CHANNEL, part, version, pin_digest, *processor.cache_key_parts())
 
 
 def _releases_file() -> Path:
-    name = "-".join([CHANNEL, *processor.mark()])
+    name = "-".join([CHANNEL, *processor.cache_key_parts()])
     return paths.cache() / f"{name}.json"
 
 

@@ -46,7 +46,7 @@ def sources(etc: Path = Path("/etc")) -> str:
     Reusing the host's source means that a configured mirror is used for the download.
     """
     system = facts.distribution(os_release=etc / "os-release")
-    if system.id != "debian" or not system.codename or not processor.is_the_same():
+    if system.id != "debian" or not system.codename or not processor.can_run_node_binaries():
         return ""
     # Sources are deb822 stanzas or single lines. Take the first source that names the plain
     # codename, and not CODENAME-security, whose packages are on another server.
@@ -99,7 +99,7 @@ def _fetch(part: str, pin: pinned.Pin, target: Path, say: Callable[[str], None])
     The script runs on this host if it is Debian, and otherwise in a Debian container.
     """
     if not pin.files:
-        raise BuildFailed(f"images/pinned.toml has no {part} for {processor.of_nodes()}")
+        raise BuildFailed(f"images/pinned.toml has no {part} for {processor.node_architecture()}")
     files = target.parent / "files"
     script = paths.repository() / "images" / "debian-packages.sh"
     packages: list[str] = []

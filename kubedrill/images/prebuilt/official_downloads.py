@@ -64,7 +64,7 @@ def sites() -> tuple[str, ...]:
 
 def key(name: str, version: str) -> str:
     """Return a hash that identifies the downloaded binaries of a part in the cache."""
-    return digest.content_address(name, version, _script(), *processor.mark())
+    return digest.content_address(name, version, _script(), *processor.cache_key_parts())
 
 
 def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
@@ -119,7 +119,7 @@ def download_pinned_text(name: str) -> str:
         response = tls.session().get(url, timeout=30)
     except requests.RequestException as error:
         raise BuildFailed(
-            f"{url} could not be fetched", evidence=[connection_errors.plain(error)]
+            f"{url} could not be fetched", evidence=[connection_errors.describe_cause(error)]
         ) from error
     if hashlib.sha256(response.content).hexdigest() != sha256:
         raise BuildFailed(

@@ -50,6 +50,6 @@ def read_pins(origin: str) -> dict[str, Pin]:
     text = (paths.repository() / "images" / "pinned.toml").read_text()
     pins = {}
     for name, entry in _parse(text)[origin].items():
-        files = entry.get(processor.of_nodes(), entry.get("all", {}))
+        files = entry.get(processor.node_architecture(), entry.get("all", {}))
         pins[name] = Pin(entry["version"], files)
     return pins

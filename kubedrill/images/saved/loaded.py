@@ -82,7 +82,9 @@ def _read_all_builds() -> list[Loaded]:
             timed_builds.append((loaded_at, Loaded(file.parent, description)))
     timed_builds.sort(key=lambda pair: pair[0])
     return [
-        build for _, build in timed_builds if build.description.architecture == processor.of_nodes()
+        build
+        for _, build in timed_builds
+        if build.description.architecture == processor.node_architecture()
     ]
 
 
@@ -135,7 +137,7 @@ def ensure_binaries(
             binaries are then usable only if this machine has the nodes' platform.
     """
     loaded_directory = find_binaries(component)
-    if loaded_directory and (not for_this_host or processor.is_the_same()):
+    if loaded_directory and (not for_this_host or processor.can_run_node_binaries()):
         return loaded_directory
     if dry_run.is_on() and not is_available(component, for_this_host=for_this_host):
         dry_run.stop_before_change(f"compile {component}")
@@ -145,7 +147,7 @@ def ensure_binaries(
 
 def is_available(component: str, *, for_this_host: bool = False) -> bool:
     """Return whether `ensure_binaries` would need no build and no download."""
-    if find_binaries(component) and (not for_this_host or processor.is_the_same()):
+    if find_binaries(component) and (not for_this_host or processor.can_run_node_binaries()):
         return True
     # Return early, because asking Go for its version may download a toolchain if Go has never
     # compiled anything here.

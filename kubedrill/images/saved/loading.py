@@ -35,7 +35,7 @@ from kubedrill.images.saved import loaded, saved_build, saving
 from kubedrill.images.saved.saved_build import NODE, PROGRAMS, STORE, Description
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.providers import files
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.system import dry_run, paths
 
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -65,7 +65,7 @@ def load(
         KubedrillError: the build is missing, damaged, or does not fit. Nothing was changed.
         BuildFailed: the store could not be unpacked.
     """
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         if isinstance(origin, BuildFile):
             file = origin
         else:
@@ -171,7 +171,9 @@ def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], N
     say(f"pulling {image}")
     with docker.pulled(image), file.open("wb") as sink:
         try:
-            docker.copy_from_image(image, f"/{saved_build.DIRECTORY}", sink, {BUILDER: "load"})
+            docker.copy_from_image(
+                image, f"/{saved_build.DIRECTORY}", sink, {TEMPORARY_LABEL: "load"}
+            )
         except NotFound as error:
             raise saved_build.not_a_build_error(str(origin)) from error
     return file
@@ -229,7 +231,7 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
         built.node_image,
         ["bash", "-c", _UNPACK, "bash", record],
         host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
-        labels={BUILDER: "load"},
+        labels={TEMPORARY_LABEL: "load"},
         archives=[("/", files.tar_stream(packed, STORE))],
     )
     if result.status != 0 or not store.is_finished(docker, volume, built.node_image):
@@ -270,7 +272,7 @@ def _fill_build_directory(
         built.node_image,
         ["true"],
         host={"binds": [f"{built.store.volume}:/store:ro"]},
-        labels={BUILDER: "load"},
+        labels={TEMPORARY_LABEL: "load"},
         fetch="/store/bin/kubectl",
         into=target / "kubectl",
     )

@@ -174,12 +174,12 @@ def _read_description(file: Path, location: str) -> Description:
 
 def _require_compatible(description: Description, location: str) -> None:
     """Raise if a build is for another CPU architecture, or from another version of kubedrill."""
-    if description.architecture != processor.of_nodes():
+    if description.architecture != processor.node_architecture():
         raise KubedrillError(
             f"{location} is for {description.architecture}, but Docker runs on "
-            f"{processor.of_nodes()}; nothing was changed",
+            f"{processor.node_architecture()}; nothing was changed",
             todo=[
-                f"load a build that was saved on {processor.of_nodes()}",
+                f"load a build that was saved on {processor.node_architecture()}",
                 "or build here: invoke build",
             ],
         )

@@ -98,7 +98,7 @@ def default_tag(kubernetes: str) -> str:
     each CPU architecture finds the build that fits it.
     """
     version = [] if kubernetes == versions.DEFAULT else [kubernetes.removeprefix(versions.ABOUT)]
-    return "-".join([*version, saved_build.hash_recipes(), processor.of_nodes()])
+    return "-".join([*version, saved_build.hash_recipes(), processor.node_architecture()])
 
 
 def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:

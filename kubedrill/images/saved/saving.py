@@ -25,7 +25,7 @@ from kubedrill.images.compiled import components
 from kubedrill.images.nodes import metallb, store
 from kubedrill.images.saved import loaded, new_file, saved_build
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.system import paths
 
 # Optional Go programs that kubedrill compiles at first use. A saved build includes those that have
@@ -103,7 +103,7 @@ def save(
     Returns:
         The location with its digest, for `--load`, and the description.
     """
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         description = _pack(docker, built, directory)
         if isinstance(target, BuildFile):
             digest = _write_file(description, directory, target.path, overwrite=overwrite)
@@ -153,7 +153,7 @@ def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.De
     _pack_programs(programs, directory)
     with gzip.open(directory / saved_build.NODE) as layer:
         return saved_build.Description(
-            architecture=processor.of_nodes(),
+            architecture=processor.node_architecture(),
             kubernetes=built.store.kubernetes,
             source=built.source,
             recipes=saved_build.hash_recipes(),
@@ -174,7 +174,7 @@ def _pack_in_container(
         image,
         ["bash", "-c", script],
         host=host,
-        labels={BUILDER: "save"},
+        labels={TEMPORARY_LABEL: "save"},
         fetch="/packed/tar",
         into=into,
     )

@@ -179,5 +179,5 @@ class Attempts:
 def _describe_source(choice: SourceChoice, builder: Builder, usual_parts: parts.Parts) -> str:
     if not sources.is_complete(builder.parts):
         return f"{choice.name} without the compiled parts"
-    unusual_parts = ", ".join(part.words() for part in builder.parts if part not in usual_parts)
+    unusual_parts = ", ".join(part.describe() for part in builder.parts if part not in usual_parts)
     return f"{choice.name} with {unusual_parts}" if unusual_parts else choice.name

@@ -14,7 +14,7 @@ import time
 
 from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec, KubedrillError
 from kubedrill.system import paths, system_errors
-from kubedrill.terminal.program_name import hinted
+from kubedrill.terminal.program_name import adapt_hints
 
 # The errors after which the next base or source is tried. Python's own errors are included, because
 # a download site may send anything, which is then unpacked and parsed.
@@ -29,7 +29,7 @@ def is_caused_by_host(error: Exception) -> bool:
     if isinstance(error, (DaemonUnavailable, InvalidSpec, Busy)):
         return True
     # `explained` recognizes errors of this host itself, such as a full disk.
-    if isinstance(error, OSError) and system_errors.explained(error):
+    if isinstance(error, OSError) and system_errors.explain_error(error):
         return True
     return "no space left on device" in str(error).lower()
 
@@ -39,8 +39,9 @@ def log_failure(error: Exception) -> str:
     log = paths.state() / _LOG_FILE_NAME
     with contextlib.suppress(OSError), log.open("a") as opened:
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
-        # `hinted` adapts the commands in the text to the name under which kubedrill was started.
-        opened.write(f"== {timestamp}\n{hinted(_describe_fully(error))}\n\n")
+        # `adapt_hints` adapts the commands in the text to the name under which kubedrill was
+        # started.
+        opened.write(f"== {timestamp}\n{adapt_hints(_describe_fully(error))}\n\n")
         return f"{_summarize(error)} (log: {log})"
     return _summarize(error)  # the log could not be written
 

@@ -123,4 +123,4 @@ def _read_outcome(file: Path) -> _Outcome | None:
 def _write_outcome(built: Built, outcome: _Outcome) -> None:
     # Ignore a read-only cache: it must not keep a finished build from starting a cluster.
     with contextlib.suppress(OSError):
-        paths.write_whole(_outcome_file(built), outcome.model_dump_json())
+        paths.write_atomically(_outcome_file(built), outcome.model_dump_json())

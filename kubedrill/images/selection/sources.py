@@ -195,10 +195,12 @@ def _compiled_part(name: str, kubernetes: str) -> NodePart:
     """
     if name == parts.KUBERNETES:
         inputs = kubernetes_modules.key(versions.parse(kubernetes))
-        address = digest.content_address(inputs, *processor.mark())
+        address = digest.content_address(inputs, *processor.cache_key_parts())
         return NodePart(name, kubernetes, COMPILED, address)
     go_component = components.load(name)
-    address = digest.content_address(digest.hash_tree(go_component.folder), *processor.mark())
+    address = digest.content_address(
+        digest.hash_tree(go_component.folder), *processor.cache_key_parts()
+    )
     version = go_component.version.removeprefix("v")
     changed_modules = tuple(sorted(go_component.changed))
     return NodePart(name, version, COMPILED, address, changed_modules)

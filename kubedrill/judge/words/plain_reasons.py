@@ -30,7 +30,7 @@ _RAW_EVIDENCE = re.compile(r"(?<=the API does not respond\n    ).*(Error\(|Pool\
 def reword_reason(reason: str) -> str:
     """Return a stored reason, or a part of one, as a person reads it."""
     reason = _ERROR_CLASS.sub("", reason.strip())
-    reason = _RAW_EVIDENCE.sub(lambda raw: connection_errors.plain(raw[0]), reason)
+    reason = _RAW_EVIDENCE.sub(lambda raw: connection_errors.describe_cause(raw[0]), reason)
     reason = _HEAVY_PROBE.sub(r"kubedrill's probe \1, which may have slowed the cluster", reason)
     if reason.startswith("not met: "):
         return f"this did not hold: {reason.removeprefix('not met: ')}"
@@ -39,6 +39,8 @@ def reword_reason(reason: str) -> str:
         return reason
     awaited = stored_words.modernize(timed_out["awaited"])
     is_noun_phrase = awaited.startswith(_NOUN_PHRASES)
-    wait = f"waiting for {awaited}" if is_noun_phrase else wait_words.for_state(awaited)
+    wait = (
+        f"waiting for {awaited}" if is_noun_phrase else wait_words.describe_wait_for_state(awaited)
+    )
     gave_up = f"gave up after {timed_out['limit']} s of {wait}"
     return f"{timed_out['before'] or ''}{gave_up}{reason[timed_out.end() :]}"

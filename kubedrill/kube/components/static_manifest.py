@@ -5,8 +5,8 @@ directories, and to restart it with other flags. People and tools edit these fil
 assumes kubeadm's formatting or default values. If a customization makes an operation impossible,
 SettingsClash is raised.
 
-A `node` (type `Runs`) is any object that can run commands on a node. A `CheckResult` is a pair of
-(passed, explanation).
+A `node` (type `NodeCommandRunner`) is any object that can run commands on a node. A `CheckResult`
+is a pair of (passed, explanation).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ import yaml
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import yaml_text
 from kubedrill.providers import text_files
-from kubedrill.providers.text_files import Runs
+from kubedrill.providers.text_files import NodeCommandRunner
 from kubedrill.system.wait import CheckResult
 
 MANIFESTS = "/etc/kubernetes/manifests"
@@ -192,7 +192,7 @@ def path_of(component: str) -> str:
     return f"{MANIFESTS}/{component}.yaml"
 
 
-def find(node: Runs, component: str, *, moved_to: str = "") -> Manifest | None:
+def find(node: NodeCommandRunner, component: str, *, moved_to: str = "") -> Manifest | None:
     """Return a component's manifest. None if the node has none.
 
     Args:
@@ -220,7 +220,7 @@ def find(node: Runs, component: str, *, moved_to: str = "") -> Manifest | None:
     return None if text is None else Manifest(component, text, node.name)
 
 
-def read(node: Runs, component: str, *, moved_to: str = "") -> Manifest:
+def read(node: NodeCommandRunner, component: str, *, moved_to: str = "") -> Manifest:
     """Return what `find` returns, or raise SettingsClash if the node has no such manifest."""
     manifest = find(node, component, moved_to=moved_to)
     if manifest is None:
@@ -228,7 +228,7 @@ def read(node: Runs, component: str, *, moved_to: str = "") -> Manifest:
     return manifest
 
 
-def runs_as_written(node: Runs, component: str) -> CheckResult:
+def runs_as_written(node: NodeCommandRunner, component: str) -> CheckResult:
     """Check whether a component's process has the command line of its manifest."""
     try:
         wanted = read(node, component).words
@@ -249,7 +249,7 @@ def runs_as_written(node: Runs, component: str) -> CheckResult:
     return True, f"{component} runs with the flags of its manifest"
 
 
-def is_healthy(node: Runs, component: str) -> CheckResult:
+def is_healthy(node: NodeCommandRunner, component: str) -> CheckResult:
     """Check a component's health, at the address and the port of its manifest."""
     url = read(node, component).health_url
     request = ["curl", "--silent", "--show-error", "--fail", "--insecure", "--max-time", "3", url]

@@ -73,7 +73,9 @@ def forward(location: DockerLocation, cluster: str, metadata: Mapping[str, str])
     """Forward the proxy's port and the user's TCP ports to this machine, if Docker uses ssh://."""
     if not locate_cluster(location, metadata).ssh:
         return
-    published = list_published_ports(ClusterSpec.of_metadata(metadata)) if SPEC in metadata else []
+    published = (
+        list_published_ports(ClusterSpec.from_metadata(metadata)) if SPEC in metadata else []
+    )
     tcp_ports = {port.host_port for port in published if port.protocol == "tcp"}
     proxy_port = urlsplit(metadata[PROXY]).port or 0
     ssh_ports.ensure_tunnel(location.ssh, cluster, {proxy_port, *tcp_ports})

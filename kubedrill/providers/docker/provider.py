@@ -473,7 +473,7 @@ def _list_binds(spec: NodeSpec, docker_host: DockerHost) -> list[str]:
     binds = [f"{docker_labels.disk(spec.name)}:/var"]
     for version, volume in spec.stores.items():
         binds.append(f"{volume}:{STORES}/{version}:ro")
-    mounted_by_user = {node_paths.normal(node_path) for _, node_path, _ in spec.mounts}
+    mounted_by_user = {node_paths.normalize(node_path) for _, node_path, _ in spec.mounts}
     # Mount the host directories that every node needs, such as /lib/modules.
     for path in mounts.STANDARD_HOST_PATHS:
         if docker_host.has(path) and path not in mounted_by_user:

@@ -24,7 +24,7 @@ from functools import partial
 from typing import Any
 
 from kubedrill.application import ports, webhooks
-from kubedrill.application.metadata import labels_of, named
+from kubedrill.application.metadata import labels_of, namespaced_name
 from kubedrill.application.pods import all_containers
 from kubedrill.bootstrap import init_phases, kubeadm_config
 from kubedrill.config.quantities import parse_quantity
@@ -38,7 +38,7 @@ from kubedrill.kube.diagnosis import unreachable
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
-from kubedrill.kube.volumes import HOSTNAME
+from kubedrill.kube.volumes import HOSTNAME_LABEL
 from kubedrill.probes import manifest
 from kubedrill.probes.in_pod import ACCOUNT, ProbePodTuning
 from kubedrill.providers.base import File, Node, names
@@ -46,7 +46,7 @@ from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, ClusterResources
 from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.plan.manifests import make_stub
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.user_services.diagnosis import PROBES, pods_of
+from kubedrill.scenario.user_services.diagnosis import PROBE_PODS, list_selected_pods
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Console
 
@@ -110,7 +110,7 @@ def build_webhook_removal(lab: Lab, stubs: Sequence[Object]) -> str:
     its pods, it could block the cluster. The script deletes each configuration that does not exist
     yet, and that calls one of the Services in `stubs`, or a Service in one of their Namespaces.
     """
-    services = [shlex.quote(named(item)) for item in stubs if item["kind"] == "Service"]
+    services = [shlex.quote(namespaced_name(item)) for item in stubs if item["kind"] == "Service"]
     namespace_names = [item["metadata"]["name"] for item in stubs if item["kind"] == "Namespace"]
     services += [f"{shlex.quote(name)}/*" for name in namespace_names]
     existing_uids = []
@@ -143,7 +143,7 @@ def let_probes_watch_endpoints(lab: Lab, console: Console) -> AbstractContextMan
     """Let the probe pod see which pods are stopping, for the time of a block."""
     rule = rbac.rule("discovery.k8s.io", "endpointslices", "watch")
     subject = {"kind": "ServiceAccount", "name": ACCOUNT, "namespace": manifest.NAMESPACE}
-    return add_objects(lab, console, rbac.grant(ACCOUNT, [rule], subject))
+    return add_objects(lab, console, rbac.role_with_binding(ACCOUNT, [rule], subject))
 
 
 def begin_clean_up(lab: Lab) -> None:
@@ -180,11 +180,11 @@ def build_helper_pod(name: str, node: str, container: Object) -> dict[str, Any]:
     The pod has the probe pod's labels, so NetworkPolicies treat both alike. If `node` is '', the
     scheduler picks one.
     """
-    labels = {**PROBES.labels, "kubedrill/pod": name}
+    labels = {**PROBE_PODS.labels, "kubedrill/pod": name}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": name, "namespace": PROBES.namespace, "labels": labels},
+        "metadata": {"name": name, "namespace": PROBE_PODS.namespace, "labels": labels},
         "spec": {
             "nodeName": node,
             "automountServiceAccountToken": False,
@@ -214,7 +214,7 @@ def tune_probe_pod(lab: Lab, services: Sequence[Object]) -> None:
     free = find_free_millicores(lab, lab.control_planes()[0].name)
     # Request as much as the node has free, between the pod's default and our maximum.
     millicores = max(ProbePodTuning.millicores, min(free, _PROBE_MILLICORES))
-    lab.monitor.comfort = ProbePodTuning(millicores, addresses)
+    lab.monitor.pod_tuning = ProbePodTuning(millicores, addresses)
 
 
 def find_free_millicores(lab: Lab, name: str) -> int:
@@ -265,7 +265,7 @@ def label_workers(lab: Lab, labels: Labels, *, leave_in_place: bool) -> Iterator
         node.run(add)
         yield
         return
-    workers = f"{HOSTNAME} in ({','.join(names(lab.workers()))})"
+    workers = f"{HOSTNAME_LABEL} in ({','.join(names(lab.workers()))})"
     remove = []
     # Select by value, so that a label that the user has changed in the meantime is kept.
     for key, value in labels.items():
@@ -303,7 +303,7 @@ def move_dns_to_control_plane(lab: Lab, *, move_back: bool) -> Iterator[None]:
 def _is_dns_pinned(lab: Lab) -> bool:
     """Return whether CoreDNS already selects the control plane. No undo may remove that."""
     for deployment in lab.read(lambda: lab.api.items("/apis/apps/v1/deployments")):
-        if named(deployment) == "kube-system/coredns":
+        if namespaced_name(deployment) == "kube-system/coredns":
             return CONTROL_PLANE in deployment["spec"]["template"]["spec"].get("nodeSelector", {})
     return False
 
@@ -322,7 +322,7 @@ def let_nodes_read_volumes(control_plane: Node) -> None:
     """
     name = "kubedrill-nodes-read-volumes"
     rules = [rbac.rule("", "persistentvolumeclaims persistentvolumes", "get")]
-    permission = rbac.grant(name, rules, {"kind": "Group", "name": "system:nodes"})
+    permission = rbac.role_with_binding(name, rules, {"kind": "Group", "name": "system:nodes"})
     command = ["kubectl", f"--kubeconfig={init_phases.SUPER_ADMIN_CONF}", "create"]
     control_plane.run([*command, "--validate=false", "--filename=-"], stdin=as_yaml(permission))
 
@@ -382,8 +382,8 @@ def admit_probes(lab: Lab, called: Collection[tuple[str, int | None]]) -> Iterat
     services = lab.read(lambda: lab.api.items("/api/v1/services")) if policies else []
     admissions = {}
     for service in services:
-        for port in ports.tcp(service["spec"]):
-            name = named(service)
+        for port in ports.list_tcp_ports(service["spec"]):
+            name = namespaced_name(service)
             if (name, port["port"]) not in called and (name, None) not in called:
                 continue
             for policy in _list_admitting_policies(lab, service, port, policies):
@@ -406,10 +406,10 @@ def _list_admitting_policies(
     namespace_policies = [
         policy for policy in policies if policy["metadata"]["namespace"] == namespace
     ]
-    for pod in pods_of(lab.api, service):
+    for pod in list_selected_pods(lab.api, service):
         pod_port = unreachable.find_target_port(service_port, pod)
         if not pod_port:
             continue
-        denying = unreachable.denying_ingress(namespace_policies, PROBES, pod, pod_port)
+        denying = unreachable.find_denying_policies(namespace_policies, PROBE_PODS, pod, pod_port)
         if denying:
-            yield unreachable.admitting_policy(denying[0], service, PROBES, pod_port)
+            yield unreachable.build_admitting_policy(denying[0], service, PROBE_PODS, pod_port)

@@ -169,7 +169,7 @@ class Applier:
         for manifests, _ in versions:
             name = manifests.chart.release if manifests.chart else name
         lab = self._lab
-        directory = self._undo.enter_context(cache.workplace(paths.cache()))
+        directory = self._undo.enter_context(cache.locked_temporary_directory(paths.cache()))
         namespace = versions[0].manifests.namespace or "default"
         # Give Helm twice the time, so that the rehearsal's own timeout expires first: its message
         # says what was not ready. `limit` scales seconds for slow nodes.
@@ -275,7 +275,7 @@ def _list_chart_objects(with_chart: Sequence[Manifests]) -> list[Located]:
     chart_objects: list[Located] = []
     for manifests in with_chart:
         chart_objects += [
-            item for item in manifests.with_later_hooks().namespaced_objects if item.is_of_chart
+            item for item in manifests.with_later_hooks().namespaced_objects if item.is_from_chart
         ]
     return chart_objects
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from kubedrill.application.metadata import annotations_of, key_of
-from kubedrill.application.objects import OF_KUBEDRILL, Located, list_hooks
+from kubedrill.application.objects import KUBEDRILL_FILE_NAME, Located, list_hooks
 from kubedrill.application.releases import charts
 from kubedrill.checkup.fixes import component
 from kubedrill.judge.verdict import Unmet
@@ -108,7 +108,7 @@ class Deployer:
             if not _is_namespace(item) or item.name not in chart_namespaces:
                 first.append(item)
             elif item.name in (helm.namespace, *needed_namespaces):
-                first.append(item.like(helm.adopt(item)))
+                first.append(item.copy_with(helm.adopt(item)))
         return first
 
     def change(
@@ -148,7 +148,7 @@ class Deployer:
 
     def _is_for_helm(self, item: Located, version: FittedVersion) -> bool:
         """Return whether Helm creates an object. Otherwise kubectl applies it."""
-        if self._helm is None or item.is_derived or item.file == OF_KUBEDRILL:
+        if self._helm is None or item.is_derived or item.file == KUBEDRILL_FILE_NAME:
             return False
         if version.manifests.chart:
             return _belongs_to_chart(item)
@@ -233,7 +233,7 @@ def _belongs_to_chart(item: Located) -> bool:
     """Return whether Helm creates an object when it gets the chart."""
     # The `checkup` fixes add their objects through Helm's post-renderer, so those count, too.
     return (
-        item.is_of_chart or item.file == component.FILE_OF_ADDED_OBJECTS
+        item.is_from_chart or item.file == component.FILE_OF_ADDED_OBJECTS
     ) and not item.is_derived
 
 

@@ -4,8 +4,8 @@ Manifests often ask for things that the test cluster lacks. Before they are inst
 node labels for their node selectors, adds missing PriorityClasses and StorageClasses, and lowers
 resource requests that are too large. This module does no I/O.
 
-A `Located` is a Kubernetes object that knows its source file; `item.like(content)` makes a new one
-with the same source. An `Inventory` lists the application's workloads.
+A `Located` is a Kubernetes object that knows its source file; `item.copy_with(content)` makes a new
+one with the same source. An `Inventory` lists the application's workloads.
 """
 
 from __future__ import annotations
@@ -261,7 +261,7 @@ def _add_priority_classes(fitted: Fit, cluster_resources: ClusterResources) -> N
     for name, referrer in _find_unknown_names(fitted, "priorityClassName", known_names).items():
         header = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
         fitted.objects.insert(
-            0, referrer.like({**header, "metadata": _build_class_metadata(name), "value": 0})
+            0, referrer.copy_with({**header, "metadata": _build_class_metadata(name), "value": 0})
         )
         fitted.lines.append(f"the PriorityClass {name} is created, with the usual priority")
 
@@ -283,11 +283,11 @@ def _add_storage_classes(fitted: Fit, cluster_resources: ClusterResources) -> No
     for name, referrer in _find_unknown_names(fitted, "storageClassName", known_names).items():
         local_class: _Fields = storage.storage_class(name, default=False)
         local_class["metadata"] |= _build_class_metadata(name)
-        fitted.objects.insert(0, referrer.like(local_class))
+        fitted.objects.insert(0, referrer.copy_with(local_class))
         fitted.lines.append(f"the StorageClass {name} gives directories of nodes")
         cloud_classes.pop(name, None)
     for name, item in cloud_classes.items():
-        fate = "gives directories of nodes" if item.is_of_chart else "is left out"
+        fate = "gives directories of nodes" if item.is_from_chart else "is left out"
         fitted.lines.append(f"the StorageClass {name} {fate}: the cluster lacks its driver")
 
 
@@ -349,6 +349,6 @@ def _count_pods(item: Located, inventory: Inventory, workers: int) -> int:
         return workers
     for workload in inventory.workloads:
         if key_of(workload.item) == key_of(item):
-            # `fewest` is the minimum of the workload's autoscaler, if it has one.
-            return max(workload.replicas, workload.fewest)
+            # `min_replicas` is the minimum of the workload's autoscaler, if it has one.
+            return max(workload.replicas, workload.min_replicas)
     return max(_find_values(item, "replicas", int), default=1)

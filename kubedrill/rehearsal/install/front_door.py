@@ -141,7 +141,9 @@ def build_test_objects(routes: Sequence[PlannedRoute], node: str) -> list[dict[s
             "ports": [{"port": 80, "targetPort": _TRAEFIK_PORT}],
         },
     }
-    identity = rbac.identity(f"kubedrill-{TRAEFIK}", manifest.NAMESPACE, traefik.FOR_INGRESSES)
+    identity = rbac.service_account_with_role(
+        f"kubedrill-{TRAEFIK}", manifest.NAMESPACE, traefik.INGRESS_RULES
+    )
     copies = [copy_rule(route, number) for number, route in enumerate(routes, 1)]
     return [*identity, *copies, service, pod]
 

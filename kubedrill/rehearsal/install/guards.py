@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from kubedrill.application.metadata import api_group
-from kubedrill.application.objects import Located, of_kubedrill
+from kubedrill.application.objects import Located, wrap_added_object
 from kubedrill.application.pods import find_containers
 from kubedrill.application.sources.dry_api import name_resource
 from kubedrill.judge.verdict import Inconclusive
@@ -106,7 +106,7 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
         header = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
         content = {**header, "metadata": metadata, "spec": {**spec, "versions": served_versions}}
         # `like` gives the CRD the source file of that object, for error messages.
-        crds.append(left_out[0].like(content))
+        crds.append(left_out[0].copy_with(content))
     return crds
 
 
@@ -136,7 +136,7 @@ def with_namespaces(objects: Sequence[Located], *further: str) -> list[Located]:
     missing = {}
     for name in (*(item["metadata"]["namespace"] for item in objects), *further):
         if name not in included:
-            missing[name] = of_kubedrill(stub("v1", "Namespace", name))
+            missing[name] = wrap_added_object(stub("v1", "Namespace", name))
     return [*missing.values(), *objects]
 
 

@@ -65,7 +65,7 @@ class Helm:
         self._directory = directory
         self._timeout = timeout
         # Blank the environment variables that would override Helm's settings.
-        self._environment = dict.fromkeys(rendering.OVERRIDES, "")
+        self._environment = dict.fromkeys(rendering.HELM_OVERRIDE_VARIABLES, "")
         self._environment["KUBECACHEDIR"] = str(directory / "cache")
         (directory / "kubeconfig").write_text(kubeconfig)
 

@@ -18,7 +18,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
@@ -26,7 +26,7 @@ from kubedrill.judge.findings import controllers
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.install import (
     adjustments,
@@ -45,7 +45,7 @@ from kubedrill.rehearsal.plan.service_probes import get_service_name
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.results.run import Run
-from kubedrill.scenario.controllers.workloads import is_users, name_workloads
+from kubedrill.scenario.controllers.workloads import is_users, map_pods_to_workloads
 from kubedrill.scenario.lab import Lab
 
 
@@ -87,7 +87,7 @@ def _resume(lab: Lab, kept: Installed) -> tuple[Application, Startup]:
     """Reuse the application of the previous drill, after restarting the marked controllers."""
     owned_pods = [pod for pod in lab.read(lab.api.pods) if pod.owner]
     pods_by_namespace: dict[str, list[str]] = {}
-    for pod, workload in name_workloads(owned_pods).items():
+    for pod, workload in map_pods_to_workloads(owned_pods).items():
         if workload in kept.controllers_to_restart:
             namespace, _, name = pod.partition("/")
             pods_by_namespace.setdefault(namespace, []).append(name)
@@ -187,7 +187,7 @@ def _start_measuring(
     )
     plan = plan.with_routes(undo.enter_context(opening))
     inventory = application.inventory_with_services()
-    services = {named(service): service for service in inventory.services}
+    services = {namespaced_name(service): service for service in inventory.services}
     plan = replace(plan, rows=kubelet_requests.replace_rejected_requests(lab, site, plan, services))
     for note in (*plan.routes.notes, *plan.rows.notes):
         lab.note(note)
@@ -212,7 +212,7 @@ def _start_other_sources(
 
     These are the rows of the user's own clients, and those that count a workload's ready pods.
     """
-    services = {named(service): service for service in inventory.services}
+    services = {namespaced_name(service): service for service in inventory.services}
     workloads = {str(workload): workload for workload in inventory.workloads}
     sources_by_row = {}
     clients_with_rows = zip(
@@ -235,7 +235,7 @@ def _add_probes(
 ) -> Rows:
     """Register the probes with the probe pod. Return the rows with their keep-alive probes."""
 
-    def add_probe(probe: OwnService) -> str:
+    def add_probe(probe: UserService) -> str:
         return lab.services.add(probe, services.get(get_service_name(probe)))
 
     for probe in rows.probe_pod_requests.values():
@@ -248,7 +248,7 @@ def _add_probes(
         undo.enter_context(adjustments.let_probes_watch_endpoints(lab, site.console))
         for row in request_rows:
             service = services[row.service]
-            kept_probes[row.name] = own_service.holding(kept_probes[row.name], service)
+            kept_probes[row.name] = own_service.add_held_port(kept_probes[row.name], service)
     probe_names = {row: add_probe(probe) for row, probe in kept_probes.items()}
     return rows.with_keep_alive_probes(probe_names)
 

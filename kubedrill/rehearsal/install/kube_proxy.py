@@ -13,7 +13,7 @@ import contextlib
 import json
 from collections.abc import Iterator, Sequence
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.bootstrap import init_phases
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.changes import Script
@@ -74,7 +74,7 @@ def request_cpu_early(control_plane: Node) -> None:
 
 def _lacks_request(lab: Lab) -> bool:
     for daemon_set in lab.read(lambda: lab.api.items("/apis/apps/v1/daemonsets")):
-        if named(daemon_set) == "kube-system/kube-proxy":
+        if namespaced_name(daemon_set) == "kube-system/kube-proxy":
             container = daemon_set["spec"]["template"]["spec"]["containers"][0]
             return not container.get("resources")
     return False

@@ -16,7 +16,7 @@ from dataclasses import replace
 from kubedrill.application import ports
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan import service_probes
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
@@ -39,7 +39,9 @@ def replace_rejected_requests(
         service = services.get(service_probes.get_service_name(probe))
         # Try only requests that were copied from a readinessProbe, not those of `--service`.
         if probe.as_kubelet and probe.text not in user_requests and service:
-            requests[name] = _build_curl_config(own_service.located(probe, service), service)
+            requests[name] = _build_curl_config(
+                own_service.add_service_url(probe, service), service
+            )
     requests = {name: request for name, request in requests.items() if request}
     rows = plan.rows
     if not requests:
@@ -59,7 +61,7 @@ def replace_rejected_requests(
     return rows
 
 
-def _build_curl_config(probe: OwnService, service: Object) -> str:
+def _build_curl_config(probe: UserService, service: Object) -> str:
     """Return curl's configuration for a request; '' if a node cannot send it."""
     address = service["spec"].get("clusterIP")
     if not address or ports.is_headless(service) or not probe.url.startswith("http"):

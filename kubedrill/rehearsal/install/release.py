@@ -39,7 +39,7 @@ from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import NotRecovered
 from kubedrill.rehearsal.play.witness import LogErrorCollector
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.user_services.diagnosis import PROBES
+from kubedrill.scenario.user_services.diagnosis import PROBE_PODS
 
 # Seconds in which requests must succeed once all pods are ready.
 _RESPOND_SECONDS = 10
@@ -223,7 +223,7 @@ class Release:
         copies = []
         for number, route in enumerate(routes, 1):
             rule = front_door.copy_rule(route if is_old else new_routes[route.name], number)
-            copies.append(objects.of_kubedrill(rule))
+            copies.append(objects.wrap_added_object(rule))
         return copies
 
 
@@ -238,9 +238,11 @@ def _copy_policy_for_probes(item: Located) -> Located | None:
         return None
     if "Ingress" not in (spec.get("policyTypes") or ["Ingress"]):
         return None
-    rules = [*(spec.get("ingress") or ()), {"from": [unreachable.peer_of(PROBES)]}]
+    rules = [*(spec.get("ingress") or ()), {"from": [unreachable.build_policy_peer(PROBE_PODS)]}]
     # An object's name has at most 253 characters, and must end with a letter or a digit.
     name = f"kubedrill-{item.name}"[:253].rstrip("-.")
     policy = stub(item["apiVersion"], item["kind"], name, item["metadata"]["namespace"])
     selector = spec.get("podSelector") or {}
-    return objects.of_kubedrill({**policy, "spec": {"podSelector": selector, "ingress": rules}})
+    return objects.wrap_added_object(
+        {**policy, "spec": {"podSelector": selector, "ingress": rules}}
+    )

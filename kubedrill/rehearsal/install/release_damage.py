@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from kubedrill.application import references
-from kubedrill.application.metadata import is_deleting, is_owned_by, named
+from kubedrill.application.metadata import is_deleting, is_owned_by, namespaced_name
 from kubedrill.application.objects import list_hooks
 from kubedrill.checkup.findings import ACCEPT_ANNOTATION, list_annotated_rules
 from kubedrill.kube.objects import Object
@@ -71,7 +71,7 @@ def read(lab: Lab) -> StoredState:
     for kind, path in _PATHS_OF_DATA_KINDS.items():
         for item in list_items(path):
             metadata = item["metadata"]
-            name = named(item) if "namespace" in metadata else metadata["name"]
+            name = namespaced_name(item) if "namespace" in metadata else metadata["name"]
             data_objects[kind, name] = {"metadata": metadata}
     secrets = list_items("/api/v1/secrets", "type!=helm.sh/release.v1")
     return StoredState(data_objects, secrets, list_items("/api/v1/pods", "status.phase=Running"))
@@ -107,11 +107,11 @@ def _list_losses(
 
 def _list_changed_secrets(before: StoredState, after: StoredState) -> Iterator[ReleaseDamage]:
     """Yield each Secret that changed while a pod went on running with its old value."""
-    old_data = {named(secret): secret.get("data") or {} for secret in before.secrets}
+    old_data = {namespaced_name(secret): secret.get("data") or {} for secret in before.secrets}
     old_pods = {pod["metadata"]["uid"] for pod in before.pods}
     surviving_pods = [pod for pod in after.pods if pod["metadata"]["uid"] in old_pods]
     for secret in after.secrets:
-        old = old_data.get(named(secret), {})
+        old = old_data.get(namespaced_name(secret), {})
         new = secret.get("data") or {}
         changed = [key for key in old if new.get(key) != old[key]]
         if not changed or "new-password" in list_annotated_rules(secret, ACCEPT_ANNOTATION):
@@ -120,10 +120,12 @@ def _list_changed_secrets(before: StoredState, after: StoredState) -> Iterator[R
             uses = references.list_uses(pod["spec"]).get(("Secret", secret["metadata"]["name"]), {})
             keys = [key for key in changed if _is_stale(key, uses)]
             if keys and pod["metadata"]["namespace"] == secret["metadata"]["namespace"]:
-                harm_keys = tuple(f"Secret {named(secret)}: {key} changed" for key in keys)
+                harm_keys = tuple(
+                    f"Secret {namespaced_name(secret)}: {key} changed" for key in keys
+                )
                 text = (
-                    f"{', '.join(keys[:3])} of the Secret {named(secret)} changed, while the pod "
-                    f"{pod['metadata']['name']} stayed with the old value"
+                    f"{', '.join(keys[:3])} of the Secret {namespaced_name(secret)} changed, "
+                    f"while the pod {pod['metadata']['name']} stayed with the old value"
                 )
                 yield ReleaseDamage(text, harm_keys)
                 break

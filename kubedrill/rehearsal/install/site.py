@@ -32,7 +32,7 @@ from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers import audit_log
 from kubedrill.scenario.pool import Pool
 from kubedrill.system import dry_run
-from kubedrill.system.locks import only_one
+from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal.console import Console
 
 MAX_ZONES = 3
@@ -165,7 +165,7 @@ def _get_cluster_with_images(
         cluster = _get_cluster(pool, needs, plan)
         connections.enter_context(pool.kept_open())
         # Lock the cluster against other kubedrill commands. A dry run ends here.
-        with only_one(cluster.spec.name):
+        with lock_cluster(cluster.spec.name):
             dry_run.stop_before_change(
                 f"apply the application to {runner.describe_cluster(cluster)}, drain and "
                 "kill its workers, and remove the application"
@@ -186,7 +186,7 @@ def _list_audit_files(spec: ClusterSpec) -> list[File]:
     would disturb a drill of controllers.
     """
     flags = admission_api.list_flags(spec) if admission_api.is_off_by_default(spec) else ()
-    return audit_log.as_files(spec, flags)
+    return audit_log.build_cluster_files(spec, flags)
 
 
 def _get_cluster(pool: Pool, needs: Scenario, plan: RehearsalPlan) -> Cluster:
@@ -246,14 +246,15 @@ def merge_cluster_needs(plan: RehearsalPlan, *, is_borrowed: bool, kept: bool) -
     needs = Scenario(
         EVENTS_RUN_NAME, "", "", lambda _: None, {"workers": 2} if is_borrowed else settings
     )
-    # Merge in each drill's requirements. `lenient` keeps only those that it cannot do without.
+    # Merge in each drill's requirements. `without_preferred_settings` keeps only those that it
+    # cannot do without.
     for drill in plan.drills:
-        wanted = drill.lenient() if is_borrowed or drill.controllers else drill
+        wanted = drill.without_preferred_settings() if is_borrowed or drill.controllers else drill
         needs = replace(needs, needs=wanted.within(needs.needs).needs)
     if is_borrowed:
         return needs
     for drill in plan.drills:
-        misfits = drill.lenient().misfits(needs.spec("rehearsal"))
+        misfits = drill.without_preferred_settings().misfits(needs.spec("rehearsal"))
         if misfits:
             problem = f"{drill.name} needs another cluster than the other events"
             raise InvalidSpec(problem, evidence=misfits)

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.application import references
-from kubedrill.application.metadata import is_deleting, key_of, named
+from kubedrill.application.metadata import is_deleting, key_of, namespaced_name
 from kubedrill.application.objects import list_hooks
 from kubedrill.application.references import Reference
 from kubedrill.kube import objects
@@ -119,12 +119,16 @@ def find_problems(
         if item["kind"] == "Job":
             yield from _find_job_failure(item, pods)
         if list_hooks(item) and item.get("status", {}).get("phase") == "Failed":
-            text = f"the hook Pod {named(item)} failed"
-            yield StartProblem(named(item), text, patience=0, is_own_fault=True, pods=(item,))
+            text = f"the hook Pod {namespaced_name(item)} failed"
+            yield StartProblem(
+                namespaced_name(item), text, patience=0, is_own_fault=True, pods=(item,)
+            )
         if list_hooks(item):
-            hooks |= {named(pod): item for pod in (item, *_list_owned_pods(item, pods))}
+            hooks |= {namespaced_name(pod): item for pod in (item, *_list_owned_pods(item, pods))}
     for pod in pods:
-        yield from _find_missing_prerequisite(pod, hooks.get(named(pod), pod), missing, outlook)
+        yield from _find_missing_prerequisite(
+            pod, hooks.get(namespaced_name(pod), pod), missing, outlook
+        )
     for item in items:
         if item["kind"] != "Pod" and not _has_pods(item, pods):
             yield from _find_rejected_pods(item, events, outlook)
@@ -140,7 +144,7 @@ def _blame_install_order(
     """
     kind, _, name = lacking_object
     is_hook = bool(list_hooks(dependent))
-    subject = f"the {'hook ' if is_hook else ''}{dependent['kind']} {named(dependent)}"
+    subject = f"the {'hook ' if is_hook else ''}{dependent['kind']} {namespaced_name(dependent)}"
     why = "Helm has deleted it as a hook, or never created it"
     if is_hook and outlook.is_applying:
         why = "Helm creates it only after that hook, or has deleted it"
@@ -153,9 +157,12 @@ def _blame_install_order(
 def _find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]:
     failure = find_condition(job, "Failed") or find_condition(job, "FailureTarget")
     if failure:
-        text = f"the Job {named(job)} failed: {failure.get('message') or failure.get('reason')}"
+        cause = failure.get("message") or failure.get("reason")
+        text = f"the Job {namespaced_name(job)} failed: {cause}"
         newest_pod = _list_owned_pods(job, pods)[-1:]
-        yield StartProblem(named(job), text, patience=0, is_own_fault=True, pods=newest_pod)
+        yield StartProblem(
+            namespaced_name(job), text, patience=0, is_own_fault=True, pods=newest_pod
+        )
         return
     # Count the failed pods, too, to notice the failure early. As soon as the Job has the condition,
     # Helm or a short TTL may delete it with its logs.
@@ -164,8 +171,10 @@ def _find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProb
     ]
     has_own_rules = not {"podFailurePolicy", "backoffLimitPerIndex"}.isdisjoint(job["spec"])
     if len(failed) > job["spec"].get("backoffLimit", _DEFAULT_BACKOFF_LIMIT) and not has_own_rules:
-        text = f"the Job {named(job)} failed: it has no retry left"
-        yield StartProblem(named(job), text, patience=0, is_own_fault=True, pods=(failed[-1],))
+        text = f"the Job {namespaced_name(job)} failed: it has no retry left"
+        yield StartProblem(
+            namespaced_name(job), text, patience=0, is_own_fault=True, pods=(failed[-1],)
+        )
 
 
 def _find_missing_prerequisite(
@@ -176,7 +185,7 @@ def _find_missing_prerequisite(
     Args:
         dependent: the hook that the pod belongs to, or else the pod itself.
     """
-    prefix = f"the pod {named(pod)} cannot start"
+    prefix = f"the pod {namespaced_name(pod)} cannot start"
     for reference in list_references(pod):
         kind, _, name = reference
         if reference in missing and reference in outlook.in_files:
@@ -193,7 +202,7 @@ def _find_missing_prerequisite(
         text = f"{prefix}: {why.rstrip('.')}; {_HINTS_BY_LACK[obstacle.lacks]}"
         may_change = outlook.has_creator and obstacle.lacks != "image"
         patience = _LONG_PATIENCE if may_change else _MEDIUM_PATIENCE
-        yield StartProblem(f"{named(pod)} {obstacle.lacks}", text, patience)
+        yield StartProblem(f"{namespaced_name(pod)} {obstacle.lacks}", text, patience)
 
 
 def _find_rejected_pods(
@@ -209,7 +218,7 @@ def _find_rejected_pods(
     if not messages:
         return
     why = messages[-1].rpartition("is forbidden: ")[2]
-    text = f"the API refuses the pods of the {kind} {named(item)}: {why}"
+    text = f"the API refuses the pods of the {kind} {namespaced_name(item)}: {why}"
     # These are the API's words for a missing object, and for a webhook that does not run.
     lacks_object = "not found" in why or "failed calling webhook" in why
     account = _MISSING_ACCOUNT_MESSAGE.search(why)
@@ -221,9 +230,9 @@ def _find_rejected_pods(
         for problem in _blame_install_order(item, lacking_object, outlook):
             yield replace(problem, patience=_MEDIUM_PATIENCE)
     elif lacks_object:
-        yield StartProblem(named(item), f"{text}; {NEEDS_HINT}", outlook.patience)
+        yield StartProblem(namespaced_name(item), f"{text}; {NEEDS_HINT}", outlook.patience)
     else:
-        yield StartProblem(named(item), text, _SHORT_PATIENCE, is_own_fault=True)
+        yield StartProblem(namespaced_name(item), text, _SHORT_PATIENCE, is_own_fault=True)
 
 
 def _identify_controller(reference: Object) -> tuple[str, str]:
@@ -265,10 +274,13 @@ def find_crashes(items: Sequence[Object]) -> Iterator[StartupCrash]:
         status = pod.get("status", {})
         if objects.is_ready(pod) or status.get("phase") in ("Succeeded", "Failed"):
             continue
-        containers = [*(status.get("initContainerStatuses") or ()), *objects.containers(pod)]
+        containers = [
+            *(status.get("initContainerStatuses") or ()),
+            *objects.list_container_statuses(pod),
+        ]
         restarts = max((container.get("restartCount", 0) for container in containers), default=0)
         if restarts:
-            yield StartupCrash(f"the pod {named(pod)}", restarts, pod)
+            yield StartupCrash(f"the pod {namespaced_name(pod)}", restarts, pod)
     for job in items:
         if job["kind"] != "Job" or find_condition(job, "Complete"):
             continue
@@ -276,4 +288,4 @@ def find_crashes(items: Sequence[Object]) -> Iterator[StartupCrash]:
             pod for pod in _list_owned_pods(job, pods) if pod["status"].get("phase") == "Failed"
         ]
         if failed:
-            yield StartupCrash(f"the Job {named(job)}", len(failed), failed[-1])
+            yield StartupCrash(f"the Job {namespaced_name(job)}", len(failed), failed[-1])

@@ -20,7 +20,7 @@ from functools import partial
 
 from kubedrill.application import workloads
 from kubedrill.application.api_server import operators
-from kubedrill.application.metadata import key_of, named
+from kubedrill.application.metadata import key_of, namespaced_name
 from kubedrill.application.references import Reference
 from kubedrill.errors import TimedOut
 from kubedrill.judge import failures
@@ -257,7 +257,9 @@ class Startup:
                 self._lab.say(self._with_logs(f"{crash.subject} has crashed", [crash.pod]))
         uncrashed_pods = [item for item in items if self._is_uncrashed_pod(item)]
         working = {
-            named(item) for item in uncrashed_pods if objects.is_ready(item) or _has_succeeded(item)
+            namespaced_name(item)
+            for item in uncrashed_pods
+            if objects.is_ready(item) or _has_succeeded(item)
         }
         if not working <= self._seen_working:
             self._seen_working |= working
@@ -275,7 +277,7 @@ class Startup:
         """Return whether an object is a pod that has never crashed."""
         if item["kind"] != "Pod" or item.get("status", {}).get("phase") == "Failed":
             return False
-        return f"the pod {named(item)}" not in self._crashed
+        return f"the pod {namespaced_name(item)}" not in self._crashed
 
     def _are_ready(self, items: _Items, *, needs_pods: bool) -> CheckResult:
         """Check that all workloads are ready, and that operators have finished creating objects."""
@@ -312,7 +314,7 @@ class Startup:
 
     def _list_unhealthy_pods(self) -> list[Object]:
         pods = self._lab.read(self._application.inventory).pods
-        return [pod for pod in pods if not objects.is_ready(pod) or objects.restarts(pod)]
+        return [pod for pod in pods if not objects.is_ready(pod) or objects.count_restarts(pod)]
 
     def _list_failed_probes(self, pods: _Items) -> list[str]:
         """Return a list with the latest message about a failed probe of these pods, if any."""
@@ -350,5 +352,5 @@ def _have_jobs_ended(items: _Items) -> CheckResult:
     for item in items:
         is_awaited = item["kind"] == "Job" and not item["spec"].get("suspend")
         if is_awaited and not _has_succeeded(item):
-            running.append(f"the Job {named(item)}")
+            running.append(f"the Job {namespaced_name(item)}")
     return not running, ", ".join(running)

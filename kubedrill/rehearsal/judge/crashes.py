@@ -18,7 +18,7 @@ from typing import NamedTuple
 from kubedrill.judge.outages import select_failed
 from kubedrill.rehearsal.evidence import EventPart
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow
-from kubedrill.report.cells import UNAVOIDABLE as UNAVOIDABLE
+from kubedrill.report.cells import CRASH_EXPLANATION as CRASH_EXPLANATION
 from kubedrill.results.run import Gap
 
 _STUCK_NOTE = "it is down until the node is back, or somebody removes the node and its pods"

@@ -13,8 +13,8 @@ value:
 - RECOVERY: the seconds after a node became NotReady in which requests must succeed again.
 
 Limits come from the event's defaults and from `--within`. `--baseline` names an earlier rehearsal:
-a limit that was already missed there is widened, so that only a regression fails. `NEVER` is a
-limit so high that it cannot be missed. This module does no I/O.
+a limit that was already missed there is widened, so that only a regression fails.
+`NO_RECOVERY_NEEDED` is a limit so high that it cannot be missed. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -22,7 +22,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from kubedrill.judge import failures
-from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME
+from kubedrill.judge.limits import (
+    DOWNTIME,
+    FAILURES,
+    LATENCY,
+    NO_RECOVERY_NEEDED,
+    RECOVERY,
+    RECOVERY_TIME,
+)
 from kubedrill.judge.words.cell_sentences import CHECK
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, RowKind, TableRow, UserLimits
@@ -141,7 +148,7 @@ def widen(baseline_cell: Cell, event: EventKind, kind: str, wanted: float) -> fl
     if kind not in baseline_cell.missed or not is_exceeded:
         return wanted
     if kind == RECOVERY_TIME and not baseline_cell.has_recovered:
-        return NEVER
+        return NO_RECOVERY_NEEDED
     waits_for_node = event.nature is EventCategory.CRASH and kind in (DOWNTIME, RECOVERY_TIME)
     margin = _CRASH_MARGIN if waits_for_node else _MARGINS[kind]
     # An outage's length is known only within bounds. `at_most` is the upper one.
@@ -161,9 +168,9 @@ def _percent_failed(cell: Cell) -> float:
 def _widen_recovery(baseline_cell: Cell, wanted: float) -> float:
     """Return the RECOVERY limit, raised if the baseline did not recover in time."""
     if RECOVERY in baseline_cell.missed:
-        return NEVER
+        return NO_RECOVERY_NEEDED
     if DOWNTIME not in baseline_cell.missed:
         return wanted
     # Reports of an older kubedrill (e010544), which have no `limits`, show a missing recovery only
     # as downtime.
-    return wanted + _CRASH_MARGIN if baseline_cell.limits else NEVER
+    return wanted + _CRASH_MARGIN if baseline_cell.limits else NO_RECOVERY_NEEDED

@@ -66,7 +66,7 @@ class MeasuredRow:
     def list_requests_in(self, *windows: Window) -> list[Sample]:
         """Return the requests of all series in these time spans, sorted by their start."""
         parts = [series.select(window) for series in self.series for window in windows]
-        return outages.in_order(sample for part in parts for sample in part)
+        return outages.sort_by_start(sample for part in parts for sample in part)
 
 
 def count_failures(samples: Sequence[Sample]) -> dict[str, int]:
@@ -124,7 +124,7 @@ def _classify_failures(
         if pod.stopping:
             deleted_at, gone_at = pod.stopping
             stopping_times.append((deleted_at - WATCH_LAG_SECONDS, gone_at + WATCH_LAG_SECONDS))
-    for sample in outages.in_order(samples):
+    for sample in outages.sort_by_start(samples):
         if sample.outcome != "ok":
             sample = replace(sample, failure=failures.kind_of(sample))
         # Drop "not ready" responses while a pod is stopping. A stopping pod is right to fail its

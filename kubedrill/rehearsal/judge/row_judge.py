@@ -24,7 +24,7 @@ from typing import NamedTuple
 from kubedrill.judge import limit_words, recoveries
 from kubedrill.judge import limits as judge
 from kubedrill.judge.limits import DOWNTIME, RECOVERY, RECOVERY_TIME, Doubt, RequestLimit
-from kubedrill.judge.outages import UNSEEN, is_within
+from kubedrill.judge.outages import MAX_PAUSE_SECONDS, is_within
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
 from kubedrill.rehearsal.event_kinds import EventCategory
@@ -138,7 +138,7 @@ class RowJudge:
         """Return the times in which requests must stop failing."""
         nature = self._event.kind.nature
         if nature is EventCategory.DRILL:
-            sampled = recoveries.list_sampled(self.measured.faults, part.end)
+            sampled = recoveries.clip_periods(self.measured.faults, part.end)
             # A drill (a standalone failure scenario) is one part, but injects its own faults.
             faults = [period for period in sampled if period.start >= part.start]
             return faults or [Period(part.start, part.end, part.start, "failure")]
@@ -160,13 +160,13 @@ class RowJudge:
             series.probe,
             until=window_end,
             first_fault=window_start,
-            unseen=UNSEEN * self._conditions.slowdown,
+            max_pause=MAX_PAUSE_SECONDS * self._conditions.slowdown,
             load=self._conditions.load,
             explained=[Explanation(*window) for window in self._times_without_pods],
             api_stalls=self.measured.api_stalls,
-            by_chance=self._times_with_dead_pods,
+            random_failure_periods=self._times_with_dead_pods,
             others=others[0].select(span.window) if others else (),
-            patience=CLIENT_TIMEOUT_SECONDS if self.row.kind is RowKind.CLIENT else 0,
+            max_wait=CLIENT_TIMEOUT_SECONDS if self.row.kind is RowKind.CLIENT else 0,
             is_slow=series.is_slow,
             # Whether the probe sent less than half as often as the user asked for.
             is_seldom=0 < 2 * self._conditions.interval < series.probe.interval,
@@ -180,8 +180,8 @@ class RowJudge:
         """Check one series against the limit `wanted` in one window, allowing for the baseline."""
         samples = series.select(span.window)
         sampling = self._build_sampling(series, span)
-        # Only the user's own client program has a `patience`: it waits for each operation.
-        is_client = bool(sampling.patience)
+        # Only the user's own client program has a `max_wait`: it waits for each operation.
+        is_client = bool(sampling.max_wait)
         if kind == DOWNTIME and kind not in self._users_limits and is_client:
             samples = self._excuse_unavoidable_failures(samples)
         # The time by which the fault had certainly begun.
@@ -196,7 +196,9 @@ class RowJudge:
         if result.state == "not met" and self._baseline:
             # The run may differ from the baseline only by timeouts that an overloaded host
             # explains. If it would pass without them, the result is undecided rather than failed.
-            lenient_limit = self._widen_limit(kind, wanted, judge.without_waits(samples, sampling))
+            lenient_limit = self._widen_limit(
+                kind, wanted, judge.simulate_idle_host(samples, sampling)
+            )
             if lenient_limit > strict_limit and judge_with(lenient_limit).state != "not met":
                 excuse = self._conditions.load.blame([span.window])
                 result = judge.excuse_result(result, 0, excuse)
@@ -215,12 +217,12 @@ class RowJudge:
             return requirement
         reason = self._conditions.unsampled.get(self.row.name)
         if reason:
-            excuse = f"no request was sent for {result.unseen:.1f} s: {reason}"
+            excuse = f"no request was sent for {result.unseen_seconds:.1f} s: {reason}"
             return replace(requirement, undecided="other", excuse=excuse)
         # Requests after the window show that the probe has not died.
         _, window_end = span.window
         is_probe_alive = (
-            series.samples and series.samples[-1].start >= window_end - result.unseen / 2
+            series.samples and series.samples[-1].start >= window_end - result.unseen_seconds / 2
         )
         return replace(requirement, undecided="busy" if is_probe_alive else "other")
 

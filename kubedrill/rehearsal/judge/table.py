@@ -30,9 +30,9 @@ from typing import NamedTuple
 from kubedrill.checkup.findings import Disruption
 from kubedrill.judge import failures, limit_words, outages, recoveries
 from kubedrill.judge.limits import FAILURES, Doubt
-from kubedrill.judge.requirements import excused, with_excuse
+from kubedrill.judge.requirements import mark_undecided, with_excuse
 from kubedrill.judge.words import cell_sentences
-from kubedrill.judge.words.cell_sentences import CHECK, COMPLETES, CONTAINERS, VERIFY
+from kubedrill.judge.words.cell_sentences import CHECK, COMPLETION_ROW, CONTAINERS, VERIFY_ROW
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits
@@ -236,7 +236,7 @@ class _EventJudge:
             excuse = self._conditions.load.blame([self._event.window])
             requirement = with_excuse(requirement, excuse)
         elif doubt:
-            requirement = excused(requirement, limit_words.DOUBTS[doubt])
+            requirement = mark_undecided(requirement, limit_words.DOUBT_TEXTS[doubt])
         return Claim(kind, requirement)
 
     def _add_causes(
@@ -281,12 +281,14 @@ class _EventJudge:
             harms = event.harms
             if event.setback is EventFailure.STILL_FAILING:
                 harms = tuple(f"{row}: requests fail" for row in event.failing_rows)
-            cell = Cell(COMPLETES, self._kind.name, "ok", problem=str(event.setback), harms=harms)
+            cell = Cell(
+                COMPLETION_ROW, self._kind.name, "ok", problem=str(event.setback), harms=harms
+            )
             yield self._judge_check(
                 cell, event.problem, explanations, self._find_doubt_about_timeout()
             )
         if event.verify_problem is not None:
-            cell = Cell(VERIFY, self._kind.name, "ok", problem=event.verify_failure)
+            cell = Cell(VERIFY_ROW, self._kind.name, "ok", problem=event.verify_failure)
             is_release = self._kind.disruption is Disruption.RELEASE
             release_advice = causes.select_advice(advice, Disruption.RELEASE)
             explanations = [item.text for item in release_advice] if is_release else []
@@ -395,7 +397,7 @@ def _add_notes(
     remarks += crashes.describe_defaults(cell.service, judge.list_outages(), judge.parts)
     share, seconds = crashes.measure_loss(judge.measured, judge.parts)
     if share and cell.state == "ok":
-        remarks.append(crashes.UNAVOIDABLE)
+        remarks.append(crashes.CRASH_EXPLANATION)
     failure_summary = ""
     if cell.state in ("failed", "undecided", "known"):
         failure_summary = failures.describe(cell.failures)

@@ -21,7 +21,7 @@ from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.findings import controllers
 from kubedrill.judge.requirements import AWAKE
 from kubedrill.judge.words import notes
-from kubedrill.judge.words.cell_sentences import CONTROLLER, SHALLOW
+from kubedrill.judge.words.cell_sentences import CONTROLLER, SHALLOW_KINDS
 from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
 from kubedrill.rehearsal.judge import containers, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
@@ -104,7 +104,9 @@ def _merge_with_later_runs(
 
 def summarize_run(run: Run) -> RunOutcome:
     """Return what a judged run adds to the first run of its rehearsal."""
-    outcome = RunOutcome(run.verdict, run.cause, notes.bare(run), run.cells, run.by_cells)
+    outcome = RunOutcome(
+        run.verdict, run.cause, notes.read_bare_reason(run), run.cells, run.by_cells
+    )
     return replace(outcome, left_out=run.left_out, controllers=controllers.group_by_drill(run))
 
 
@@ -122,13 +124,15 @@ def _require_real_requests(
     it as a controller.
     """
     measured_services = {row.service for row in evidence.rows if row.kind in _REAL_REQUEST_KINDS}
-    # SHALLOW maps each kind of row that sends no real request to what it measures instead.
+    # SHALLOW_KINDS maps each kind of row that sends no real request to what it measures instead.
     shallow_rows = [
-        row for row in evidence.rows if row.kind in SHALLOW and row.service not in measured_services
+        row
+        for row in evidence.rows
+        if row.kind in SHALLOW_KINDS and row.service not in measured_services
     ]
-    if controllers.read(drill_requirements):
+    if controllers.read_observations(drill_requirements):
         shallow_rows = [row for row in shallow_rows if row.kind is not RowKind.PODS]
-    names = ", ".join(f"{row.name} (only {SHALLOW[row.kind]})" for row in shallow_rows)
+    names = ", ".join(f"{row.name} (only {SHALLOW_KINDS[row.kind]})" for row in shallow_rows)
     reason = f"no real request has measured {names}; add --service, or a client"
     return RunOutcome("inconclusive", "other", reason, passed.cells) if shallow_rows else passed
 
@@ -141,7 +145,7 @@ def _apply_controller_findings(
     The cell alone would miss that: a controller that no longer watches the API is still ready, and
     passes its health check.
     """
-    if cell.kind not in SHALLOW or cell.state not in ("ok", "no limit"):
+    if cell.kind not in SHALLOW_KINDS or cell.state not in ("ok", "no limit"):
         return cell
     names = [row.service for row in evidence.rows if row.name == cell.service]
     requirements = [item for item in drill_requirements if item.rule.get("name") in names]

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
-from kubedrill.scenario.controllers.demands import WITHIN
+from kubedrill.scenario.controllers.demands import DEFAULT_LIMIT_SECONDS
 from kubedrill.scenario.measure import duration
 
 MAX_REACTIONS = 10
@@ -33,7 +33,7 @@ class ControllerLimits:
         is_firm: whether the user has set `within`, so that kubedrill must not raise it.
     """
 
-    within: float = WITHIN
+    within: float = DEFAULT_LIMIT_SECONDS
     restarts: int | None = None
     is_firm: bool = False
 
@@ -57,7 +57,7 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
     ):
         raise InvalidSpec(f"{where}: restarts takes 0 or more, not '{restarts}'", todo=[example])
     try:
-        within = duration(texts["within"]) if "within" in texts else WITHIN
+        within = duration(texts["within"]) if "within" in texts else DEFAULT_LIMIT_SECONDS
     except InvalidSpec as error:
         raise InvalidSpec(f"{where}: controllers: within: {error.what}", todo=[example]) from error
     if not _MIN_WITHIN_SECONDS <= within <= _MAX_WITHIN_SECONDS:
@@ -91,7 +91,7 @@ def _read_texts(entry: object, keys: tuple[str, ...], subject: str, example: str
         raise InvalidSpec(f"{subject} takes keys and values", todo=[example])
     for key, value in entry.items():
         if key not in keys:
-            raise InvalidSpec(f"{subject} has no key '{key}'{nearest(str(key), keys)}")
+            raise InvalidSpec(f"{subject} has no key '{key}'{did_you_mean(str(key), keys)}")
         if not isinstance(value, str):
             raise InvalidSpec(f"{subject}: {key} takes text; put text with ': ' in quotes")
     return entry

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from kubedrill.application import pods, references
 from kubedrill.application.api_server import schemas
-from kubedrill.application.metadata import key_of, named
+from kubedrill.application.metadata import key_of, namespaced_name
 from kubedrill.application.objects import Located
 from kubedrill.application.references import Reference
 from kubedrill.application.workloads import Workload
@@ -95,7 +95,7 @@ def _list_needed(plan: RehearsalPlan) -> Iterator[tuple[Reference, str]]:
     for item in (*plan.prerequisites.namespaced_objects, *plan.manifests.namespaced_objects):
         spec = references.find_pod_spec(item)
         for reference in references.list_required(spec, item["metadata"]["namespace"]):
-            yield reference, f"the {item['kind']} {named(item)}"
+            yield reference, f"the {item['kind']} {namespaced_name(item)}"
     for client in plan.settings.clients:
         if client.secret:
             namespace = client.service.partition("/")[0]
@@ -163,9 +163,9 @@ def _list_missing_workers(workload: Workload, workers: int) -> Iterator[str]:
     for term in affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ()):
         is_per_node = term.get("topologyKey") == placement.HOST_LABEL
         separates_own_pods = is_per_node and placement.selects_own_pods(term, workload)
-        # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
-        if separates_own_pods and workload.fewest > workers:
+        # `min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
+        if separates_own_pods and workload.min_replicas > workers:
             yield (
-                f"the anti-affinity of {workload} needs {workload.fewest} nodes, and there are "
-                f"{workers} workers; to get more: --workers {workload.fewest}"
+                f"the anti-affinity of {workload} needs {workload.min_replicas} nodes, "
+                f"and there are {workers} workers; to get more: --workers {workload.min_replicas}"
             )

@@ -20,7 +20,7 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge import failures
 from kubedrill.judge.findings import controllers
@@ -63,14 +63,14 @@ def parse_within(
         if name not in rows_by_name and not (allow_unknown and "/" in name):
             # Suggest only names without a port and path, because a path may contain a token.
             safe_names = [row for row in rows_by_name if ":" not in row]
-            guess = nearest(name, [*safe_names, *events])
+            guess = did_you_mean(name, [*safe_names, *events])
             raise InvalidSpec(
                 f"--within: there is no Service or event '{name}'{guess}",
                 todo=['write "[EVENT] NAMESPACE/NAME LIMIT", such as "drain shop/cart 5s"'],
             )
         # Reuse the parser of drills' limits. It expects a probe name first, so pass the dummy
         # `api`.
-        limit = Limit.within(" ".join(["api", *words]))
+        limit = Limit.parse_within(" ".join(["api", *words]))
         shown_name = name.partition(":")[0]
         for row in rows or [""]:
             limits.append(GivenLimit(event, row, limit.kind or DOWNTIME, limit.seconds, shown_name))
@@ -95,7 +95,7 @@ def parse_accept(
         if failure not in _ACCEPTABLE_FAILURES:
             raise InvalidSpec(f"--accept takes killed or crashed, not '{failure}'", todo=todo)
         if name not in rows_by_workload and not allow_unknown:
-            guess = nearest(name, list(rows_by_workload)) if rows_by_workload else ""
+            guess = did_you_mean(name, list(rows_by_workload)) if rows_by_workload else ""
             raise InvalidSpec(f"--accept: there is no workload '{name}'{guess}", todo=todo)
         accepted.append((failure, rows_by_workload.get(name, "")))
     return tuple(accepted)
@@ -121,7 +121,7 @@ def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
         for drill, requirements in drills.items():
             # Skip undecided results: a time measured on an overloaded host must not become a limit.
             decided = [requirement for requirement in requirements if not requirement.undecided]
-            for item in controllers.read(decided):
+            for item in controllers.read_observations(decided):
                 # `after` is the seconds after which it had recovered.
                 if isinstance(item, ControllerRow | ReactionTime) and item.after:
                     times.setdefault(drill, {})[item.name] = item.after

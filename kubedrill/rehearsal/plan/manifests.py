@@ -17,7 +17,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from kubedrill.application.api_server import defaults, operators
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.objects import Located, list_hooks
 from kubedrill.application.pods import find_containers
 from kubedrill.application.sources.rendering import HelmChart
@@ -107,7 +107,9 @@ class Manifests:
         """Return the workload of a finding, and the Services that send requests to it."""
         for workload in self.inventory.workloads:
             if workload.item is finding.subject:
-                return tuple(dict.fromkeys([*map(named, workload.services), str(workload)]))
+                return tuple(
+                    dict.fromkeys([*map(namespaced_name, workload.services), str(workload)])
+                )
         return ()
 
     @property
@@ -177,7 +179,7 @@ def make_stub(item: Object) -> Object:
 
 def copy_objects(objects: Sequence[Located]) -> list[Located]:
     """Return deep copies that keep their places in the files."""
-    return [item.like(copy.deepcopy(dict(item))) for item in objects]
+    return [item.copy_with(copy.deepcopy(dict(item))) for item in objects]
 
 
 def _describe_finding(finding: Finding) -> str:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.application import ports
-from kubedrill.application.metadata import key_of, named
+from kubedrill.application.metadata import key_of, namespaced_name
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import KubedrillError
 from kubedrill.probes import own_service
@@ -95,7 +95,7 @@ class Upgrade:
         else:
             key = ("Service", *row.service.split("/"))
             service = None if key in new.by_key else old.by_key.get(key)
-            workloads = old.behind(service) if service else []
+            workloads = old.list_backends(service) if service else []
         return bool(workloads) and all(key_of(item.item) not in new.by_key for item in workloads)
 
     def list_retired(self, rows: Rows, old: Inventory) -> list[str]:
@@ -104,10 +104,10 @@ class Upgrade:
         retired = []
         for name, probe in rows.probes.items():
             # `place` is the namespace and the name of the Service that the probe calls.
-            service = old.by_key.get(("Service", *own_service.place(probe)))
+            service = old.by_key.get(("Service", *own_service.read_namespace_and_name(probe)))
             if (
                 service_probes.get_service_name(probe),
-                own_service.port(probe, service),
+                own_service.choose_port(probe, service),
             ) in lacking:
                 retired.append(name)
         return retired
@@ -116,7 +116,10 @@ class Upgrade:
 def _list_ports(inventory: Inventory) -> set[tuple[str, int]]:
     service_ports = set()
     for service in inventory.services:
-        service_ports |= {(named(service), port["port"]) for port in ports.tcp(service["spec"])}
+        service_ports |= {
+            (namespaced_name(service), port["port"])
+            for port in ports.list_tcp_ports(service["spec"])
+        }
     return service_ports
 
 
@@ -129,8 +132,8 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
         staying = []
         for text in texts:
             probe = service_probes.parse_request(text, settings)
-            key = ("Service", *own_service.place(probe))
-            port = own_service.port(probe, old.by_key.get(key) or new.by_key.get(key))
+            key = ("Service", *own_service.read_namespace_and_name(probe))
+            port = own_service.choose_port(probe, old.by_key.get(key) or new.by_key.get(key))
             if (service_probes.get_service_name(probe), port) not in added:
                 staying.append(text)
         return tuple(staying)

@@ -128,7 +128,10 @@ def _predict_cluster_resources(plan: RehearsalPlan) -> fitting.ClusterResources:
     Each node is a container, and reports the CPU and memory of the whole host.
     """
     count = int(plan.settings.workers)
-    common_labels = {"kubernetes.io/os": "linux", "kubernetes.io/arch": processor.of_nodes()}
+    common_labels = {
+        "kubernetes.io/os": "linux",
+        "kubernetes.io/arch": processor.node_architecture(),
+    }
     workers = []
     for number in range(count):
         zone = ZONES[number % min(count, MAX_ZONES)]

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from kubedrill.application import objects, omissions
-from kubedrill.application.metadata import key_of, named
+from kubedrill.application.metadata import key_of, namespaced_name
 from kubedrill.application.objects import Installation
 from kubedrill.application.releases import charts, versions
 from kubedrill.application.sources import rendering
@@ -137,17 +137,17 @@ class RehearsalPlan:
             # `probe.text` is NAMESPACE/NAME[:PORT][/PATH].
             after_namespace = probe.text.partition("/")[2]
             name_and_port = after_namespace.partition("/")[0]
-            port = own_service.port(probe, None) if ":" in name_and_port else None
+            port = own_service.choose_port(probe, None) if ":" in name_and_port else None
             called.add((get_service_name(probe), port))
         for route in self.routes.all:
             called |= {(route.backend, route.backend_port), (route.controller, route.port)}
         services = [client.service for client in self.settings.clients]
         # A client may also call a prerequisite, such as a message broker.
         if services:
-            services += map(named, self.prerequisites.inventory.services)
+            services += map(namespaced_name, self.prerequisites.inventory.services)
         # A client that names a workload may reach it through any Service.
         if self.rows.workloads_by_client:
-            services += map(named, self.manifests.inventory.services)
+            services += map(namespaced_name, self.manifests.inventory.services)
         return called | {(service, None) for service in services}
 
     @property
@@ -173,7 +173,7 @@ class RehearsalPlan:
             allow_unknown: whether an operator may still create Services, so that unknown names in
                 the settings are allowed.
         """
-        needed_services = list(map(named, self.prerequisites.inventory.services))
+        needed_services = list(map(namespaced_name, self.prerequisites.inventory.services))
         own_rows = rows.plan_rows(
             inventory,
             self.settings,
@@ -297,7 +297,7 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     if app_versions.old:
         services = [item for item in app_versions.old.objects if item["kind"] == "Service"]
         placed = Manifests(services, settings.namespace).namespaced_objects
-        plan = replace(plan, old_services=list(map(named, placed)))
+        plan = replace(plan, old_services=list(map(namespaced_name, placed)))
     plan = plan.with_rows_for(manifests.inventory, allow_unknown=plan.operator_may_add_services)
     return _plan_release_events(plan, chosen_events, app_versions)
 
@@ -435,7 +435,7 @@ def _read_needs(settings: Settings) -> Installation:
     paths = []
     for path in settings.needs:
         if rendering.is_chart(path):
-            needed_charts += charts.of_flags(path)
+            needed_charts += charts.build_from_flags(path)
         else:
             paths.append(path)
     return objects.read(paths, settings.namespace, needed_charts)

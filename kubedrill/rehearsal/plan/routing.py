@@ -6,7 +6,7 @@ with events such as a rollout, a drain or a node failure, and measures the downt
 That is the application's own controller if the manifests have one, or else a Traefik that kubedrill
 starts.
 
-Each route becomes a row of the result table. Its probe (an `OwnService`) describes the request that
+Each route becomes a row of the result table. Its probe (a `UserService`) describes the request that
 is sent again and again. An inventory is the application's Kubernetes objects, with each workload
 linked to its pods, Services and PodDisruptionBudgets. This module does no I/O.
 """
@@ -18,15 +18,15 @@ from dataclasses import dataclass, replace
 
 from kubedrill.application import ports, routes, shapes
 from kubedrill.application import settings as pod_settings
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.objects import Located
-from kubedrill.application.requests import GOOD
+from kubedrill.application.requests import KUBELET_SUCCESS_CODES
 from kubedrill.application.routes import RouteRule
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.kube import namespaces
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
@@ -101,7 +101,7 @@ def plan_routes(
         services: the Services that the rules may lead to.
         installed: the sets of manifests in which to look for an ingress controller.
     """
-    services_by_name = {named(service): service for service in services}
+    services_by_name = {namespaced_name(service): service for service in services}
     planned_routes: dict[str, PlannedRoute] = {}
     notes = []
     broken = []
@@ -109,7 +109,7 @@ def plan_routes(
     custom_objects = [item for inventory in (files, *installed) for item in inventory.unexamined]
     for route_object in files.routes:
         controller = next(_find_controllers(route_object["kind"], installed), None)
-        object_title = f"{route_object['kind']} {named(route_object)}"
+        object_title = f"{route_object['kind']} {namespaced_name(route_object)}"
         other_rules = routes.count_other_rules(route_object)
         if other_rules:
             subject = f"{count(other_rules, 'rule')} of the {object_title}"
@@ -152,7 +152,7 @@ def _read_rules(route_object: Object) -> list[RouteRule]:
 
 def _resolve_port(rule: RouteRule, service: Object) -> int | None:
     """Return the number of the Service port that a rule leads to; None if there is no such port."""
-    for port in ports.tcp(service["spec"]):
+    for port in ports.list_tcp_ports(service["spec"]):
         if rule.backend.port in (port["port"], port.get("name"), None):
             return int(port["port"])
     return None
@@ -162,10 +162,12 @@ def _with_controller(route: PlannedRoute, controller: Object | None) -> PlannedR
     """Return the route with the Service of the application's own controller, if there is one."""
     if controller is None:
         return route
-    port_numbers = [port["port"] for port in ports.tcp(controller["spec"])]
+    port_numbers = [port["port"] for port in ports.list_tcp_ports(controller["spec"])]
     # On port 80, a host with a certificate would only show its redirect.
     uses_tls = _HTTPS_PORT in port_numbers and (route.rule.tls or _HTTP_PORT not in port_numbers)
-    route = replace(route, controller=named(controller), has_tls_port=_HTTPS_PORT in port_numbers)
+    route = replace(
+        route, controller=namespaced_name(controller), has_tls_port=_HTTPS_PORT in port_numbers
+    )
     return route.over_tls() if uses_tls else route
 
 
@@ -177,7 +179,7 @@ def _find_controllers(kind: str, installed: Sequence[Inventory]) -> Iterator[Obj
             if not _has_controller_permissions(workload, inventory, resource):
                 continue
             for service in workload.services:
-                port_numbers = {port["port"] for port in ports.tcp(service["spec"])}
+                port_numbers = {port["port"] for port in ports.list_tcp_ports(service["spec"])}
                 is_public = service["spec"].get("type") in ("LoadBalancer", "NodePort")
                 has_class = any(item["kind"] == "IngressClass" for item in inventory.others)
                 has_web_port = bool(port_numbers & {_HTTP_PORT, _HTTPS_PORT})
@@ -196,18 +198,18 @@ def _has_controller_permissions(workload: Workload, inventory: Inventory, resour
     return f"{resource}/status" in permitted
 
 
-def build_probe(route: PlannedRoute, settings: Settings, expected: int = 0) -> OwnService:
+def build_probe(route: PlannedRoute, settings: Settings, expected: int = 0) -> UserService:
     """Return the probe of a route.
 
     Args:
         settings: the rehearsal's settings, with the headers to send and the statuses to accept.
         expected: one more HTTP status that counts as a success; 0 for none.
     """
-    good = settings.good or GOOD
+    good = settings.good or KUBELET_SUCCESS_CODES
     if expected:
         good += f",{expected}"
     address = f"{route.controller}:{route.port}{route.rule.path}"
-    probe = own_service.of_service(address, good, settings.header, route.rule.host)
+    probe = own_service.parse_service_flag(address, good, settings.header, route.rule.host)
     return replace(probe, secure=route.port == _HTTPS_PORT, label=route.name)
 
 
@@ -217,10 +219,10 @@ def build_rows(
     """Return a row for each route. `expected` has each route's extra status for `build_probe`."""
     extra_statuses = expected or [0] * len(planned_routes)
     rows = []
-    probes: dict[str, OwnService] = {}
+    probes: dict[str, UserService] = {}
     for route, status in zip(planned_routes, extra_statuses, strict=True):
         # `beside` numbers the probe if another one has the same name.
-        probe = own_service.beside(build_probe(route, settings, status), probes.values())
+        probe = own_service.make_name_unique(build_probe(route, settings, status), probes.values())
         controller = "kubedrill's Traefik" if route.needs_traefik else route.controller
         request = f"GET through {controller}"
         if status:

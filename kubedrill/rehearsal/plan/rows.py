@@ -3,7 +3,7 @@
 The `rehearse` command disrupts the user's application in a test cluster, and measures the downtime.
 A row of its result table is a Service, route or workload. It is measured in one of three ways:
 
-- By a probe (an `OwnService`): a request that kubedrill's probe pod sends again and again. It opens
+- By a probe (a `UserService`): a request that kubedrill's probe pod sends again and again. It opens
   a new connection each time; a second probe may reuse keep-alive connections.
 - By a client: a program of the user's that reports the result of each of its operations.
 - By its ready pods, if it is a workload without a Service (`RowKind.PODS`).
@@ -18,12 +18,12 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from urllib.parse import urlsplit
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.plan import service_probes
 from kubedrill.rehearsal.plan.given_limits import ALL_ROWS
@@ -46,13 +46,13 @@ class Rows:
     """
 
     all: tuple[TableRow, ...] = ()
-    probes: Mapping[str, OwnService] = field(default_factory=dict)
+    probes: Mapping[str, UserService] = field(default_factory=dict)
     unprobed_services: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     workloads_by_client: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
-    def probe_pod_requests(self) -> dict[str, OwnService]:
+    def probe_pod_requests(self) -> dict[str, UserService]:
         """The probes that the probe pod sends, by row."""
         sent = [row for row in self.all if row.kind not in (RowKind.CLIENT, RowKind.PODS)]
         return {row.name: self.probes[row.name] for row in sent}
@@ -61,7 +61,7 @@ class Rows:
         """Return the rows of one kind."""
         return [row for row in self.all if row.kind is kind]
 
-    def build_keep_alive_probes(self) -> dict[str, OwnService]:
+    def build_keep_alive_probes(self) -> dict[str, UserService]:
         """Return by row the probes that send its request over keep-alive connections."""
         keep_alive_probes = {}
         for row in self.all:
@@ -69,7 +69,7 @@ class Rows:
                 probe = self.probes[row.name]
                 label = f"{probe.name} on kept connections"
                 keep_alive_probes[row.name] = replace(
-                    probe, mode=own_service.KEPT, label=label, number=1
+                    probe, mode=own_service.KEPT_MODE, label=label, number=1
                 )
         return keep_alive_probes
 
@@ -93,7 +93,9 @@ class Rows:
         """Return the rows, with the request of the row `name` replaced by a TCP connection."""
         probe = self.probes[name]
         service = service_probes.get_service_name(probe)
-        connection = own_service.of_service(f"{service}:{own_service.port(probe, None)}")
+        connection = own_service.parse_service_flag(
+            f"{service}:{own_service.choose_port(probe, None)}"
+        )
         new_row = _build_row(name, connection, is_given=False)
         rows = tuple(new_row if row.name == name else row for row in self.all)
         return replace(self, all=rows, probes={**self.probes, name: connection})
@@ -118,7 +120,7 @@ class Rows:
         return rows_by_name
 
 
-def _list_probe_aliases(probe: OwnService) -> list[str]:
+def _list_probe_aliases(probe: UserService) -> list[str]:
     """Return the names by which `--within` can refer to a probe.
 
     For shop/cart:80/ready, these include shop/cart and shop/cart:80.
@@ -168,11 +170,11 @@ class _TableBuilder:
 
     def __init__(self) -> None:
         self.rows: list[TableRow] = []
-        self.probes: dict[str, OwnService] = {}
+        self.probes: dict[str, UserService] = {}
         self.measured_services: set[str] = set()
         self.workloads_by_client: dict[str, Sequence[str]] = {}
 
-    def add_service_rows(self, probes: Mapping[str, OwnService], settings: Settings) -> None:
+    def add_service_rows(self, probes: Mapping[str, UserService], settings: Settings) -> None:
         """Add a row for each of `probes`, whose keys are the rows' names.
 
         A client replaces its Service's default probe, but not a probe that `--service` gives.
@@ -186,16 +188,16 @@ class _TableBuilder:
             if is_given or service_probes.get_service_name(probe) not in services_with_client:
                 self._add_probed_row(_build_row(name, probe, is_given=is_given), probe)
 
-    def add_slow_rows(self, slow_probes: Sequence[OwnService]) -> None:
+    def add_slow_rows(self, slow_probes: Sequence[UserService]) -> None:
         """Add a row for each long-running request that `--slow` gives."""
         for slow_probe in slow_probes:
             # The probe gets a number if another one has the same name.
-            probe = own_service.beside(slow_probe, self.probes.values())
+            probe = own_service.make_name_unique(slow_probe, self.probes.values())
             row = _build_row(probe.name, probe, is_given=True)
             slow_row = replace(row, request=f"slow {row.request}", kind=RowKind.SLOW)
             self._add_probed_row(slow_row, probe)
 
-    def _add_probed_row(self, row: TableRow, probe: OwnService) -> None:
+    def _add_probed_row(self, row: TableRow, probe: UserService) -> None:
         self.rows.append(row)
         self.probes[row.name] = probe
         self.measured_services.add(row.service)
@@ -205,7 +207,7 @@ class _TableBuilder:
         name = f"{client.service} (client)" if client.service in self.probes else client.service
         # This probe is never sent. It only names the client's samples and its Service.
         address = client.service.replace(".", "-")  # unlike a Service, a workload may have dots
-        probe = replace(own_service.of_service(address), label=f"{client.service} client")
+        probe = replace(own_service.parse_service_flag(address), label=f"{client.service} client")
         self.probes[name] = probe
         row = TableRow(name, client.service, probe.probe_name, "your client", RowKind.CLIENT)
         self.rows.append(row)
@@ -224,7 +226,7 @@ class _TableBuilder:
 
     def build(self, inventory: Inventory, notes: Sequence[str]) -> Rows:
         """Return the finished table."""
-        services = map(named, inventory.services)
+        services = map(namespaced_name, inventory.services)
         return Rows(
             all=tuple(self.rows),
             probes=self.probes,
@@ -237,8 +239,8 @@ class _TableBuilder:
 
 
 def _explain_no_rows(inventory: Inventory, notes: Sequence[str]) -> InvalidSpec:
-    if inventory.custom:
-        kinds = ", ".join(dict.fromkeys(item["kind"] for item in inventory.custom))
+    if inventory.operator_resources:
+        kinds = ", ".join(dict.fromkeys(item["kind"] for item in inventory.operator_resources))
         return InvalidSpec(
             f"the manifests have no workload, and no operator for their {kinds}",
             todo=["install the operator first: --needs PATH"],
@@ -275,7 +277,7 @@ def _find_client_workloads(
     Args:
         prerequisite_services: the Services of the prerequisites that `--needs` installs.
     """
-    services = [] if client.is_for_workload else list(map(named, inventory.services))
+    services = [] if client.is_for_workload else list(map(namespaced_name, inventory.services))
     workloads = list(map(str, inventory.workloads))
     if client.service in services:
         return None
@@ -287,15 +289,15 @@ def _find_client_workloads(
     if allow_unknown:
         return [client.service] if client.is_for_workload else None
     kind = "workload" if client.is_for_workload else "Service or workload"
-    guess = nearest(client.service, list(dict.fromkeys([*services, *workloads])))
+    guess = did_you_mean(client.service, list(dict.fromkeys([*services, *workloads])))
     todo = ["name one as NAMESPACE/NAME, or add the missing one"]
     raise InvalidSpec(f"the manifests have no {kind} {client.service}{guess}", todo=todo)
 
 
-def _build_row(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
+def _build_row(name: str, probe: UserService, *, is_given: bool) -> TableRow:
     """Return the row of a probe. `is_given` is true if the user wrote its request."""
     service = service_probes.get_service_name(probe)
-    address = urlsplit(own_service.located(probe, None).url)
+    address = urlsplit(own_service.add_service_url(probe, None).url)
     if address.scheme == "tcp":
         return TableRow(name, service, probe.probe_name, "only connects", RowKind.CONNECTION)
     if address.scheme.startswith("grpc"):
@@ -317,7 +319,9 @@ def _list_unprobed_workloads(
     """Return the Deployments and StatefulSets that have pods, but no probed Service."""
     unprobed = []
     for workload in inventory.workloads:
-        is_probed = any(named(service) in probed_services for service in workload.services)
+        is_probed = any(
+            namespaced_name(service) in probed_services for service in workload.services
+        )
         # Skip other kinds: a DaemonSet always has pods on the other nodes, and a custom kind
         # depends on its own controller.
         if not is_probed and workload.replicas and workload.kind in ("Deployment", "StatefulSet"):

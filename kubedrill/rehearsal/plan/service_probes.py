@@ -2,12 +2,12 @@
 
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
 with events such as a rollout, a drain or a node failure, and measures the downtime. A probe (an
-`OwnService`) describes a request that kubedrill's probe pod sends to a Service again and again.
+`UserService`) describes a request that kubedrill's probe pod sends to a Service again and again.
 Each probe becomes a row of the result table.
 
 The user can give a request with `--service`, or a long-running one with `--slow`. Otherwise it is
-derived from the manifests, usually from the readinessProbe. `own_service.located` resolves a
-probe's URL. This module does no I/O.
+derived from the manifests, usually from the readinessProbe. `own_service.add_service_url` resolves
+a probe's URL. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.application import ports
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.requests import derive_request
 from kubedrill.application.workloads import Inventory, sends_to
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.rehearsal.plan.settings import Settings
 
 # The number is limited because one pod probes all Services, and because the `dependency` event
@@ -45,7 +45,7 @@ def choose_probes(
     settings: Settings,
     *,
     allow_unknown: bool,
-) -> tuple[dict[str, OwnService], list[str]]:
+) -> tuple[dict[str, UserService], list[str]]:
     """Return the probes by the names of their rows, and a note for each Service that is left out.
 
     Args:
@@ -53,7 +53,7 @@ def choose_probes(
         allow_unknown: whether an operator may still create Services, so that unknown ones are
             allowed.
     """
-    services = {named(service): service for service in inventory.services}
+    services = {namespaced_name(service): service for service in inventory.services}
     given_probes = parse_service_flags(settings)
     for probe in given_probes:
         _require_service(probe, services, allow_unknown=allow_unknown)
@@ -63,7 +63,7 @@ def choose_probes(
         given_for_service = [probe for probe in given_probes if get_service_name(probe) == name]
         # The TCP port that clients most likely use; None if the Service has no pods.
         port = inventory.best_port(service)
-        if port and ports.tcp(service["spec"]) != service["spec"]["ports"]:
+        if port and ports.list_tcp_ports(service["spec"]) != service["spec"]["ports"]:
             notes.append(f"{name} is probed only over TCP, and not on its other ports")
         if given_for_service:
             probes += [_mark_health_check(probe, service, inventory) for probe in given_for_service]
@@ -75,7 +75,7 @@ def choose_probes(
         assert port, "a Service without a port is skipped"
         request = derive_request(port)
         probes.append(
-            own_service.of_request(request, settings.good, settings.header, settings.host)
+            own_service.build_from_request(request, settings.good, settings.header, settings.host)
         )
     # Add the user's requests to Services that an operator has yet to create.
     probes += [probe for probe in given_probes if get_service_name(probe) not in services]
@@ -85,20 +85,20 @@ def choose_probes(
 
 def _find_skip_reason(service: Object, port: ports.Port | None, inventory: Inventory) -> str:
     """Return why a Service with this main port gets no default probe; '' if it gets one."""
-    if any(workload.canary for workload in inventory.behind(service)):
+    if any(workload.canary for workload in inventory.list_backends(service)):
         return "only Flagger would create its pods"
     if _is_only_for_peer_discovery(service, inventory):
         return "it is headless, and its pods have another Service"
     if port is None:
         return "it has no TCP port of these pods"
-    if port.for_metrics:
+    if port.is_for_metrics:
         return "it is for metrics"
-    if not port.for_clients:
+    if not port.is_for_clients:
         return "its port is a placeholder"
     return ""
 
 
-def _require_few_enough(probes: Sequence[OwnService], notes: Sequence[str]) -> None:
+def _require_few_enough(probes: Sequence[UserService], notes: Sequence[str]) -> None:
     if len(probes) > MAX_PROBES:
         limit = f"a rehearsal probes up to {MAX_PROBES} Services"
         raise InvalidSpec(
@@ -113,33 +113,35 @@ def _is_only_for_peer_discovery(service: Object, inventory: Inventory) -> bool:
     if not ports.is_headless(service):
         return False
     siblings: list[Object] = []
-    for workload in inventory.behind(service):
+    for workload in inventory.list_backends(service):
         siblings += workload.services
     # Also consider bare pods, which belong to no workload.
-    for pod in inventory.stray_index.selected_by(service):
+    for pod in inventory.unowned_pod_index.selected_by(service):
         siblings += [other for other in inventory.services if sends_to(other, pod)]
     for sibling in siblings:
         port = inventory.best_port(sibling)
-        if port and port.for_clients and not ports.is_headless(sibling):
+        if port and port.is_for_clients and not ports.is_headless(sibling):
             return True
     return False
 
 
-def get_service_name(probe: OwnService) -> str:
+def get_service_name(probe: UserService) -> str:
     """Return NAMESPACE/NAME of the Service that a probe calls."""
-    return "/".join(own_service.place(probe))
+    return "/".join(own_service.read_namespace_and_name(probe))
 
 
-def parse_service_flags(settings: Settings) -> Sequence[OwnService]:
+def parse_service_flags(settings: Settings) -> Sequence[UserService]:
     """Return the probes of `--service`."""
     return [parse_request(text, settings) for text in dict.fromkeys(settings.service)]
 
 
-def parse_request(text: str, settings: Settings) -> OwnService:
+def parse_request(text: str, settings: Settings) -> UserService:
     """Return the probe of '[METHOD] NAMESPACE/NAME:PORT/PATH [BODY]'."""
     parts = _REQUEST.fullmatch(text.strip())
     assert parts, "each part may be empty"
-    probe = own_service.of_service(parts["address"], settings.good, settings.header, settings.host)
+    probe = own_service.parse_service_flag(
+        parts["address"], settings.good, settings.header, settings.host
+    )
     method = parts["method"] or ""
     body = parts["body"] or ""
     if not method and not body:
@@ -151,7 +153,7 @@ def parse_request(text: str, settings: Settings) -> OwnService:
         raise InvalidSpec(
             f"{probe.name} needs one of the methods {', '.join(_METHODS)}, in capitals", todo=todo
         )
-    if not own_service.located(probe, None).url.startswith("http"):
+    if not own_service.add_service_url(probe, None).url.startswith("http"):
         raise InvalidSpec(f"a {method} to {probe.name} needs an HTTP path", todo=todo)
     if len(body) > MAX_BODY:
         raise InvalidSpec(f"the body for {probe.name} has over {MAX_BODY:,} characters")
@@ -169,38 +171,38 @@ def _guess_content_type(body: str) -> str:
     return "application/json"
 
 
-def _mark_health_check(probe: OwnService, service: Object, inventory: Inventory) -> OwnService:
+def _mark_health_check(probe: UserService, service: Object, inventory: Inventory) -> UserService:
     """Mark a user's request as a health check (`as_kubelet`) if it equals the readinessProbe."""
     port = inventory.best_port(service)
     if port is None or probe.method:
         return probe
     request = derive_request(port)
-    derived = own_service.located(own_service.of_request(request), service)
-    is_same = own_service.located(probe, service).url == derived.url
+    derived = own_service.add_service_url(own_service.build_from_request(request), service)
+    is_same = own_service.add_service_url(probe, service).url == derived.url
     return replace(probe, as_kubelet=is_same and request.path not in ("", "/"))
 
 
 def list_secrets(settings: Settings) -> set[str]:
     """Return the secret strings in the user's requests, such as tokens, to hide them in output."""
     # This dummy probe covers `--header`, which routes and derived requests get, too.
-    probes = [own_service.of_service("any/service", headers=settings.header)]
+    probes = [own_service.parse_service_flag("any/service", headers=settings.header)]
     probes += [parse_request(text, settings) for text in (*settings.service, *settings.slow)]
     return {word for probe in probes for word in probe.secrets}
 
 
 def parse_slow_flags(
     inventory: Inventory, settings: Settings, *, allow_unknown: bool
-) -> list[OwnService]:
+) -> list[UserService]:
     """Return the probes of `--slow`."""
     if len(settings.slow) > MAX_SLOW:
         todo = [f"keep the {MAX_SLOW} slowest of --slow, and rehearse the others afterwards"]
         raise InvalidSpec(f"a rehearsal takes up to {MAX_SLOW} slow requests", todo=todo)
-    services = {named(service): service for service in inventory.services}
-    probes: list[OwnService] = []
+    services = {namespaced_name(service): service for service in inventory.services}
+    probes: list[UserService] = []
     for text in dict.fromkeys(settings.slow):
         probe = parse_request(text, settings)
         _require_service(probe, services, allow_unknown=allow_unknown)
-        if not own_service.located(probe, None).url.startswith("http"):
+        if not own_service.add_service_url(probe, None).url.startswith("http"):
             example = "write NAMESPACE/NAME:PORT/PATH, such as --slow shop/web:80/export"
             raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
         # Label the probe 'NAMESPACE/NAME:slow', ':slow2' and so on, rather than by its request:
@@ -208,31 +210,31 @@ def parse_slow_flags(
         earlier = [other for other in probes if get_service_name(other) == get_service_name(probe)]
         number = str(len(earlier) + 1) if earlier else ""
         label = f"{get_service_name(probe)}:slow{number}"
-        probes.append(replace(probe, mode=own_service.SLOW, label=label))
+        probes.append(replace(probe, mode=own_service.SLOW_MODE, label=label))
     return probes
 
 
 def _require_service(
-    probe: OwnService, services: Mapping[str, Object], *, allow_unknown: bool
+    probe: UserService, services: Mapping[str, Object], *, allow_unknown: bool
 ) -> None:
     """Raise if a probe names a Service or a port that the application will not have."""
     name = get_service_name(probe)
     if name in services:
-        own_service.located(probe, services[name])  # raises if the Service has no such port
+        own_service.add_service_url(probe, services[name])  # raises if the Service has no such port
     elif not allow_unknown:
-        guess = nearest(name, list(services)) if services else ""
+        guess = did_you_mean(name, list(services)) if services else ""
         todo = ["name one of their Services as NAMESPACE/NAME, or add the missing one"]
         raise InvalidSpec(f"the manifests have no Service {name}{guess}", todo=todo)
 
 
-def _key_by_row_name(probes: Sequence[OwnService]) -> dict[str, OwnService]:
+def _key_by_row_name(probes: Sequence[UserService]) -> dict[str, UserService]:
     """Name each row after its Service; after its probe if the Service has several."""
     counts = Counter(get_service_name(probe) for probe in probes)
-    rows: dict[str, OwnService] = {}
+    rows: dict[str, UserService] = {}
     for probe in probes:
         service = get_service_name(probe)
         # `beside` numbers the probe if another one has the same name.
-        numbered = own_service.beside(probe, rows.values())
+        numbered = own_service.make_name_unique(probe, rows.values())
         name = service if counts[service] == 1 else numbered.name
         rows[name] = numbered
     return rows

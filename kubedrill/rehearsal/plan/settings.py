@@ -2,7 +2,7 @@
 
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
 with events such as a rollout, a drain or a node failure, and measures the downtime. Each flag can
-also be a key in the settings file, whose default name is `SETTINGS`. A flag overrides its key.
+also be a key in the settings file, whose default name is `SETTINGS_FILE`. A flag overrides its key.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any
 
-from kubedrill.application.sources.files import SETTINGS
+from kubedrill.application.sources.files import SETTINGS_FILE
 from kubedrill.config import config_file
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
@@ -90,7 +90,7 @@ class Settings:
                 todo=[
                     "invoke rehearse --filename k8s/",
                     "or name its chart: invoke rehearse --chart ./chart",
-                    f"or list them under `filename` in {SETTINGS}",
+                    f"or list them under `filename` in {SETTINGS_FILE}",
                 ],
             )
         if not self.workers.isdecimal() or not 2 <= int(self.workers) <= MAX_WORKERS:
@@ -137,7 +137,7 @@ def find_file(config: str, flags: Mapping[str, Any]) -> str:
     """Return the file with the settings; '' if there is none."""
     if config or flags.get("filename") or flags.get("chart"):
         return config
-    return SETTINGS if Path(SETTINGS).is_file() else ""
+    return SETTINGS_FILE if Path(SETTINGS_FILE).is_file() else ""
 
 
 def _read_file(path: Path) -> dict[str, Any]:

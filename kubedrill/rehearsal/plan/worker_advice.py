@@ -47,8 +47,8 @@ def _list_weaknesses(workload: Workload) -> Iterator[_Weakness]:
         yield _Weakness(
             "all-at-once", problem, f"a rolling update with maxUnavailable: 0, {condition}"
         )
-    # `fewest` is the number of replicas, or the minimum of the workload's autoscaler.
-    elif workload.fewest == 1:
+    # `min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
+    elif workload.min_replicas == 1:
         yield _Weakness("one-replica", "it has only one pod", f"a second pod, {condition}")
     containers = workload.template["containers"]
     if all({"readinessProbe", "startupProbe"}.isdisjoint(container) for container in containers):

@@ -22,7 +22,7 @@ from typing import Protocol
 
 from kubedrill.application import webhooks, workloads
 from kubedrill.application.label_index import selector_of
-from kubedrill.application.metadata import is_deleting, named, selects_pod
+from kubedrill.application.metadata import is_deleting, namespaced_name, selects_pod
 from kubedrill.application.pods import grace_period
 from kubedrill.application.webhooks import Webhook
 from kubedrill.application.workloads import Inventory, Workload, sends_to
@@ -149,7 +149,7 @@ class Application:
         self.sources = sources
         inventory = self.inventory_with_services()
         self._operator_pod_count = len(readiness.list_operated_pods(inventory))
-        services = {named(service): service for service in inventory.services}
+        services = {namespaced_name(service): service for service in inventory.services}
         workloads_by_name = {str(workload): workload.item for workload in inventory.workloads}
         for row in rows.all:
             if row.kind is RowKind.PODS:
@@ -181,7 +181,7 @@ class Application:
         namespace_items = self._lab.read(lambda: self._lab.api.items("/api/v1/namespaces"))
         items += [{**namespace, "kind": "Namespace"} for namespace in namespace_items]
         inventory = workloads.inventory(items)
-        services = {named(service): service for service in inventory.services}
+        services = {namespaced_name(service): service for service in inventory.services}
         served = [hook for hook in webhooks.list_webhooks(items) if hook.service in services]
         ready_pods = [
             pod for pod in inventory.pods if objects.is_ready(pod) and not is_deleting(pod)

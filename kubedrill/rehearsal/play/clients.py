@@ -203,7 +203,14 @@ class _RunningClient:
         if not pod or pod["status"].get("phase") in ("Succeeded", "Failed"):
             raise self.explain("has ended")
         name = f"{manifest.NAMESPACE}_{self._pod_name}_{pod['metadata']['uid']}"
-        command = ["sh", "-c", _READ_RESULTS_SCRIPT, "sh", f"{in_pod.LOGS}/{name}/client", lines]
+        command = [
+            "sh",
+            "-c",
+            _READ_RESULTS_SCRIPT,
+            "sh",
+            f"{in_pod.POD_LOGS_DIRECTORY}/{name}/client",
+            lines,
+        ]
         output = adjustments.find_undisturbed_node(self._lab).run(command, show=False).stdout
         now = self._lab.now()
         *log, clock = output.splitlines()

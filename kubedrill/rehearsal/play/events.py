@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from kubedrill.application.metadata import is_owned_by, named, selects_pod
+from kubedrill.application.metadata import is_owned_by, namespaced_name, selects_pod
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.membership.drain import DrainFailed
@@ -98,7 +98,7 @@ def event(
     if default_limit is not None and default_limit < 0:
         raise ValueError(f"the event {name} needs a default_limit of at least 0")
     kind = EventKind(name, nature, default_limit, disruption)
-    kernel_features = needs.declared(kernel)
+    kernel_features = needs.validate_needs(kernel)
 
     def register(play: Player) -> Player:
         if name in EVENTS:
@@ -180,7 +180,7 @@ def _list_blocking_budgets(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
         if selector is None or budget.get("status", {}).get("disruptionsAllowed"):
             continue
         if any(selects_pod(namespace, selector, pod) for pod in pods):
-            blocking.append(f"PodDisruptionBudget {named(budget)}")
+            blocking.append(f"PodDisruptionBudget {namespaced_name(budget)}")
     return tuple(blocking)
 
 

@@ -8,7 +8,7 @@ for minutes, and it records how much time that has saved.
 A row is one line of the result table: a Service, route or workload that is measured. A "place" is a
 node or a zone. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
 progress. `lab.hold` sleeps while measuring goes on. On slow nodes, `lab.hold` and
-`lab.cluster.limit` multiply seconds by `lab.cluster.slow`.
+`lab.cluster.limit` multiply seconds by `lab.cluster.slowdown`.
 """
 
 from __future__ import annotations
@@ -143,7 +143,7 @@ def lose_nodes(
 def _hold_past_deadline(lab: Lab, not_ready_at: float) -> None:
     """Keep measuring past the recovery deadline. Only later requests can show that it was met."""
     remaining = not_ready_at + lab.cluster.limit(RECOVERY_SECONDS + _PAUSE_SECONDS) - lab.now()
-    lab.hold(max(0, remaining) / lab.cluster.slow)
+    lab.hold(max(0, remaining) / lab.cluster.slowdown)
 
 
 def _await_return(lab: Lab, app: Application, lost: Sequence[str], faults: Sequence[Fault]) -> None:

@@ -11,9 +11,9 @@ probe is called a "lane". A part of an event is one of its faults together with 
 as the drain of one node.
 
 `lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
-`lab.hold` sleeps while sampling goes on, and `lab.cluster.slow` is the factor by which slow nodes
-stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without blaming the
-application.
+`lab.hold` sleeps while sampling goes on, and `lab.cluster.slowdown` is the factor by which slow
+nodes stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without
+blaming the application.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import EventNotPlayable, NotRecovered
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
-from kubedrill.results.probe_names import NAMES
+from kubedrill.results.probe_names import DISPLAY_NAMES
 from kubedrill.results.run import ProbeInfo, Sample, write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
@@ -130,7 +130,9 @@ def _complete_conditions(
         throttled=tuple(lab.monitor.waits.throttled),
     )
     if not has_drill:  # a drill sets its own pace
-        conditions = replace(conditions, interval=duration(settings.interval) * lab.cluster.slow)
+        conditions = replace(
+            conditions, interval=duration(settings.interval) * lab.cluster.slowdown
+        )
     return conditions
 
 
@@ -152,14 +154,16 @@ def prepare_drill(
         return
     settings = plan.settings
     if is_borrowed:
-        lab.controllers.bystanders = set(workloads.name_workloads(lab.read(lab.api.pods)).values())
+        lab.controllers.bystanders = set(
+            workloads.map_pods_to_workloads(lab.read(lab.api.pods)).values()
+        )
     lab.controllers.has_requests = bool(settings.service or settings.clients)
     lab.controllers.baseline = plan.controller_times.get(drill.name, {})
     lab.controllers.within = settings.controllers.within
-    lab.controllers.is_firm = settings.controllers.is_firm
+    lab.controllers.is_set_by_user = settings.controllers.is_firm
     lab.controllers.restarts = settings.controllers.restarts
     lab.controllers.reactions = list_reactions(lab, settings)
-    with audit_switch.switch_on(lab):
+    with audit_switch.keep_log_enabled(lab):
         yield
 
 
@@ -172,7 +176,7 @@ def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.
         samples[probe.name] = probe_samples
         write_samples(probe_samples, measured.directory, probe.name)
         end = max((sample.end for sample in probe_samples), default=run.duration)
-        figures = outages.figures(probe, probe_samples, faults, end)
+        figures = outages.compute_figures(probe, probe_samples, faults, end)
         run = replace(run, lanes=(*run.lanes, probe), figures=(*run.figures, figures))
     return replace(measured, run=run, samples=samples)
 
@@ -225,7 +229,7 @@ def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dic
     played: list[PlayedEvent] = []
     left_out: dict[str, str] = {}
     # The time since which no event has run. The end of the baseline counts as calm.
-    calm_since = lab.now() - _LEAD_SECONDS * lab.cluster.slow
+    calm_since = lab.now() - _LEAD_SECONDS * lab.cluster.slowdown
     for number, event in enumerate(events, 1):
         if plan.is_optional(event) and not _should_play_webhook_failure(lab, installed, event):
             continue
@@ -294,7 +298,9 @@ def _play_parts(
         # The event may be skipped only if this was its first fault, and the kernel certainly lacks
         # the feature. Earlier faults may have done harm, which a pass would hide.
         is_harmless = len(parts) == 1 and all(lack.is_certain for lack in error.lacks)
-        raise EventNotPlayable(needs.describe(error.lacks), may_be_left_out=is_harmless) from error
+        raise EventNotPlayable(
+            needs.describe_lacks(error.lacks), may_be_left_out=is_harmless
+        ) from error
     except Unmet as error:
         failure = error
     is_planned = event.kind.nature is EventCategory.PLANNED
@@ -337,9 +343,9 @@ def _summarize_event(
 
 def _require_kernel(lab: Lab, event: Event) -> None:
     nodes = [*lab.control_planes(), *lab.workers()]
-    lacks = needs.lacks_of_nodes(nodes, event.kernel, one_kernel=lab.cluster.shares_kernel)
+    lacks = needs.find_node_lacks(nodes, event.kernel, one_kernel=lab.cluster.shares_kernel)
     if lacks:
-        raise EventNotPlayable(needs.describe(lacks))
+        raise EventNotPlayable(needs.describe_lacks(lacks))
 
 
 def _add_verify_result(played: PlayedEvent, problem: CheckProblem | None) -> PlayedEvent:
@@ -353,7 +359,7 @@ def _add_lead_time(lab: Lab, part: EventPart, calm_since: float) -> None:
 
     The start is never before `calm_since`, the end of the previous event.
     """
-    slowdown = lab.cluster.slow
+    slowdown = lab.cluster.slowdown
     part.start = min(part.start, max(calm_since, lab.now() - _LEAD_SECONDS * slowdown))
     lab.hold(max(0, _LEAD_SECONDS - (lab.now() - part.start) / slowdown))
     part.acted = lab.now()
@@ -425,7 +431,7 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
     down_times: dict[str, list[Window]] = {row.service: [] for row in rows}
     for row in rows:
         # Why the probe sent nothing for a part of the run; '' if there is no special reason.
-        reason = lab.monitor.unasked(row.lane)
+        reason = lab.monitor.explain_missing_requests(row.lane)
         if reason:
             unsampled[row.name] = reason
         # Only a drill needs this. An event records its lost nodes itself.
@@ -438,7 +444,7 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
     if not can_keep_connections:
         lab.note(f"kept connections are not measured: {_OLD_PROBE_REASON}")
     return Conditions(
-        slowdown=lab.cluster.slow,
+        slowdown=lab.cluster.slowdown,
         cpu=lab.monitor.cores.notes(),
         unsampled=unsampled,
         nodes_down={row.name: tuple(down_times[row.service]) for row in rows},
@@ -469,7 +475,7 @@ class _ServiceMonitor(Monitor):
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         interval = max(self._interval, _API_INTERVAL_SECONDS)
-        probe = ProbeInfo("api-read", NAMES["api-read"], interval, "read", "new")
+        probe = ProbeInfo("api-read", DISPLAY_NAMES["api-read"], interval, "read", "new")
         return [ApiRead(probe, api_access.endpoint())]
 
     def doubts(self) -> list[str]:

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from kubedrill.application.metadata import is_deleting, is_owned_by, named
+from kubedrill.application.metadata import is_deleting, is_owned_by, namespaced_name
 from kubedrill.application.pods import grace_period
 from kubedrill.judge import failures
 from kubedrill.kube.objects import Object
@@ -51,7 +51,7 @@ class PodHistory(PodWatch):
         for record in own_pods:
             spec = record.pod["spec"]
             life = PodLife(
-                name=named(record.pod),
+                name=namespaced_name(record.pod),
                 node=spec.get("nodeName", ""),
                 rows=tuple(list_rows(record.pod)),
                 ready=record.list_ready_times(now),
@@ -94,10 +94,12 @@ def _read_pre_stop_seconds(container: Object) -> float:
 def record_pods(lab: Lab, selector: str, history: PodHistory) -> Iterator[None]:
     """Watch the pods that match a field selector into `history`, during a `with` block."""
     stop = threading.Event()
-    read_changes = partial(lab.api.changes, "/api/v1/pods", selector, seconds=pod_watch.SECONDS)
+    read_changes = partial(
+        lab.api.changes, "/api/v1/pods", selector, seconds=pod_watch.REQUEST_SECONDS
+    )
     history.follow(read_changes, lab.now, stop)
     # Let the run's timeline use the same watch.
-    lab.monitor.recorder.share(history)
+    lab.monitor.recorder.reuse_pod_watch(history)
     try:
         yield
     finally:

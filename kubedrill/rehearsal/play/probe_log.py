@@ -30,9 +30,9 @@ FIRST_VERSION_WITH_METHODS = 2
 
 def _read_log_tail(lab: Lab) -> str:
     """Return the last lines of the probe pod's newest log file."""
-    logs = f"{in_pod.LOGS}/{manifest.NAMESPACE}_{POD}[_-]*/probe/*.log"
-    # `monitor.own` has the probes of the user's Services.
-    line_count = _LINES_PER_PROBE * len(lab.monitor.own)
+    logs = f"{in_pod.POD_LOGS_DIRECTORY}/{manifest.NAMESPACE}_{POD}[_-]*/probe/*.log"
+    # `monitor.own_services` has the probes of the user's Services.
+    line_count = _LINES_PER_PROBE * len(lab.monitor.own_services)
     newest_log = f"$(ls -t {logs} | head -n 1)"
     tail = f"tail -n {line_count} {newest_log}"
     node = lab.monitor.pod_node or lab.control_planes()[0].name

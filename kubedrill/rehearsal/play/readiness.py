@@ -9,7 +9,7 @@ does no I/O.
 from __future__ import annotations
 
 from kubedrill.application.api_server import schemas
-from kubedrill.application.metadata import is_deleting, named
+from kubedrill.application.metadata import is_deleting, namespaced_name
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
@@ -30,7 +30,7 @@ def all_ready(inventory: Inventory) -> CheckResult:
     waiting = [_describe_waiting(workload) for workload in list_unready(inventory)]
     for pod in list_operated_pods(inventory):
         if not objects.is_ready(pod):
-            waiting.append(f"the pod {named(pod)} is not ready")
+            waiting.append(f"the pod {namespaced_name(pod)} is not ready")
     if not waiting:
         return True, f"{len(inventory.workloads)} ready"
     return False, "; ".join(waiting[:3])
@@ -44,7 +44,7 @@ def list_unready(inventory: Inventory) -> list[Workload]:
 def list_operated_pods(inventory: Inventory) -> list[Object]:
     """Return the pods that belong directly to an operator's object, and are not ending."""
     operated = []
-    for pod in inventory.strays:
+    for pod in inventory.unowned_pods:
         owners = pod["metadata"].get("ownerReferences") or ()
         has_custom_owner = any(
             not schemas.is_built_in({"apiVersion": "v1", **owner}) for owner in owners
@@ -72,10 +72,10 @@ def _is_ready(workload: Workload) -> bool:
 def _count_wanted_pods(workload: Workload) -> int:
     """Return how many pods a workload should have.
 
-    An autoscaler raises the number to its minimum (`fewest`), unless the workload is scaled to
-    zero.
+    An autoscaler raises the number to its minimum (`min_replicas`), unless the workload is scaled
+    to zero.
     """
-    return max(workload.replicas, workload.fewest) if workload.replicas else 0
+    return max(workload.replicas, workload.min_replicas) if workload.replicas else 0
 
 
 def _describe_waiting(workload: Workload) -> str:

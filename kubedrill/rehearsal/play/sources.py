@@ -20,7 +20,7 @@ from kubedrill.application.workloads import Workload
 from kubedrill.judge.failures import NO_POD
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.probes.base import Answered, Probe
+from kubedrill.probes.base import Probe, ProbeResult
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.rehearsal.evidence import TableRow
 from kubedrill.results.run import ProbeInfo, Sample
@@ -57,7 +57,7 @@ class _ReadyPodProbe(Probe):
         self._name = workload.name
         self._path = f"/apis/apps/v1/namespaces/{workload.namespace}/{workload.kind.lower()}s"
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         try:
             items = self._api.items(self._path, fieldSelector=f"metadata.name={self._name}")
         except ApiUnavailable as error:
@@ -91,7 +91,7 @@ class _ReadyPodSource:
 def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
     """Poll whether a workload has a ready pod, in the background during a `with` block."""
     # On slow nodes, `slow` and `limit` stretch the interval and the timeout.
-    interval = _INTERVAL_SECONDS * lab.cluster.slow
+    interval = _INTERVAL_SECONDS * lab.cluster.slowdown
     description = ProbeInfo(
         row.lane,  # the name under which the row's samples are stored
         f"{row.name}: a pod is ready",

@@ -106,7 +106,7 @@ def _run_script(
 
     The text continues a sentence, as in 'ended with status 1'.
     """
-    with cache.workplace(paths.cache()) as workplace:
+    with cache.locked_temporary_directory(paths.cache()) as workplace:
         kubeconfig = workplace / "kubeconfig"
         kubeconfig.write_text(lab.cluster.admin_conf())
         environment = _build_environment(lab, kubeconfig, variables)

@@ -96,13 +96,13 @@ def _blame_webhooks(error: NotRecovered, webhooks: Sequence[Webhook]) -> NotReco
     if error.setback is EventFailure.NO_ROOM:
         return error
     deadlocks = [deadlock for webhook in webhooks for deadlock in webhook.find_deadlocks()]
-    own_deadlocks = [deadlock for deadlock in deadlocks if deadlock.is_of_own_pods]
+    own_deadlocks = [deadlock for deadlock in deadlocks if deadlock.blocks_own_pods]
     deadlocks = own_deadlocks or deadlocks
     causes = [f"{deadlock.what}; fix: {deadlock.fix}" for deadlock in deadlocks]
     # The API's message proves a deadlock, but only a Deployment reports that message. For other
     # kinds, rely on a configuration that certainly intercepts the webhook's own pods.
     is_proven = any(
-        _UNREACHABLE_MESSAGE in str(error) or (deadlock.is_of_own_pods and not deadlock.unknown)
+        _UNREACHABLE_MESSAGE in str(error) or (deadlock.blocks_own_pods and not deadlock.unknown)
         for deadlock in deadlocks
     )
     setback = EventFailure.DEADLOCK if is_proven else error.setback

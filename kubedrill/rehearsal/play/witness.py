@@ -12,7 +12,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import EventPart
 from kubedrill.rehearsal.play import quotes
@@ -48,7 +48,7 @@ class LogErrorCollector:
         """
         for item in items:
             if item["kind"] == "Job" and item["metadata"]["uid"] not in self._earlier_uids:
-                self._new_jobs[named(item)] = None
+                self._new_jobs[namespaced_name(item)] = None
         failing = self._application.failing_rows()
         rows = [row for row in failing if row not in self._part.evidence]
         rows = [row for row in rows if self._log_reads[row] < _MAX_LOG_READS]

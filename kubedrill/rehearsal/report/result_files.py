@@ -67,7 +67,7 @@ def reserve_out_directory(out: Path | None) -> Iterator[None]:
     if out is None:
         yield
         return
-    with locks.directory(out):
+    with locks.lock_directory(out):
         try:
             if out.exists() or not dry_run.is_on():
                 out.mkdir(parents=True, exist_ok=True)
@@ -95,7 +95,7 @@ def save_run(
     for requirement in filter(table.belongs_to_cell, run.requirements):
         text, kind = narrator.describe(requirement)
         steps.append(Step(run.duration, "verify", text, kind))
-        console.say(narrator.labelled(requirement))
+        console.say(narrator.describe_verbosely(requirement))
     run = replace(run, steps=tuple(steps))
     measured.keep(run)
     evidence_file.save(evidence, measured.directory)
@@ -130,7 +130,7 @@ def finish_report(
     """
     run = _fold_adaptations(result.run, result.adaptations)
     # Record the command that repeats this run.
-    run = repeat_command.stamp(run, result.directory)
+    run = repeat_command.add_to_run(run, result.directory)
     manifests = plan.manifests
     run = _add_fix_results(run, plan, fixed)
     if manifests.has_fixes and run.cells:
@@ -154,7 +154,7 @@ def _add_fix_results(run: Run, plan: RehearsalPlan, fixed: RehearsalResult | Non
         write(fixed)
         run = replace(run, with_fixes=fixed.run.cells)
         if fixed.run.verdict != "passed":
-            run = notes.add_notes(run, [f"with the fixes: {notes.bare(fixed.run)}"])
+            run = notes.add_notes(run, [f"with the fixes: {notes.read_bare_reason(fixed.run)}"])
     if plan.settings.with_fixes and not manifests.has_fixes:
         remark = "no change is safe to make for you, so nothing was played with fixes"
         run = notes.add_notes(run, [remark])

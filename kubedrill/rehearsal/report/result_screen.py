@@ -27,7 +27,7 @@ def show(run: Run, directory: Path, console: Console, out: Path | None = None) -
     if console.verbose:
         _show_table_and_causes(run.cells, console)
         _show_table_and_causes(run.with_fixes, console)
-        for line in [*cells.legend([*run.cells, *run.with_fixes]), *run.background]:
+        for line in [*cells.build_legend([*run.cells, *run.with_fixes]), *run.background]:
             console.line(printable(line))
         console.line()
     summary_screen.show_tables(summary, console)
@@ -44,7 +44,7 @@ def _show_table_and_causes(table_cells: Sequence[Cell], console: Console) -> Non
     rows = [[printable(text) for text in row] for row in table.texts()]
     console.table(("row", "request", *table.events), rows)
     console.line()
-    for cause, affected_cells in cells.causes(table_cells).items():
+    for cause, affected_cells in cells.locate_notes(table_cells).items():
         console.line(printable(cause))
         console.line(f"  {printable(affected_cells)}")
     console.line()

@@ -25,9 +25,9 @@ from kubedrill.clusters.container_images import load
 from kubedrill.clusters.container_images.load import CTR_IMAGES
 from kubedrill.host import cache, processor
 from kubedrill.images.formats import oci
-from kubedrill.providers.base import KUBERNETES, File, Node
+from kubedrill.providers.base import KUBERNETES_ROLES, File, Node
 from kubedrill.providers.docker.provider import STORES
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
 from kubedrill.system import paths
 
@@ -38,15 +38,15 @@ _PULL_TIMEOUT = 600
 
 def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
     """Load the new version's images into all nodes. Call this before the firewall is set up."""
-    nodes = of_role(cluster.nodes, *KUBERNETES)
+    nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
     present = _list_digests(nodes[0])
-    with cache.workplace(paths.cache()) as directory:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
         # `bundle.images` are built from local files. `bundle.pulled` come from a registry.
         for name, image in offer.bundle.images.items():
             if name.startswith(f"{_REGISTRY}/") and name not in present:
                 archive = directory / "image.tar"
                 base = image.base and with_directories(image.base)
-                oci.archive(replace(image, base=base), processor.of_nodes(), archive)
+                oci.archive(replace(image, base=base), processor.node_architecture(), archive)
                 load.distribute(load.Archive(archive, (name,)), nodes)
     for name in offer.bundle.pulled:
         _run_on_each(nodes, ["crictl", "pull", name])
@@ -88,8 +88,8 @@ def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> 
     Returns:
         The components that keep their real version, since the nodes lack the official images.
     """
-    nodes = of_role(cluster.nodes, *KUBERNETES)
-    control_plane = of_role(nodes, "control-plane")[0]
+    nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
+    control_plane = filter_by_role(nodes, "control-plane")[0]
     old_names = _list_kubeadm_images(jump_host, offer.old)
     new_names = _list_kubeadm_images(jump_host, offer.new)
     present_names = list(_list_digests(control_plane))

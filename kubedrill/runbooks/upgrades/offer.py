@@ -96,9 +96,9 @@ def find(
     # Check again, since the patch versions are known only after the build.
     require_valid_step(offer.old, offer.new)
     # Raise if the cluster's etcd or its images do not fit the new version.
-    upgrade_parts.require_etcd_serves(cluster, offer.new)
+    upgrade_parts.require_compatible_etcd(cluster, offer.new)
     last_step_of_advice = "run the drill again"
-    upgrade_parts.require_official(cluster, new, last_step_of_advice)
+    upgrade_parts.require_official_images(cluster, new, last_step_of_advice)
     return offer
 
 

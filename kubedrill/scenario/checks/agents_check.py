@@ -135,7 +135,7 @@ class AgentsCheck:
         lab.read(update_silent_nodes)
         with (
             contextlib.suppress(TimedOut),
-            live_line.running(f"the agents of {plugin_name} to reach the API"),
+            live_line.waiting_for(f"the agents of {plugin_name} to reach the API"),
         ):
             lab.expect_quietly(
                 update_silent_nodes,

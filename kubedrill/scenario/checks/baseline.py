@@ -40,7 +40,7 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
     servers = create_api_clients(lab, cluster)
     lab.expect(
         "every API server is ready",
-        lambda: client.unready(servers),
+        lambda: client.list_unready_servers(servers),
         lambda reasons: (not reasons, "; ".join(reasons)),
         within=120,
     )
@@ -135,7 +135,7 @@ def create_api_clients(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
     servers = {}
     for plane in planes:
         url = f"https://{plane.address}:{API_PORT}"
-        config = kubeconfig.standalone(plane.name, admin_conf, url, cluster.proxy)
+        config = kubeconfig.create_standalone(plane.name, admin_conf, url, cluster.proxy)
         servers[plane.name] = Kube(config, timeout=cluster.limit(2))
     return servers
 

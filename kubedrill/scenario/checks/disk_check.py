@@ -92,8 +92,8 @@ class DiskCheck:
         lab.probe_limits.explanations_by_probe[_ENDPOINT_PING] = reachable_periods
         lab.require_downtime(_ENDPOINT_PING, at_most)
         if lab.requirements[-1].state == "not met":
-            known_causes = causes.explain_stall(lab.endpoint.layout)
-            for cause in known_causes or [causes.UNKNOWN]:
+            known_causes = causes.explain_slow_etcd_outage(lab.endpoint.layout)
+            for cause in known_causes or [causes.UNKNOWN_CAUSE]:
                 lab.note(f"cause: {cause}")
 
     def calibrate(self) -> None:
@@ -113,7 +113,7 @@ class DiskCheck:
         with lab.folded(""):
             lab.expect(
                 "every API server is ready",
-                lambda: client.unready(self._servers),
+                lambda: client.list_unready_servers(self._servers),
                 lambda reasons: (not reasons, "; ".join(reasons)),
                 within=120,
             )
@@ -149,7 +149,7 @@ class DiskCheck:
         before_fault = self._read_metrics(self.members)
         with lab.folded(""), lab.fault(*faults, role=role):
             at_start = self._read_metrics(members)
-            with live_line.running(f"writes with {role}"):
+            with live_line.waiting_for(f"writes with {role}"):
                 seconds = lab.cluster.limit(_STEP_SECONDS) + _STEP_SYNCS * delay / 1000
                 slowest_write, unready_count = self._write_and_watch_servers(seconds)
             at_end = self._read_metrics(members)
@@ -215,11 +215,11 @@ class DiskCheck:
         def becomes_unready(name: str) -> bool:
             with contextlib.suppress(TimedOut):
                 lab.expect_quietly(
-                    lambda: client.unready({name: self._servers[name]}),
+                    lambda: client.list_unready_servers({name: self._servers[name]}),
                     lambda reasons: (bool(reasons), ""),
                     # `within` is multiplied by the nodes' slowness, which `seconds` already
                     # includes.
-                    within=seconds / lab.cluster.slow,
+                    within=seconds / lab.cluster.slowdown,
                 )
                 return True
             return False

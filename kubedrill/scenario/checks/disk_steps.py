@@ -14,7 +14,7 @@ from itertools import groupby
 
 from kubedrill.judge import outages
 from kubedrill.judge.quorum import Explanation
-from kubedrill.kube.components.etcd_metrics import SYNCS, EtcdMetrics
+from kubedrill.kube.components.etcd_metrics import SYNC_HISTOGRAM, EtcdMetrics
 from kubedrill.results.run import DrillFigure, Sample
 
 # Seconds: Kubernetes' objective for a write (API call latency, in the SLOs of SIG Scalability).
@@ -96,7 +96,7 @@ def list_reachable_periods(pings: Sequence[Sample], server_count: int) -> list[E
     """
     reason = "each API server responded at its own address"
     periods = []
-    for is_good, group in groupby(outages.in_order(pings), lambda ping: ping.outcome == "ok"):
+    for is_good, group in groupby(outages.sort_by_start(pings), lambda ping: ping.outcome == "ok"):
         series = list(group)
         if is_good and len(series) >= server_count:
             periods.append(Explanation(series[0].start, series[-1].end, reason))
@@ -119,5 +119,5 @@ def advise_alert(steps: Sequence[DiskStep]) -> str:
     first_harmful_delay = min((step.delay for step in steps if step.harms), default=math.inf)
     harmless_delays = [step.delay for step in steps if step.delay < first_harmful_delay]
     threshold = max(harmless_delays, default=10)  # etcd's FAQ: the p99 should be below 10 ms
-    query = f"histogram_quantile(0.99, rate({SYNCS}_bucket[5m]))"
+    query = f"histogram_quantile(0.99, rate({SYNC_HISTOGRAM}_bucket[5m]))"
     return f"in production, alert at the latest on {query} > {threshold / 1000:g}"

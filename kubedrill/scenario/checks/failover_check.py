@@ -231,7 +231,7 @@ class FailoverCheck:
             return _UNCHECKED_FAULT_SECONDS
         timeout = check.hang_timeout if harm is Harm.API_HANGS else check.timeout
         # `fall` is the number of failed checks after which the proxy drops a server.
-        seconds_to_notice = check.fall * (check.retry + timeout)
+        seconds_to_notice = check.fall * (check.retry_interval + timeout)
         return min(max(_SHORTEST_FAULT_SECONDS, seconds_to_notice), _UNCHECKED_FAULT_SECONDS)
 
     def _create_fault(self, harm: Harm, node: str) -> Fault:
@@ -273,7 +273,7 @@ class FailoverCheck:
         def list_failing() -> list[str]:
             return [probe for probe in PROBES if not self._lab.monitor.has_recovered(probe)]
 
-        with contextlib.suppress(TimedOut), live_line.running("requests to stop failing"):
+        with contextlib.suppress(TimedOut), live_line.waiting_for("requests to stop failing"):
             self._lab.expect_quietly(list_failing, lambda probes: (not probes, ""), within=seconds)
             return True
         return False
@@ -299,7 +299,9 @@ class FailoverCheck:
         conflicts = failovers.list_conflicts(holders, excused_windows)
         detail = "never two while the network was whole"
         if conflicts:
-            detail = f"{conflicts[0]}; cause: {causes.explain_holders(self._endpoint.layout)}"
+            detail = (
+                f"{conflicts[0]}; cause: {causes.explain_multiple_holders(self._endpoint.layout)}"
+            )
         self._lab.require("one node at a time holds the address", not conflicts, detail)
 
     def _judge_fault(self, number: int, played: _PlayedFault) -> Failover:
@@ -353,11 +355,11 @@ class FailoverCheck:
                 lab.probe_limits.require(probe, RequestLimit(RECOVERY_TIME, limit, window), when)
             description = lab.monitor.find_probe(probe)
             samples = lab.monitor.samples()[probe]
-            measurements.append(failovers.measure_return(description, samples, window))
+            measurements.append(failovers.measure_undo_recovery(description, samples, window))
         known_reasons = []
         if played.harm is Harm.CUT_OFF:
-            known_reasons = causes.explain_reunion(self._endpoint.layout)
-        reasons = tuple(known_reasons or [causes.UNKNOWN]) if self._was_slow(when) else ()
+            known_reasons = causes.explain_outage_after_partition(self._endpoint.layout)
+        reasons = tuple(known_reasons or [causes.UNKNOWN_CAUSE]) if self._was_slow(when) else ()
         failover = Failover("it comes back", when, (), reasons, is_return=True)
         return failovers.with_recoveries(failover, measurements)
 

@@ -23,7 +23,7 @@ from kubedrill.faults import targets
 from kubedrill.faults.model import Target
 from kubedrill.judge import quorum
 from kubedrill.judge.quorum import Explanation
-from kubedrill.judge.recoveries import CALM
+from kubedrill.judge.recoveries import SUCCESSES_NEEDED
 from kubedrill.kube import checks, timers
 from kubedrill.kube.components import etcd
 from kubedrill.kube.timers import Timers
@@ -123,9 +123,9 @@ def await_answer(
 def await_requests(lab: Lab) -> None:
     """Wait until each probe has sent enough further requests to show whether it has recovered."""
     interval = max(lab.monitor.find_probe(name).interval for name in lab.monitor.names())
-    # CALM successes in a row prove a recovery. `lab.hold` multiplies its argument by the nodes'
-    # slowness, which `interval` already includes.
-    lab.hold((CALM + 1) * interval / lab.cluster.slow + _OPEN_REQUEST_SECONDS)
+    # SUCCESSES_NEEDED successes in a row prove a recovery. `lab.hold` multiplies its argument by
+    # the nodes' slowness, which `interval` already includes.
+    lab.hold((SUCCESSES_NEEDED + 1) * interval / lab.cluster.slowdown + _OPEN_REQUEST_SECONDS)
 
 
 def await_api(
@@ -174,7 +174,7 @@ def await_balancer(lab: Lab, *, within: float, predicted: float | None = None) -
     # report which servers it uses.
     if lab.endpoint.swapped:
         layout = lab.endpoint.swapped
-        await_endpoint(lab, layout.planes if layout.proxy else layout.planes[:1])
+        await_endpoint(lab, layout.control_planes if layout.proxy else layout.control_planes[:1])
         return
 
     def uses_all(servers: Sequence[Target]) -> CheckResult:
@@ -221,7 +221,9 @@ def seconds_to_settle(layout: Layout) -> float:
             )
             # The health scripts must pass, a backup must miss up to four VRRP advertisements, and
             # the preemption delay must end.
-            seconds_of_hosts.append(rise_seconds + 4 * instance.advert + instance.preempt_delay)
+            seconds_of_hosts.append(
+                rise_seconds + 4 * instance.advert_seconds + instance.preempt_delay
+            )
     return min(max(seconds_of_hosts) + 1, _LONGEST_ELECTION)
 
 

@@ -189,7 +189,7 @@ class RestoreCheck:
             remaining_flaws[:] = list_flaws()
             return remaining_flaws
 
-        with contextlib.suppress(TimedOut), live_line.running(what):
+        with contextlib.suppress(TimedOut), live_line.waiting_for(what):
             self._lab.expect_quietly(check, lambda _: not remaining_flaws, within=seconds, every=2)
         return remaining_flaws
 

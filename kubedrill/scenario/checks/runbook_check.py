@@ -24,7 +24,7 @@ from kubedrill.judge.limits import DOWNTIME
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import checks
 from kubedrill.kube.components import etcd
-from kubedrill.kube.namespaces import PROBE_LABEL
+from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.probes import manifest
 from kubedrill.results.run import Requirement, Window
 from kubedrill.runbooks import evidence, work
@@ -86,7 +86,7 @@ class RunbookCheck:
         lab.monitor.end("service")
         lab.assume(
             "two pods sample from inside",
-            lambda: lab.api.pods(manifest.NAMESPACE, f"app={PROBE_LABEL}"),
+            lambda: lab.api.pods(manifest.NAMESPACE, f"app={PROBE_APP_NAME}"),
             lambda pods: checks.pods_running(pods, 2),
         )
         self._certificates = {
@@ -107,7 +107,7 @@ class RunbookCheck:
         self._check_runbook_ending()
         began = lab.now()
         try:
-            with live_line.running("the cluster to be healthy"):
+            with live_line.waiting_for("the cluster to be healthy"):
                 lab.expect_quietly(
                     self._check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2
                 )
@@ -283,7 +283,7 @@ class RunbookCheck:
                 excuse the damage.
         """
         seen = "; ".join(damage) or "it is"
-        rule = {"kind": rules.WHOLE}
+        rule = {"kind": rules.CLUSTER_INTACT}
         whole = Requirement(
             "the cluster is whole afterwards",
             seen,
@@ -292,7 +292,7 @@ class RunbookCheck:
             proven=bool(damage and not waited),
         )
         if damage and self._session.problem:
-            whole = rules.excused(
+            whole = rules.mark_undecided(
                 Requirement(whole.text, seen, False, rule), "the runbook broke off"
             )
         self._lab.add_requirement(whole, [waited] if waited else ())

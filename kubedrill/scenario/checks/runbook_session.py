@@ -125,7 +125,7 @@ class RunbookSession:
         image = ansible_image.ensure(Docker(), lab.say)
         programs = preparation.fetch_programs(self.servers[0], lab.say)
         began = lab.now()
-        with contextlib.ExitStack() as on_error, live_line.running("the nodes to be prepared"):
+        with contextlib.ExitStack() as on_error, live_line.waiting_for("the nodes to be prepared"):
             self._loaded = self._load_and_find_upgrade()
             other_names = jump_host.list_host_names(self._loaded)
             # By Kubernetes version: the Docker volume with its binaries.
@@ -196,7 +196,7 @@ class RunbookSession:
 
     def end(self) -> None:
         """End the runbook in its container and in all nodes."""
-        with live_line.running("the runbook to end in all nodes"):
+        with live_line.waiting_for("the runbook to end in all nodes"):
             try:
                 self.jump_host.remove()
             finally:
@@ -206,11 +206,11 @@ class RunbookSession:
         """Run the runbook, and show its output."""
         assert self._loaded, "call `begin` first"
         lab = self._lab
-        self.start_timestamp = node_clock.ahead(self.jump_host.node, lab.now)
+        self.start_timestamp = node_clock.measure_seconds_ahead(self.jump_host.node, lab.now)
         lab.change(f"running {self.name}")
         self.jump_host.start(self.runbook, self._loaded)
         status = None
-        with contextlib.suppress(TimedOut), live_line.running("the runbook"):
+        with contextlib.suppress(TimedOut), live_line.waiting_for("the runbook"):
             status = lab.expect_quietly(
                 lambda: self.jump_host.follow(self._show_output_line),
                 lambda status: status is not None,
@@ -257,7 +257,7 @@ class RunbookSession:
 
         with (
             contextlib.suppress(TimedOut),
-            live_line.running("the runbook's background jobs to end"),
+            live_line.waiting_for("the runbook's background jobs to end"),
         ):
             self._lab.expect_quietly(
                 list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
@@ -327,7 +327,7 @@ class RunbookSession:
             seen: what was observed instead.
         """
         if seen:
-            self._lab.add_requirement(rules.excused(Requirement(wanted, seen, False), ""))
+            self._lab.add_requirement(rules.mark_undecided(Requirement(wanted, seen, False), ""))
 
     def flag_unchecked_work(self, unchecked: Sequence[Work]) -> None:
         """Keep the run from passing if the runbook did work that nobody has checked."""

@@ -30,7 +30,8 @@ class SettingsCheck:
         self._lab = lab
         # By a node's short name: its non-default settings before the upgrade.
         self._settings_before = {
-            node: comparison.list_chosen(state) for node, state in self._read_nodes().items()
+            node: comparison.list_non_default_settings(state)
+            for node, state in self._read_nodes().items()
         }
         # Those of them that `require_kept` finds missing afterwards.
         self.lost: dict[str, list[Edit]] = {}
@@ -55,7 +56,7 @@ class SettingsCheck:
         self._lab.add_requirement(lost_settings.require_none(descriptions, compared_count))
         # For a twin (`like` names its original), explain how to declare that an edit survives.
         if descriptions and spec.imported.like:
-            self._lab.note(edits.LIKE_A_PATCH)
+            self._lab.note(edits.PATCH_CAVEAT)
         self._note_untested_settings()
 
     def _note_untested_settings(self) -> None:
@@ -81,5 +82,6 @@ def find_lost(
 ) -> dict[str, list[Edit]]:
     """Return, by node, the settings in `chosen` that the node's present state lacks."""
     return {
-        node: comparison.list_missing(settings, states[node]) for node, settings in chosen.items()
+        node: comparison.list_missing_edits(settings, states[node])
+        for node, settings in chosen.items()
     }

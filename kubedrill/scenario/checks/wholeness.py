@@ -104,7 +104,7 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
     if unhealthy_members:
         return False, f"etcd has no healthy member on {', '.join(unhealthy_members)}"
 
-    unready_servers = client.unready(baseline.create_api_clients(lab, lab.cluster))
+    unready_servers = client.list_unready_servers(baseline.create_api_clients(lab, lab.cluster))
     if unready_servers:
         return False, "; ".join(unready_servers)
 

@@ -28,7 +28,7 @@ from kubedrill.scenario.lab import Lab
 
 # Names the log's directory and volume on each control plane.
 _PURPOSE = "watches"
-_DIRECTORY = api_server.name_directory(_PURPOSE)
+_DIRECTORY = api_server.mounted_directory(_PURPOSE)
 _PATCH_FILE = f"{kubeadm_config.PATCHES}/kube-apiserver-{_PURPOSE}+json.json"
 # A file that holds the timestamp of the last cut, by the node's clock, for later drills on the same
 # cluster.

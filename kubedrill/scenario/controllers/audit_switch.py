@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
-from kubedrill.application.omissions import join_some
+from kubedrill.application.omissions import join_first_names
 from kubedrill.errors import TimedOut
 from kubedrill.faults import perform
 from kubedrill.faults.control_plane import api_server
@@ -82,7 +82,7 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
         try:
             _restart_api_servers(lab, nodes)
             lab.say("waiting for all clients to open their watches again, which may take 2 minutes")
-            with live_line.running("clients to open their watches again"):
+            with live_line.waiting_for("clients to open their watches again"):
                 _await_watchers(lab, before)
             # Time the drill's next waits from here, and not from before the restart.
             lab.from_now()
@@ -90,12 +90,12 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
         finally:
             lab.say("restarting the API server without its audit log")
             progress_stack.enter_context(
-                live_line.running("the API server to restart without its log")
+                live_line.waiting_for("the API server to restart without its log")
             )
 
 
 def _restart_api_servers(lab: Lab, nodes: list[str]) -> None:
-    with live_line.running("the API server to restart"):
+    with live_line.waiting_for("the API server to restart"):
         for node in nodes:
             for step in api_server.list_restart_steps(node):
                 # `mend` runs one step on its node.
@@ -156,5 +156,5 @@ def _await_watchers(lab: Lab, before: Watchers) -> None:
     elif lost_resources:
         lab.note(
             "no pod of yours had a connection to the API, but since its restart for the audit log "
-            f"there are fewer watches of {join_some(sorted(lost_resources))}"
+            f"there are fewer watches of {join_first_names(sorted(lost_resources))}"
         )

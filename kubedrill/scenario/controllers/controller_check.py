@@ -115,7 +115,7 @@ class ControllerCheck:
         user_timers = timers[: len(lab.controllers.reactions)]
         for timer in user_timers:
             _require_no_effect_yet(timer)
-        with live_line.running("each reaction on the healthy cluster"):
+        with live_line.waiting_for("each reaction on the healthy cluster"):
             within = max((timer.give_up_seconds for timer in timers), default=0) + _EXTRA_TIMEOUT
             lab.expect_quietly(
                 lambda: _poll_timers(timers),
@@ -179,7 +179,7 @@ class ControllerCheck:
                 unsettled = [row.name for row in self._rows if elapsed < _find_deadline(row, limit)]
                 have_watches_settled = not unsettled
                 awaited += unsettled
-            live_line.now(", ".join(awaited))
+            live_line.show_observed_state(", ".join(awaited))
             return awaited
 
         lab.say(f"waiting up to {limit:g} s for controllers to watch and react again")
@@ -189,7 +189,7 @@ class ControllerCheck:
             lab.controllers.find_allowance(name, limit) for name in lab.controllers.baseline
         ]
         timeout = max([within, *allowances]) + _EXTRA_TIMEOUT
-        with live_line.running("controllers to watch and react again"):
+        with live_line.waiting_for("controllers to watch and react again"):
             lab.expect_quietly(
                 list_awaited, _is_nothing_awaited, within=timeout, every=_POLL_INTERVAL
             )
@@ -216,7 +216,7 @@ class ControllerCheck:
         lab = self._lab
         timers = [ReactionTimer(lab, reaction) for reaction in reactions]
         within = max(timer.give_up_seconds for timer in timers) + _EXTRA_TIMEOUT
-        with live_line.running("further reactions"):
+        with live_line.waiting_for("further reactions"):
             lab.expect_quietly(
                 lambda: _poll_timers(timers),
                 _is_nothing_awaited,

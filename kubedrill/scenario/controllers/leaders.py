@@ -162,7 +162,7 @@ class Leaders:
 
         The newest renewal of any Lease stands in for the cluster's present time.
         """
-        renewals = [objects.moment(lease["spec"].get("renewTime")) for lease in leases]
+        renewals = [objects.parse_time(lease["spec"].get("renewTime")) for lease in leases]
         held = []
         for lease, renewed in zip(leases, renewals, strict=True):
             spec = lease["spec"]

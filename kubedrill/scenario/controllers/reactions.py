@@ -208,7 +208,7 @@ class BuiltInReactions:
         scaled = workload.deployment(
             _SCALED_DEPLOYMENT, self._pick_replicas(token), linger="0s", grace=1
         )
-        self._apply(workload.tune_for_slow_nodes(scaled, self._lab.cluster.slow))
+        self._apply(workload.tune_for_slow_nodes(scaled, self._lab.cluster.slowdown))
 
     def _check_new_pods(self, token: str) -> CheckResult:
         return checks.pods_running(self._lab.pods(_SCALED_DEPLOYMENT), self._pick_replicas(token))

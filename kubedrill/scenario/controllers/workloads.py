@@ -35,7 +35,7 @@ class ContainerRun(NamedTuple):
 def is_users(workload_or_pod: str) -> bool:
     """Return whether a name belongs to the user, and not to Kubernetes or one of its add-ons."""
     namespace, slash, _ = workload_or_pod.partition("/")
-    return bool(slash) and namespace not in namespaces.OF_THE_CLUSTER
+    return bool(slash) and namespace not in namespaces.CLUSTER_NAMESPACES
 
 
 def is_in_drill_namespace(workload_or_pod: str) -> bool:

@@ -106,7 +106,7 @@ class Elsewhere:
 
 def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
     """Raise InvalidSpec if a drill cannot run on a shared cluster, or needs `--allow nodes`."""
-    node_drills = [drill.name for drill in drills if drill.name in rights.ON_NODES]
+    node_drills = [drill.name for drill in drills if drill.name in rights.NODE_DRILL_RULES]
     if node_drills and allow != rights.BREAK_NODES:
         raise InvalidSpec(
             f"{', '.join(node_drills)} breaks a node, which others use, too",

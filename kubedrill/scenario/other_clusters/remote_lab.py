@@ -20,7 +20,7 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Fault, OnNode
-from kubedrill.host.cpu import Taken
+from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.kube.diagnosis.refusals import ReadOnlyHint
 from kubedrill.kube.namespace_removal import NamespaceStuck
@@ -32,8 +32,8 @@ from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.doctor import list_nodes
 from kubedrill.remote.faults import SilenceNode, for_shared_cluster
 from kubedrill.remote.node import RemoteNode, RemoteNodes
-from kubedrill.remote.objects import OWNER, adapted
-from kubedrill.remote.safeguards import needed, refusals
+from kubedrill.remote.objects import OWNER, adapt_object
+from kubedrill.remote.safeguards import explain_refusals, explain_why_needed
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.results.run import Run
 from kubedrill.scenario.caretaker import Caretaker
@@ -72,7 +72,9 @@ class RemoteLab(Lab):
         self._has_explained_pull = False
         # `on_nodes` means that the user has allowed faults on nodes. `refusals` says which nodes
         # must be spared even then.
-        spared_nodes = refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
+        spared_nodes = (
+            explain_refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
+        )
         self.cluster_nodes = RemoteNodes.of(cluster, spared_nodes)
         # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
         self._journal = SelfHealing(self._journal, self.cluster_nodes)
@@ -105,8 +107,8 @@ class RemoteLab(Lab):
         preferred_nodes = []
         if len(breakable_nodes) < len(self.cluster.nodes):
             preferred_nodes = breakable_nodes[:_MAX_PREFERRED_NODES]
-        # `adapted` moves an object into kubedrill's namespace, and gives it the user's image.
-        manifest = to_yaml([adapted(item, self._foreign, preferred_nodes) for item in items])
+        # `adapt_object` moves an object into kubedrill's namespace, and gives it the user's image.
+        manifest = to_yaml([adapt_object(item, self._foreign, preferred_nodes) for item in items])
         self.kubectl_retrying("apply", "-f", "-", stdin=manifest)
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
@@ -166,7 +168,7 @@ class RemoteLab(Lab):
 
     def _require_dispensable(self, node: str) -> None:
         """Raise FaultRefused if the cluster cannot do without a node right now."""
-        reason = needed(self.read(self.api.nodes), node)
+        reason = explain_why_needed(self.read(self.api.nodes), node)
         if reason:
             raise FaultRefused(f"no fault on {node} now: {reason}", todo=["see: kubectl get nodes"])
 
@@ -260,8 +262,11 @@ class RemoteCaretaker(Caretaker):
 
     def prepare(self, lab: Lab) -> None:
         """Remove the objects of killed runs. Raise NamespaceStuck if a namespace stays."""
-        # `rights.NODES` is the namespace of the privileged pods that inject faults on nodes.
-        namespaces = [NAMESPACE, rights.NODES] if self._foreign.on_nodes else [NAMESPACE]
+        # `rights.NODE_SHELL_NAMESPACE` is the namespace of the privileged pods that inject faults
+        # on nodes.
+        namespaces = (
+            [NAMESPACE, rights.NODE_SHELL_NAMESPACE] if self._foreign.on_nodes else [NAMESPACE]
+        )
         self._clear_leftovers(lab, namespaces)
 
     def unhealthy(self, lab: Lab) -> list[str]:
@@ -271,7 +276,7 @@ class RemoteCaretaker(Caretaker):
     def keep_logs(self, folder: Path) -> None:
         """Keep nothing: the API has no logs of nodes."""
 
-    def record(self, run: Run, taken: Taken) -> None:
+    def record(self, run: Run, taken: TimeAndLoad) -> None:
         """Record nothing: trends compare only clusters that kubedrill created."""
 
     def _remove_objects(self, lab: Lab) -> None:
@@ -280,7 +285,7 @@ class RemoteCaretaker(Caretaker):
         if self._foreign.on_nodes:
             # `hand` is the module of the privileged pods. Each undoes any fault that is left on its
             # node.
-            removals[rights.NODES] = hand.remove
+            removals[rights.NODE_SHELL_NAMESPACE] = hand.remove
         stuck_error = None
         for namespace, remove in removals.items():
             try:

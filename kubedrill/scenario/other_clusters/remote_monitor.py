@@ -18,17 +18,17 @@ from kubedrill.host.cpu import CpuLog
 from kubedrill.kube import checks
 from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
-from kubedrill.kube.namespaces import PROBE_LABEL
+from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod, manifest
 from kubedrill.probes.access import Access
 from kubedrill.probes.base import Probe
-from kubedrill.probes.pod_logs import LINGER, PodLogs
+from kubedrill.probes.pod_logs import STOP_DELAY_SECONDS, PodLogs
 from kubedrill.remote.cluster import ForeignCluster
-from kubedrill.remote.objects import adapted
+from kubedrill.remote.objects import adapt_object
 from kubedrill.scenario.sampling.monitor import INTERVAL, POD, Monitor
 
-LABEL = PROBE_LABEL
+LABEL = PROBE_APP_NAME
 # The number of probe pods, on different nodes if possible. If one is evicted, the other goes on.
 _REPLICAS = 2
 # The most CPU seconds that one request costs, even if the cluster runs on this host, too.
@@ -93,7 +93,7 @@ class RemoteMonitor(Monitor):
             {
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
-                "metadata": {"name": manifest.READ},
+                "metadata": {"name": manifest.READ_CONFIG_MAP},
                 "data": {},
             }
         ]
@@ -103,7 +103,7 @@ class RemoteMonitor(Monitor):
         self._apply(objects)
 
     def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
-        manifests = [adapted(item, self._foreign) for item in objects]
+        manifests = [adapt_object(item, self._foreign) for item in objects]
         self._kubectl("apply", "-f", "-", stdin=to_yaml(manifests))
 
     def _create_secret(self, probes: list[in_pod.PodProbe]) -> list[in_pod.PodProbe]:
@@ -112,7 +112,7 @@ class RemoteMonitor(Monitor):
         If the user may not create it, return probes that do without it.
         """
         try:
-            secret = in_pod.secret(probes)
+            secret = in_pod.build_secret(probes)
             if secret:
                 self._apply([secret])
         except CommandFailed as error:
@@ -184,10 +184,10 @@ def _build_deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict
     }
     container = {
         "name": "probe",
-        "command": ["/usr/local/bin/probe", *in_pod.arguments(probes, timeout)],
-        **in_pod.environment(probes),
+        "command": ["/usr/local/bin/probe", *in_pod.build_arguments(probes, timeout)],
+        **in_pod.build_environment(probes),
         "resources": {"requests": {"cpu": "50m"}},
-        "lifecycle": {"preStop": {"exec": {"command": ["sleep", str(LINGER)]}}},
+        "lifecycle": {"preStop": {"exec": {"command": ["sleep", str(STOP_DELAY_SECONDS)]}}},
     }
     pod = {"topologySpreadConstraints": [spread], "containers": [container]}
     return {

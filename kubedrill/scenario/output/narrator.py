@@ -85,7 +85,7 @@ class Narrator:
         self.phase = phase
         self._phase_start = self._now()
         self.awaited = ""
-        self._tell(Detail(f"-- {stored_words.current(phase)}"))
+        self._tell(Detail(f"-- {stored_words.modernize(phase)}"))
         self._on_change()
 
     def end(self) -> None:
@@ -152,7 +152,9 @@ class Narrator:
         Args:
             is_news: print the line even if output is piped and another was printed a moment ago.
         """
-        self.awaited = wait_words.with_present(wait_words.for_state(state), seen)
+        self.awaited = wait_words.append_observed_state(
+            wait_words.describe_wait_for_state(state), seen
+        )
         self._tell(Waiting(self.awaited) if is_news else Passing(self.awaited))
         self._on_change()
 
@@ -172,7 +174,7 @@ class WaitProgress:
 
     def tell_state(self, state: str) -> None:
         """Show the present state on the screen, and log it at most once in 5 s."""
-        live_line.now(state)
+        live_line.show_observed_state(state)
         if self._now() - self._logged_at > 5:
             self._logged_at = self._now()
             self._narrator.waiting(self._awaited_state, state)

@@ -71,7 +71,7 @@ def _build_verbose_row(run: Run, figures: ProbeFigures) -> tuple[str, ...]:
     median_latency = figures.latency.get("before", {}).get("p50", 0)
     return (
         # `lane` is the name of the probe.
-        printable(words.subject(run, figures.lane)),
+        printable(words.name_target(run, figures.lane)),
         str(figures.samples),
         str(figures.bad),
         str(figures.unknown),

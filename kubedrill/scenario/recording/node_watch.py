@@ -1,7 +1,7 @@
 """Poll one node in a thread, to record when the node and its etcd member were up or down.
 
 During a drill (a failure test), this shows what was really down, independently of the Kubernetes
-API and of what the fault was meant to do. The result of one poll is a `Look`: when it was asked and
+API and of what the fault was meant to do. The result of one poll is a `Poll`: when it was asked and
 answered, and whether the target was up. Polls are more frequent during a "change", while a fault is
 being injected or undone. Times are in seconds since the start of the run.
 """
@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 from kubedrill.errors import KubedrillError
 from kubedrill.judge import timelines
-from kubedrill.judge.timelines import Look
+from kubedrill.judge.timelines import Poll
 from kubedrill.providers.base import Node
 from kubedrill.results import observed
 from kubedrill.results.observed import StateSpan
@@ -36,7 +36,7 @@ _NO_PROCESS = 1
 
 
 class NodeWatch:
-    """Polls one node, and keeps each result as a `Look`.
+    """Polls one node, and keeps each result as a `Poll`.
 
     A poll that fails is left out, so the state at its time stays unknown.
 
@@ -59,8 +59,8 @@ class NodeWatch:
         self._now = now
         self._node_count = node_count
         self._slowness = slowness
-        self._node_looks: list[Look] = []
-        self._etcd_looks: list[Look] = []
+        self._node_looks: list[Poll] = []
+        self._etcd_looks: list[Poll] = []
         self._etcd_polled_at = -math.inf
         self._quickest_poll = math.inf
         self._is_changing = False
@@ -90,18 +90,25 @@ class NodeWatch:
 
     def read_node(self, until: float) -> tuple[StateSpan, ...]:
         """Return the periods in which the node was up or down, until some moment."""
-        return timelines.from_looks(list(self._node_looks), until, self._longest_pause())
+        return timelines.build_spans_from_polls(
+            list(self._node_looks), until, self._longest_pause()
+        )
 
     def read_etcd(self, until: float) -> tuple[StateSpan, ...]:
         """Return the periods in which the node's member of etcd was up or down.
 
         The member is also down while its node is: a paused node keeps its processes.
         """
-        process = timelines.from_looks(list(self._etcd_looks), until, self._longest_pause())
+        process = timelines.build_spans_from_polls(
+            list(self._etcd_looks), until, self._longest_pause()
+        )
         node = self.read_node(until)
-        up = observed.select(process, "up")
-        down = [*observed.select(process, "down"), *observed.select(node, "down")]
-        return timelines.from_windows(up=up, down=down, until=until)
+        up = observed.list_state_windows(process, "up")
+        down = [
+            *observed.list_state_windows(process, "down"),
+            *observed.list_state_windows(node, "down"),
+        ]
+        return timelines.build_spans_from_windows(up=up, down=down, until=until)
 
     def _keep_polling(self) -> None:
         while not self._is_stopped:
@@ -132,7 +139,7 @@ class NodeWatch:
         with contextlib.suppress(KubedrillError, OSError):
             began_at = self._now()
             is_running = self._node.state() == "running"
-            look = Look(began_at, self._now(), is_running)
+            look = Poll(began_at, self._now(), is_running)
             self._quickest_poll = min(self._quickest_poll, look.answered - began_at)
             self._node_looks.append(look)
             # A stopped node has no etcd. Reset the timer, so that etcd is polled as soon as the
@@ -150,7 +157,7 @@ class NodeWatch:
         seconds = 5 * self._slowness
         result = self._node.run(["pidof", "etcd"], check=False, show=False, timeout=seconds)
         if result.status == 0:
-            self._etcd_looks.append(Look(began_at, self._now(), True, result.stdout.strip()))
+            self._etcd_looks.append(Poll(began_at, self._now(), True, result.stdout.strip()))
         elif result.status == _NO_PROCESS and not result.output.strip():
             # Only without output: with output, status 1 means that the command could not run.
-            self._etcd_looks.append(Look(began_at, self._now(), False))
+            self._etcd_looks.append(Poll(began_at, self._now(), False))

@@ -191,7 +191,7 @@ def _list_terminations(pod: Object, now: float) -> Iterator[Termination]:
 
     Init containers often fail until a database is up, and sidecars are killed by design.
     """
-    for container in objects.containers(pod):
+    for container in objects.list_container_statuses(pod):
         for state in ("lastState", "state"):
             details = container.get(state) or {}
             status = details.get("terminated")

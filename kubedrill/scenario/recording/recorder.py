@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import chain
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.judge import timelines, windows
 from kubedrill.kube import namespaces, selectors
@@ -82,7 +82,7 @@ class HistoryRecorder:
                 self._now,
                 has_etcd=node.name in members,
                 node_count=len(nodes),
-                slowness=cluster.slow,
+                slowness=cluster.slowdown,
             )
             self._node_watches[node.name].start()
         self._watch_services()
@@ -153,13 +153,17 @@ class HistoryRecorder:
         if node in self._witnessed:
             node_down, etcd_down = self._witnessed[node]
             whole_run = [(0.0, math.inf)]
-            node_states = timelines.from_windows(up=whole_run, down=node_down, until=until)
-            etcd_states = timelines.from_windows(up=whole_run, down=etcd_down, until=until)
+            node_states = timelines.build_spans_from_windows(
+                up=whole_run, down=node_down, until=until
+            )
+            etcd_states = timelines.build_spans_from_windows(
+                up=whole_run, down=etcd_down, until=until
+            )
             return node_states, etcd_states
         watch = self._node_watches.get(node)
         if watch:
             return watch.read_node(until), watch.read_etcd(until)
-        unknown_states = timelines.from_windows(up=(), down=(), until=until)
+        unknown_states = timelines.build_spans_from_windows(up=(), down=(), until=until)
         return unknown_states, unknown_states
 
     def _watch_services(self) -> None:
@@ -195,7 +199,7 @@ class HistoryRecorder:
             )
             if probes:
                 pods[seen_pod.pod["metadata"]["uid"]] = ObservedPod(
-                    name=named(seen_pod.pod),
+                    name=namespaced_name(seen_pod.pod),
                     node=self.shorten_node_name(seen_pod.pod["spec"].get("nodeName", "")),
                     probes=probes,
                     ready=seen_pod.list_ready_times(until),

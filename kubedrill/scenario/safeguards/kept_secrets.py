@@ -1,7 +1,7 @@
 """Remove the user's secrets from cluster events and logs, before a drill saves them.
 
 With `--url` and `--service`, a drill (a failure test) sends requests to the user's own services
-(`OwnService`). Their URLs and headers may contain tokens. Other programs may have logged these
+(`UserService`). Their URLs and headers may contain tokens. Other programs may have logged these
 tokens, and the saved events and logs become part of a report that gets shared. Some of the requests
 are sent by kubedrill's own program `probe`, which runs in a pod.
 """
@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.probes import manifest
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario.sampling.monitor import POD
 from kubedrill.system import redaction
@@ -25,7 +25,7 @@ _PROBE_ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
 
 
 def remove_from_events(
-    events: Sequence[ClusterEvent], services: Sequence[OwnService]
+    events: Sequence[ClusterEvent], services: Sequence[UserService]
 ) -> tuple[ClusterEvent, ...]:
     """Return events without the secrets of these services.
 
@@ -37,7 +37,7 @@ def remove_from_events(
     )
 
 
-def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
+def remove_from_logs(directory: Path, services: Sequence[UserService]) -> None:
     """Remove the services' secrets from the node logs that were collected in a directory.
 
     The user's pods may log each request.
@@ -62,5 +62,5 @@ def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
         file.write_bytes(redaction.hide_words(text, secrets).encode())
 
 
-def _collect_secrets(services: Sequence[OwnService]) -> set[str]:
+def _collect_secrets(services: Sequence[UserService]) -> set[str]:
     return {word for service in services for word in service.secrets}

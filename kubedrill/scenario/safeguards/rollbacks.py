@@ -19,7 +19,7 @@ from kubedrill.faults.model import ClusterUndo, Fault, NotUndone, PutBack
 from kubedrill.kube import inventory
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import storage
-from kubedrill.kube.inventory import CLAIM, Change, ClusterObjects, Identity
+from kubedrill.kube.inventory import CLAIM_KIND, Change, ClusterObjects, Identity
 from kubedrill.kube.volumes import is_below
 from kubedrill.providers.base import Node
 from kubedrill.system import live_line
@@ -117,7 +117,7 @@ class Rollbacks:
             if saved is None or before_restore is None:
                 notes.append(f"changes after the {source} are lost; the API did not tell which")
                 continue
-            lost = inventory.list_lost(saved, before_restore, current)
+            lost = inventory.list_lost_changes(saved, before_restore, current)
             notes += self._describe_objects(source, lost)
             # After an etcd restore, volumes may not match their claims. A checkpoint restores the
             # disks, too.
@@ -132,8 +132,8 @@ class Rollbacks:
 
     def _take_inventory(self) -> ClusterObjects | None:
         lab = self._lab
-        with contextlib.suppress(KubedrillError), live_line.running("a list of your objects"):
-            return lab.read(lambda: inventory.take(lab.api), within=_INVENTORY_TIMEOUT)
+        with contextlib.suppress(KubedrillError), live_line.waiting_for("a list of your objects"):
+            return lab.read(lambda: inventory.take_inventory(lab.api), within=_INVENTORY_TIMEOUT)
         return None
 
     def _describe_objects(self, source: str, lost: Mapping[Identity, Change]) -> Iterator[str]:
@@ -153,7 +153,7 @@ class Rollbacks:
         self, lost: Mapping[Identity, Change], saved: ClusterObjects, before_restore: ClusterObjects
     ) -> list[str]:
         """Return notes on the PersistentVolumeClaims among the lost changes."""
-        claims = [identity for identity in lost if identity.kind == CLAIM]
+        claims = [identity for identity in lost if identity.kind == CLAIM_KIND]
         if not claims:
             return []
         try:

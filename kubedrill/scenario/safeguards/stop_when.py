@@ -21,7 +21,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.judge.verdict import Unmet
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.scenario.measure import duration
 from kubedrill.system import endings
 from kubedrill.system.redaction import shorten_url
@@ -58,7 +58,7 @@ class Limit:
     kind: str = ""
 
     @classmethod
-    def parse_within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
+    def parse_within(cls, text: str, services: Sequence[UserService] = ()) -> Limit:
         """Parse a value of `--within`.
 
         It is a name, followed by an outage ('5s'), '1%', 'p99 200ms' or 'recovery 10s'.
@@ -81,7 +81,7 @@ class Limit:
         return cls.parse_outage(text, services)
 
     @classmethod
-    def parse_outage(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
+    def parse_outage(cls, text: str, services: Sequence[UserService] = ()) -> Limit:
         """Return the limit in a text such as 'service 10s' or 'shop/cart 5s'.
 
         Args:
@@ -164,7 +164,7 @@ class Limit:
     lane = OldName("probe_name")
 
 
-def _find_probe(name: str, services: Sequence[OwnService]) -> str:
+def _find_probe(name: str, services: Sequence[UserService]) -> str:
     """Return the probe that the user means by a name: a service's, or a built-in one."""
     # Prefer a service that is written exactly as in its flag. Otherwise accept a short name.
     matches = [service for service in services if service.text == name]

@@ -2,9 +2,9 @@
 
 Pods reach the API through the Service default/kubernetes, so a failed control plane affects them
 differently than outside clients. A drill (a failure test) uses this class to add three probes,
-which are streams of test requests, to kubedrill's measuring pod. READS opens new connections.
-PINGING keeps watches with HTTP/2 pings, as client-go does. PLAIN keeps watches without pings, which
-may stay "deaf": open, but without events.
+which are streams of test requests, to kubedrill's measuring pod. READ_PROBE opens new connections.
+PINGING_WATCH_PROBE keeps watches with HTTP/2 pings, as client-go does. PLAIN_WATCH_PROBE keeps
+watches without pings, which may stay "deaf": open, but without events.
 
 `lab` is the object through which a drill reads the cluster, injects faults, waits, and records
 requirements (the conditions for a pass). `lab.monitor.api_servers` is empty if these probes cannot
@@ -18,7 +18,13 @@ from collections.abc import Sequence
 
 from kubedrill.judge import requirements
 from kubedrill.judge.load import Excuse
-from kubedrill.probes.api_from_pod import PING_AFTER, PING_TIMEOUT, PINGING, PLAIN, READS
+from kubedrill.probes.api_from_pod import (
+    PING_AFTER,
+    PING_TIMEOUT,
+    PINGING_WATCH_PROBE,
+    PLAIN_WATCH_PROBE,
+    READ_PROBE,
+)
 from kubedrill.results.run import Requirement, Sample
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
@@ -50,7 +56,11 @@ class ControllerProbes:
         if not lab.monitor.api_servers:
             return
         # After an earlier fault (`lab.spans`), the watches without pings may be deaf permanently.
-        required_probes = [PINGING] if lab.spans else [READS, PINGING, PLAIN]
+        required_probes = (
+            [PINGING_WATCH_PROBE]
+            if lab.spans
+            else [READ_PROBE, PINGING_WATCH_PROBE, PLAIN_WATCH_PROBE]
+        )
 
         def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
             if _is_binary_too_old(samples):
@@ -58,7 +68,7 @@ class ControllerProbes:
             for probe in required_probes:
                 works, detail = _check_newest_sample(samples, probe)
                 # The detail of a watch's sample lists the API servers to which it is connected.
-                lacks_a_server = probe != READS and detail.split() != lab.monitor.api_servers
+                lacks_a_server = probe != READ_PROBE and detail.split() != lab.monitor.api_servers
                 if not works or lacks_a_server:
                     return False, f"{probe}: {detail}"
             return True, "all are open"
@@ -77,7 +87,7 @@ class ControllerProbes:
             self._lab.expect(
                 "a pod's watches with pings report changes again",
                 self._lab.monitor.read_newest_pod_samples,
-                lambda samples: _check_newest_sample(samples, PINGING),
+                lambda samples: _check_newest_sample(samples, PINGING_WATCH_PROBE),
                 within=self.NOTICED + 30,
                 predicted=predicted,
                 every=1,
@@ -91,18 +101,18 @@ class ControllerProbes:
         if not self._lab.monitor.api_servers:
             return None
         return self._lab.require_recovery(
-            READS, _STALE_ENDPOINT_SECONDS, between=between, when=when
+            READ_PROBE, _STALE_ENDPOINT_SECONDS, between=between, when=when
         )
 
     def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
         limit = self.NOTICED + _RECONNECT_SECONDS
         if self._lab.monitor.api_servers:
-            self._lab.require_downtime(PINGING, limit, between=between, when=when)
+            self._lab.require_downtime(PINGING_WATCH_PROBE, limit, between=between, when=when)
 
     def resumed_after(self) -> float:
         """Return the seconds from the first fault until all watches with pings worked again."""
-        return self._lab.figures(PINGING).recoveries[0].lasted
+        return self._lab.figures(PINGING_WATCH_PROBE).recoveries[0].lasted
 
     def require_ready_workers(self) -> None:
         """Require that no worker has been NotReady since this object was created."""
@@ -134,7 +144,7 @@ class ControllerProbes:
         self._lab.note(explanation)
         # A note that is also in `background` is printed only with --verbose.
         self._lab.background.append(explanation)
-        watch_without_pings = self._lab.figures(PLAIN)
+        watch_without_pings = self._lab.figures(PLAIN_WATCH_PROBE)
         outages = watch_without_pings.windows
         outage_start, outage_end = outages[-1] if outages else (0, 0)
         deaf_seconds = outage_end - outage_start
@@ -165,4 +175,4 @@ def _check_newest_sample(samples: dict[str, Sequence[Sample]], probe: str) -> Ch
 
 def _is_binary_too_old(samples: dict[str, Sequence[Sample]]) -> bool:
     """Return whether the pod's binary is too old to use the API. It takes some samples to tell."""
-    return len(samples.get("pod-dns", ())) >= _ENOUGH_DNS_SAMPLES and READS not in samples
+    return len(samples.get("pod-dns", ())) >= _ENOUGH_DNS_SAMPLES and READ_PROBE not in samples

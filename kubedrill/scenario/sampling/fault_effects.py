@@ -21,7 +21,7 @@ from kubedrill.faults.node.nodes import (
     PowerOff,
     StopDocker,
     StopNode,
-    nodes_of,
+    list_affected_nodes,
 )
 from kubedrill.faults.node.processes import FreezeProcess
 from kubedrill.faults.node.scheduling import Drain
@@ -78,7 +78,7 @@ def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> 
     names: list[str] = []
     for fault in map(_unwrap, faults):
         if isinstance(fault, kinds) and isinstance(fault, OnNode | OnNodes | PowerOff):
-            names += nodes_of(fault)
+            names += list_affected_nodes(fault)
     # A fault may name a node with or without the cluster's prefix.
     prefix = f"{cluster.spec.name}-"
     host_names = [node.name for node in cluster.nodes]

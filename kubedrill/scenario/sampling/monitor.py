@@ -27,7 +27,7 @@ from kubedrill.config import ipv6
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
 from kubedrill.judge import outages
-from kubedrill.judge.recoveries import CALM, ends_clearly
+from kubedrill.judge.recoveries import SUCCESSES_NEEDED, has_clear_ending
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes import api_from_pod, in_pod, manifest
@@ -36,7 +36,7 @@ from kubedrill.probes.base import Probe
 from kubedrill.probes.cpu import CpuProbe
 from kubedrill.probes.http import Link
 from kubedrill.probes.operations import Operations
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.probes.read import ApiPing, ApiRead, HttpService
 from kubedrill.probes.sampler import Recording, RunPace, Sampler, stop_all
 from kubedrill.probes.watch import Watch
@@ -45,7 +45,7 @@ from kubedrill.providers import speed
 from kubedrill.providers.base import Node
 from kubedrill.results import linearizability, porcupine
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.probe_names import NAMES
+from kubedrill.results.probe_names import DISPLAY_NAMES
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample, write_samples
 from kubedrill.scenario import workload
 from kubedrill.scenario.recording.recorder import HistoryRecorder
@@ -123,11 +123,11 @@ class Monitor:
         self._clock = clock
         # Slow nodes get fewer requests, and more time to respond. Otherwise the requests would be
         # most of their work.
-        self._interval = INTERVAL * cluster.slow
+        self._interval = INTERVAL * cluster.slowdown
         self._timeout = cluster.limit(1.0)
         self.node_port = workload.NODE_PORT
         self.address = ""
-        self.own_services: list[OwnService] = []
+        self.own_services: list[UserService] = []
         self.api_servers: list[str] = []
         self.dense = False
         self._dense_interval = self._interval
@@ -242,14 +242,14 @@ class Monitor:
         The interval is as short as the drill wants and this host can afford, and always longer on
         slow nodes.
         """
-        slow = self._cluster.slow
+        slow = self._cluster.slowdown
         # The trial requests need the probes' objects, but no pod yet.
         self._create_objects()
         idle_cpu = await_settled_cpu(self.cores, self._now)
         cost, probe_count = self._run_trial(api_access)
         # Limits on outages are the same on slow nodes, so lengthen the dense interval less than
         # the others.
-        self._dense_interval = every * (slow / speed.patience(slow))
+        self._dense_interval = every * (slow / speed.stretch_factor(slow))
         affordable_interval = calculate_interval(
             self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores
         )
@@ -281,7 +281,7 @@ class Monitor:
         probes = self._build_probes(api_access, f"{self._run}-trial")
         with closing(Trial(probes, self._timeout)) as trial:
             try:
-                cost = trial.cost(speed.patience(self._cluster.slow))
+                cost = trial.cost(speed.stretch_factor(self._cluster.slowdown))
             except TimedOut as error:
                 reason = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
                 load = wait_log.read_load(self.cores, self.waits, slowdown=1)
@@ -332,10 +332,14 @@ class Monitor:
         """Keep sampling for a little while if a probe has only just begun to recover."""
         if self._recordings or not self._samplers:
             return
-        # CALM successes in a row prove a recovery. Add time for the requests that are still open.
-        needed = (CALM + 1) * self._interval + 2 * self._timeout
-        seconds = min(needed, _MAX_EXTENSION_SECONDS * self._cluster.slow)
-        with suppress(KubedrillError), live_line.running("enough requests to show each recovery"):
+        # SUCCESSES_NEEDED successes in a row prove a recovery. Add time for the requests that are
+        # still open.
+        needed = (SUCCESSES_NEEDED + 1) * self._interval + 2 * self._timeout
+        seconds = min(needed, _MAX_EXTENSION_SECONDS * self._cluster.slowdown)
+        with (
+            suppress(KubedrillError),
+            live_line.waiting_for("enough requests to show each recovery"),
+        ):
             until(
                 self._list_unproven_recoveries,
                 lambda names: not names,
@@ -351,7 +355,7 @@ class Monitor:
         for pod in pods:
             for name, pod_samples in pod.probes.items():
                 samples.setdefault(name, []).extend(pod_samples)
-        return [name for name in samples if not ends_clearly(samples[name])]
+        return [name for name in samples if not has_clear_ending(samples[name])]
 
     def stop(self) -> None:
         """End all sampling. A second call is harmless."""
@@ -396,7 +400,7 @@ class Monitor:
         try:
             # If the API was down when the drill ended, it is on its way back: the fault was undone
             # a moment ago.
-            with live_line.running("the API, to read the drill's writes back"):
+            with live_line.waiting_for("the API, to read the drill's writes back"):
                 self._stored_writes = until(
                     read_back,
                     lambda _: True,
@@ -443,7 +447,7 @@ class Monitor:
     def _ends_with_successes(self, name: str, samples: Sequence[Sample]) -> bool:
         """Return whether the samples end with enough successes in a row to prove a recovery."""
         # Requests that were sent between the newest good ones may still time out.
-        count = CALM + 1 + round(2 * self._timeout / self.find_probe(name).interval)
+        count = SUCCESSES_NEEDED + 1 + round(2 * self._timeout / self.find_probe(name).interval)
         return all(sample.outcome == "ok" for sample in samples[-count:])
 
     def use_connection(self, name: str, link: Link) -> None:
@@ -518,10 +522,10 @@ class Monitor:
 
     def _count_second_pod_seconds(self, node: str) -> float:
         """Return for how long the second probe pod, on this node, has been sampling."""
-        log_files = self._cluster.node(node).read_tree(in_pod.LOGS)
+        log_files = self._cluster.node(node).read_tree(in_pod.POD_LOGS_DIRECTORY)
         times = []
         for lines in in_pod.process_logs(log_files, SECOND_POD):
-            times += [logged_at for logged_at, _ in in_pod.moments(lines)]
+            times += [logged_at for logged_at, _ in in_pod.list_log_times(lines)]
         return max(times, default=0) - min(times, default=0)
 
     def explain_missing_requests(self, name: str) -> str:
@@ -553,7 +557,7 @@ class Monitor:
                 todo = f"name one of these: {', '.join(self._recordings)}"
             raise KubedrillError(f"the probe {name} has no samples", todo=[todo])
         probe = self.find_probe(name)
-        return outages.figures(
+        return outages.compute_figures(
             probe, recording.samples, faults, self._end, overhead=recording.overhead
         )
 
@@ -578,16 +582,16 @@ class Monitor:
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         """Return all probes that this process samples. `run` names the objects that they write."""
-        read = ProbeInfo("api-read", NAMES["api-read"], self._interval, "read", "new")
+        read = ProbeInfo("api-read", DISPLAY_NAMES["api-read"], self._interval, "read", "new")
         kept_read = ProbeInfo(
-            "api-read-kept", NAMES["api-read-kept"], self._interval, "read", "kept"
+            "api-read-kept", DISPLAY_NAMES["api-read-kept"], self._interval, "read", "kept"
         )
-        write = ProbeInfo("api-write", NAMES["api-write"], self._interval, "write", "new")
-        watch = ProbeInfo("watch", NAMES["watch"], self._interval, "watch", "kept")
+        write = ProbeInfo("api-write", DISPLAY_NAMES["api-write"], self._interval, "write", "new")
+        watch = ProbeInfo("watch", DISPLAY_NAMES["watch"], self._interval, "watch", "kept")
         endpoint = api_access.endpoint()
         # The watch is compared with the newest acknowledged write, if that is at most this many
         # seconds old.
-        recent = self._interval + 4 * INTERVAL * self._cluster.slow
+        recent = self._interval + 4 * INTERVAL * self._cluster.slowdown
 
         self._history = Operations(self._now)
         self._writer = ApiWrite(write, endpoint, run, timeout=self._timeout, history=self._history)
@@ -624,12 +628,14 @@ class Monitor:
         for node in nodes:
             ipv6_host = f"[{ipv6.address(node.address)}]"
             # Use the address of the cluster's primary IP family.
-            host = self._cluster.spec.in_families(node.address, ipv6_host)[0]
+            host = self._cluster.spec.select_by_ip_family(node.address, ipv6_host)[0]
             urls.append(f"http://{host}:{self.node_port}/")
-        probe = ProbeInfo("service", NAMES["service"], self._hello_interval(), "service", "new")
+        probe = ProbeInfo(
+            "service", DISPLAY_NAMES["service"], self._hello_interval(), "service", "new"
+        )
         probes: list[Probe] = [HttpService(probe, urls, self._cluster.proxy)]
         if self.address:
-            probe = ProbeInfo("address", NAMES["address"], self._interval, "service", "new")
+            probe = ProbeInfo("address", DISPLAY_NAMES["address"], self._interval, "service", "new")
             host = f"[{self.address}]" if ":" in self.address else self.address
             probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
         return probes
@@ -639,7 +645,7 @@ class Monitor:
             return []
         probes: list[in_pod.PodProbe] = []
         if self.api_servers:
-            probes += api_from_pod.probes(self.api_servers, self._run, self._interval)
+            probes += api_from_pod.build_probes(self.api_servers, self._run, self._interval)
         domain = self._cluster.spec.domain
         probes += service_probes.pod_probes(
             self.namespace, self.own_services, self._interval, self._hello_interval(), domain
@@ -666,7 +672,7 @@ class Monitor:
         processes = self._parse_pod_logs(self.pod_node, self._read_pod_logs())
         if not self.standby_node:
             return processes
-        log_files = self._cluster.node(self.standby_node).read_tree(in_pod.LOGS)
+        log_files = self._cluster.node(self.standby_node).read_tree(in_pod.POD_LOGS_DIRECTORY)
         standby_logs = in_pod.process_logs(log_files, self._pod)
         standby_processes = self._parse_pod_logs(self.standby_node, standby_logs)
         return service_probes.fill_gaps(processes, standby_processes)
@@ -680,7 +686,7 @@ class Monitor:
         return [in_pod.convert_times(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
 
     def _read_pod_logs(self) -> list[list[str]]:
-        log_files = self._cluster.node(self.pod_node).read_tree(in_pod.LOGS)
+        log_files = self._cluster.node(self.pod_node).read_tree(in_pod.POD_LOGS_DIRECTORY)
         return in_pod.process_logs(log_files, self._pod)
 
     def read_newest_pod_samples(self) -> dict[str, Sequence[Sample]]:

@@ -2,8 +2,9 @@
 
 During a drill (a failure test), a "probe" process in a pod sends test requests and logs each with
 its own time. That process reads the node's clock once at its start, and then counts on by itself.
-The node's clock may differ from this host's, and may be stepped during the run. `in_pod.moments`
-yields two times for each log line: when the node logged it, and the probe's own time.
+The node's clock may differ from this host's, and may be stepped during the run.
+`in_pod.list_log_times` yields two times for each log line: when the node logged it, and the probe's
+own time.
 """
 
 from __future__ import annotations
@@ -42,20 +43,20 @@ def make_clock_fitter(
     # The node has its own clock. Measure by how many seconds it is ahead of this host's.
     clock_offset = 0.0
     if node.state() == "running":
-        clock_offset = node_clock.ahead(node, lambda: started + now())
+        clock_offset = node_clock.measure_seconds_ahead(node, lambda: started + now())
     return partial(_fit_node_clock, started + clock_offset)
 
 
 def _fit_shared_clock(clock: RunClock, lines: Sequence[str]) -> ToRunTime:
     """Return the converter for the log of a probe that uses this host's clock."""
     # The log's times are needed for the correction only if the host's clock has jumped.
-    moments = list(in_pod.moments(lines)) if clock.jumps() else []
-    return clock.of_process(moments)
+    moments = list(in_pod.list_log_times(lines)) if clock.jumps() else []
+    return clock.build_process_converter(moments)
 
 
 def _fit_node_clock(run_start: float, lines: Sequence[str]) -> ToRunTime:
     """Return the converter for a probe's log. `run_start` is a timestamp of the node's clock."""
-    moments = list(in_pod.moments(lines))
+    moments = list(in_pod.list_log_times(lines))
     if moments:
         # The two times of the last line show how far the node's clock was stepped since the probe
         # started.

@@ -1,7 +1,7 @@
 """Define the probes that call Services and DNS, and the pod that runs them inside the cluster.
 
 During a drill (a failure test), a probe sends a stream of test requests, and each result is a
-sample. The targets are the sample application `hello`, and the user's own services (`OwnService`).
+sample. The targets are the sample application `hello`, and the user's own services (`UserService`).
 A service that is `inside` the cluster is called from the probe pod, and any other from this host.
 This module also merges and filters the samples that probe pods return.
 """
@@ -20,18 +20,18 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.probes import api_from_pod, in_pod
 from kubedrill.probes.base import Probe
 from kubedrill.probes.in_pod import PodProbe, ProbePodTuning
-from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
-from kubedrill.results.probe_names import NAMES
-from kubedrill.results.run import OWN, ProbeInfo, Sample, Window
+from kubedrill.probes.own_service import KEPT_MODE, SLOW_MODE, UserService, UserUrlProbe
+from kubedrill.results.probe_names import DISPLAY_NAMES
+from kubedrill.results.run import USER_PROBE_PREFIX, ProbeInfo, Sample, Window
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
 POLICY_DELAY_SECONDS = 2.0
 
 
-def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
+def own_probes(services: Sequence[UserService], interval: float) -> list[Probe]:
     """Return the probes with which this host calls services of the user's."""
     return [
-        OwnUrl(_describe_probe(service, interval), service)
+        UserUrlProbe(_describe_probe(service, interval), service)
         for service in services
         if not service.inside
     ]
@@ -39,7 +39,7 @@ def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
 
 def pod_probes(
     namespace: str,
-    services: Sequence[OwnService],
+    services: Sequence[UserService],
     interval: float,
     hello_interval: float = 0,
     domain: str = DOMAIN,
@@ -50,8 +50,8 @@ def pod_probes(
         hello_interval: the interval for `hello`, if it has one of its own.
     """
     hello_interval = hello_interval or interval
-    hello = ProbeInfo("pod-service", NAMES["pod-service"], hello_interval, "service", "new")
-    dns = ProbeInfo("pod-dns", NAMES["pod-dns"], interval, "dns", "new")
+    hello = ProbeInfo("pod-service", DISPLAY_NAMES["pod-service"], hello_interval, "service", "new")
+    dns = ProbeInfo("pod-dns", DISPLAY_NAMES["pod-dns"], interval, "dns", "new")
     host = f"hello.{namespace}.svc.{domain}"
     return [
         PodProbe(hello, f"http://{host}/"),
@@ -73,10 +73,10 @@ def build_pod_manifests(
         timeout: the seconds that each request may take.
         tuning: options for the pod.
     """
-    secret = in_pod.secret(probes)
+    secret = in_pod.build_secret(probes)
     prerequisites = [secret] if secret else []
     if any(probe.uses_api or probe.reads_endpoints for probe in probes):
-        prerequisites += api_from_pod.permissions()
+        prerequisites += api_from_pod.build_rbac_objects()
     manifest = in_pod.pod_manifest(name, node, probes, timeout=timeout, comfort=tuning)
     return f"{to_yaml(prerequisites)}---\n{manifest}" if prerequisites else manifest
 
@@ -143,8 +143,8 @@ def list_counted_samples(probe: str, pod_samples: in_pod.PodSamples) -> Sequence
     user's Service.
     """
     samples = pod_samples.probes.get(probe, ())
-    # Only the probes of the user's services have the prefix OWN.
-    if not probe.startswith(OWN):
+    # Only the probes of the user's services have the prefix USER_PROBE_PREFIX.
+    if not probe.startswith(USER_PROBE_PREFIX):
         return samples
     for index, sample in enumerate(samples):
         if sample.outcome == "ok":
@@ -153,7 +153,7 @@ def list_counted_samples(probe: str, pod_samples: in_pod.PodSamples) -> Sequence
     return samples
 
 
-def _build_pod_probe(service: OwnService, interval: float) -> PodProbe:
+def _build_pod_probe(service: UserService, interval: float) -> PodProbe:
     return PodProbe(
         _describe_probe(service, interval),
         target=service.question(),
@@ -163,15 +163,15 @@ def _build_pod_probe(service: OwnService, interval: float) -> PodProbe:
     )
 
 
-def _describe_probe(service: OwnService, interval: float) -> ProbeInfo:
+def _describe_probe(service: UserService, interval: float) -> ProbeInfo:
     """Return the description of a service's probe, with an interval that suits its mode."""
     # Requests over a kept-alive connection come on top of those over new connections. So send them
     # half as often, but do not stretch the interval beyond 1 s.
-    if service.mode == KEPT:
+    if service.mode == KEPT_MODE:
         kept_interval = max(interval, min(2 * interval, 1))
         return ProbeInfo(service.probe_name, service.title, kept_interval, "service", "kept")
     # A request that takes long is sent at most once a second.
-    if service.mode == SLOW:
+    if service.mode == SLOW_MODE:
         interval = max(interval, 1)
     return ProbeInfo(service.probe_name, service.title, interval, "service", "new")
 

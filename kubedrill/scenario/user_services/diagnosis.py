@@ -14,12 +14,12 @@ from kubedrill.judge.outages import REFUSED
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
 from kubedrill.kube.diagnosis import unreachable
 from kubedrill.kube.diagnosis.unreachable import Client
-from kubedrill.kube.namespaces import PROBE_LABEL
+from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
 
 # The probe pods as a network client: their namespace and labels, for matching NetworkPolicies.
-PROBE_PODS = Client(manifest.NAMESPACE, {"app": PROBE_LABEL})
+PROBE_PODS = Client(manifest.NAMESPACE, {"app": PROBE_APP_NAME})
 
 
 @dataclass(frozen=True)
@@ -89,13 +89,13 @@ class Diagnoser:
 
     def explain_egress(self) -> str:
         """Return a diagnosis if NetworkPolicies limit the probe pods' egress; otherwise ''."""
-        policies = unreachable.limiting_egress(
+        policies = unreachable.find_egress_limits(
             self._list_policies(PROBE_PODS.namespace), PROBE_PODS
         )
         if not policies:
             return ""
-        command = unreachable.creation_command(
-            unreachable.free_egress_policy(PROBE_PODS), self._context
+        command = unreachable.build_create_command(
+            unreachable.build_open_egress_policy(PROBE_PODS), self._context
         )
         names = _describe_policies(policies)
         return f"egress of the probe pods is limited by {names}; to allow it: {command}"
@@ -122,7 +122,7 @@ class Diagnoser:
             return Diagnosis(reason, is_down=True)
 
         # Examine one pod, preferably a ready one.
-        ready_pods = unreachable.serving(pods)
+        ready_pods = unreachable.select_serving_pods(pods)
         pod = ready_pods[0] if ready_pods else pods[0]
         return self._diagnose_route(service, port_number, pod, request_error)
 
@@ -153,11 +153,13 @@ class Diagnoser:
         if not target_port:
             return ""
         all_policies = self._list_policies(service["metadata"]["namespace"])
-        policies = unreachable.denying_ingress(all_policies, PROBE_PODS, pod, target_port)
+        policies = unreachable.find_denying_policies(all_policies, PROBE_PODS, pod, target_port)
         if not policies:
             return ""
-        admission = unreachable.admitting_policy(policies[0], service, PROBE_PODS, target_port)
-        command = unreachable.creation_command(admission, self._context)
+        admission = unreachable.build_admitting_policy(
+            policies[0], service, PROBE_PODS, target_port
+        )
+        command = unreachable.build_create_command(admission, self._context)
         return (
             f"its pods are selected by {_describe_policies(policies)}, "
             f"and no rule admits the probe pods to port {target_port}; "

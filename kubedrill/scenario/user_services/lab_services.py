@@ -23,11 +23,11 @@ from kubedrill.config.node_settings import ZONE
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.faults.model import Target
 from kubedrill.judge import requirements as rules
-from kubedrill.judge.limits import DOWNTIME, FEWEST, RECOVERY_TIME, RequestLimit
+from kubedrill.judge.limits import DOWNTIME, MIN_REQUESTS, RECOVERY_TIME, RequestLimit
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.results.run import ProbeFigures, Requirement, Sample
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.probe_limits import HELLO_PROBES, ProbeLimits
@@ -120,23 +120,23 @@ class Services:
             raise Inconclusive(f"--target: no worker {role}; their values of {key}: {listing}")
         return candidates, role
 
-    def add(self, service: OwnService, found: Object | None = None) -> str:
+    def add(self, service: UserService, found: Object | None = None) -> str:
         """Add a service to be sampled, and return the name of its probe.
 
         `found` is the Service's object in the API, if the caller has already read it.
         """
         # Number the service if another one already has a probe of the same name.
-        service = own_service.beside(service, self._lab.monitor.own_services)
+        service = own_service.make_name_unique(service, self._lab.monitor.own_services)
         if service.inside:
             if not found:
-                namespace, name = own_service.place(service)
+                namespace, name = own_service.read_namespace_and_name(service)
                 found = self._read_service(namespace, name)
             # Add the Service's URL.
-            service = own_service.located(service, found)
+            service = own_service.add_service_url(service, found)
             self.watched.add(service, found)
         else:
             # Send one request now, and raise if the URL does not respond well.
-            own_service.require_good(service)
+            own_service.require_good_response(service)
         self._lab.monitor.own_services.append(service)
         return service.probe_name
 
@@ -158,7 +158,7 @@ class Services:
         """
         lab = self._lab
         try:
-            with live_line.running("your Services to have all their pods again"):
+            with live_line.waiting_for("your Services to have all their pods again"):
                 lab.expect_quietly(
                     lambda: self.watched.check_pods_returned(lab.api),
                     lambda result: result,
@@ -172,7 +172,7 @@ class Services:
         # If requests go on failing, the figures say so.
         with (
             contextlib.suppress(TimedOut),
-            live_line.running("requests to your Services to succeed again"),
+            live_line.waiting_for("requests to your Services to succeed again"),
         ):
             lab.expect_quietly(
                 lab.monitor.list_failing_own_probes,
@@ -193,7 +193,7 @@ class Services:
         for probe, samples in monitor.samples().items():
             # Diagnose only probes that have enough samples, and no success among them.
             has_succeeded = any(sample.outcome == "ok" for sample in samples)
-            if len(samples) < FEWEST or has_succeeded:
+            if len(samples) < MIN_REQUESTS or has_succeeded:
                 continue
             if (
                 probe in monitor.list_pod_probe_names()
@@ -228,7 +228,7 @@ class Services:
         if diagnosis and not diagnosis.is_down and not self._has_ever_succeeded(probe):
             self.untested_reasons[probe] = "the probe never got a good response"
         elif self.watched.was_missed(probe) and not self._lab.figures(probe).downtime:
-            self.untested_reasons[probe] = rules.NOT_HIT
+            self.untested_reasons[probe] = rules.NOT_HIT_EXCUSE
         if kind == RECOVERY_TIME:
             self._lab.probe_limits.require_recovery(probe, at_most)
         else:
@@ -305,7 +305,7 @@ class Services:
             raise Unmet(message)
         raise Inconclusive(message)
 
-    def _find_silent_probes(self, services: Sequence[OwnService]) -> dict[str, list[Sample]]:
+    def _find_silent_probes(self, services: Sequence[UserService]) -> dict[str, list[Sample]]:
         """Return the samples of each of these Services' probes that has had no success yet."""
         pods = self._lab.monitor.read_pod_samples()
         for pod in pods:
@@ -344,7 +344,7 @@ class Services:
         for service in lab.monitor.own_services:
             if service.probe_name == probe:
                 service_object = self.watched.get_service_object(probe)
-                port = own_service.port(service, service_object)
+                port = own_service.choose_port(service, service_object)
                 return service.name, diagnoser.diagnose_service(service_object, port, detail)
         # The built-in probes of the pod: `pod-service` calls `hello`, and the other one queries
         # DNS.

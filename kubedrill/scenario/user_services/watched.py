@@ -20,7 +20,7 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.diagnosis import unreachable
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.scenario.recording.recorder import ServiceSelector
 from kubedrill.scenario.user_services.diagnosis import list_selected_pods
 from kubedrill.system.wait import CheckResult
@@ -37,7 +37,7 @@ class _ServicePods:
         is_compared: whether the present pods could be read at the last check for hits.
     """
 
-    service: OwnService
+    service: UserService
     service_object: Object | None
     initial_pods: list[Object] | None = None
     is_hit: bool = False
@@ -46,7 +46,7 @@ class _ServicePods:
     @property
     def name(self) -> str:
         """The Service's NAMESPACE/NAME."""
-        return "/".join(own_service.place(self.service))
+        return "/".join(own_service.read_namespace_and_name(self.service))
 
     @property
     def initial_nodes(self) -> set[str]:
@@ -67,7 +67,7 @@ class _ServicePods:
         """Return the ready pods; None if they cannot be known now."""
         if self.service_object and self.selector:
             with contextlib.suppress(ApiUnavailable):
-                return unreachable.serving(list_selected_pods(api, self.service_object))
+                return unreachable.select_serving_pods(list_selected_pods(api, self.service_object))
         return None
 
 
@@ -87,7 +87,7 @@ class WatchedServices:
         self.was_asked_for_target = False
         self.placement: dict[str, dict[str, int]] = {}
 
-    def add(self, service: OwnService, service_object: Object | None) -> None:
+    def add(self, service: UserService, service_object: Object | None) -> None:
         """Add a Service. `service_object` is None if the user may not read it from the API."""
         self._services[service.probe_name] = _ServicePods(service, service_object)
 
@@ -225,6 +225,6 @@ def _fingerprint(pod: Object) -> tuple[str, int, str]:
     """Return values that change if a pod is replaced, restarts, or is not ready for a while."""
     return (
         pod["metadata"]["uid"],
-        objects.restarts(pod),
-        objects.ready(pod).get("lastTransitionTime", ""),
+        objects.count_restarts(pod),
+        objects.find_ready_condition(pod).get("lastTransitionTime", ""),
     )

@@ -16,7 +16,7 @@ from pydantic import TypeAdapter
 from kubedrill._renamed import OldName
 from kubedrill.errors import InvalidSpec
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 from kubedrill.scenario.safeguards.stop_when import Limit
 
 
@@ -29,7 +29,7 @@ class Watching:
         target: the zone or label of the nodes that the drill aims at; '' for any.
     """
 
-    services: tuple[OwnService, ...] = ()
+    services: tuple[UserService, ...] = ()
     limits: tuple[str, ...] = ()
     target: str = ""
 
@@ -51,8 +51,10 @@ class Watching:
             good: the HTTP statuses that count as success, such as '200-299,401'.
             headers: each as 'NAME: VALUE'.
         """
-        named_services = [own_service.of_url(text, good, headers, host) for text in urls]
-        named_services += [own_service.of_service(text, good, headers, host) for text in services]
+        named_services = [own_service.parse_url_flag(text, good, headers, host) for text in urls]
+        named_services += [
+            own_service.parse_service_flag(text, good, headers, host) for text in services
+        ]
         if not named_services and (good or headers or host):
             raise InvalidSpec(
                 "--good, --header and --host go with --url or --service",
@@ -75,7 +77,7 @@ class Watching:
         """
         for service in self.services:
             if not service.inside:
-                own_service.require_good(service)
+                own_service.require_good_response(service)
 
     def dumps(self) -> str:
         """Serialize this object as JSON."""
@@ -90,11 +92,11 @@ class Watching:
     judged = OldName("parse_limits")
 
 
-def _make_probe_names_unique(services: Sequence[OwnService]) -> tuple[OwnService, ...]:
+def _make_probe_names_unique(services: Sequence[UserService]) -> tuple[UserService, ...]:
     """Add a number to each service whose probe would have the same name as an earlier one's."""
-    numbered: list[OwnService] = []
+    numbered: list[UserService] = []
     for service in services:
-        numbered.append(own_service.beside(service, numbered))
+        numbered.append(own_service.make_name_unique(service, numbered))
     return tuple(numbered)
 
 

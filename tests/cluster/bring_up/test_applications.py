@@ -120,8 +120,10 @@ def test_a_replaced_node_gets_its_volumes_and_loaded_images(
     lab: Cluster, place: Platform, console: Console, tmp_path: Path
 ) -> None:
     name = kubectl(lab, "get", "pod", "db-0", "-o", "jsonpath={.spec.nodeName}").stdout
-    found = node_data.on_disk(lab.spec, lab.node(name), node_data.Survey.of(lab.nodes))
-    assert "default/data-db-0" in [one.volume.claim for one in found if one.volume and one.stops]
+    found = node_data.list_data_on_disk(lab.spec, lab.node(name), node_data.Survey.read(lab.nodes))
+    assert "default/data-db-0" in [
+        one.volume.claim for one in found if one.volume and one.needs_permission
+    ]
     loaded = "kubedrill.local/loaded:1"
     (tmp_path / "version").write_text("1")
     oci.archive(

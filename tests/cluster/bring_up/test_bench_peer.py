@@ -34,7 +34,7 @@ def test_in_turn(place: Platform, console: Console, user_config: Path, tmp_path:
     assert figures["kind: disk of 1+2"] > figures["disk of 1+2"], figures
     assert not place.docker.containers(config.LABEL)
     assert not place.docker.has_network(clusters.NAME)
-    assert not clusters.is_stand_in(place.docker)
+    assert not clusters.is_envoy_replaced(place.docker)
     assert not user_config.exists(), "neither of both touches the user's kubeconfig"
 
 
@@ -49,6 +49,6 @@ def test_an_application_answers_on_both(
     figures = {one.what: one.median for one in compare.load(file).figures}
     for tool in ("", "kind: "):
         after = figures[f"{tool}of it, after the cluster's command"]
-        assert 0 < after < figures[f"{tool}{application.WHAT}, 1+2"] < 600, figures
+        assert 0 < after < figures[f"{tool}{application.TOTAL_FIGURE_NAME}, 1+2"] < 600, figures
     assert not place.docker.containers(config.LABEL)
     assert not user_config.exists(), "neither of both touches the user's kubeconfig"

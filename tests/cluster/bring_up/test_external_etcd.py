@@ -43,7 +43,7 @@ def test_etcd_is_apart(lab: Cluster) -> None:
 
 def certificates(lab: Cluster) -> dict[str, str]:
     """What the drill cold-restart compares of each node."""
-    script = function("cold-restart").__globals__["CERTIFICATES"]
+    script = function("cold-restart").__globals__["PRINT_CERTIFICATE_CHECKSUMS"]
     return {
         node.name: node.run(["sh", "-c", script]).stdout
         for node in lab.nodes

@@ -245,7 +245,7 @@ def test_up_with_other_settings_says_what_differs(
 
 
 def test_two_at_once_on_one_name(lab: Cluster, place: Platform, console: Console) -> None:
-    with locks.only_one(lab.spec.name), pytest.raises(Busy, match=lab.spec.name):
+    with locks.lock_cluster(lab.spec.name), pytest.raises(Busy, match=lab.spec.name):
         up.up(place, lab.spec, console)
 
 

@@ -141,4 +141,4 @@ def test_ha_failover_finds_agents_that_know_only_one_control_plane(
         f"agents lost the API with {lab.spec.name}-control-plane-3, "
         "the only address in KUBERNETES_SERVICE_HOST"
     )
-    assert cause in sentences.verdict(run)
+    assert cause in sentences.describe_verdict(run)

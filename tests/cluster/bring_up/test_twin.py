@@ -58,7 +58,11 @@ def context(lab: Cluster, api: Kube) -> str:
 
     def list_chosen() -> set[str]:
         states = live.read_nodes(api, [node.name for node in lab.nodes])
-        return {edit.name for state in states.values() for edit in comparison.list_chosen(state)}
+        return {
+            edit.name
+            for state in states.values()
+            for edit in comparison.list_non_default_settings(state)
+        }
 
     wanted = {"election-timeout", "max-requests-inflight", "maxPods", *DECLARED}
     until(

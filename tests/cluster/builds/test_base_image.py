@@ -175,7 +175,7 @@ def test_a_cluster_comes_up_on_it(
 ) -> None:
     assert rootfs.choose() == replace(made.suite, why="built already")
     # A finished build on this machine's own base would be taken, and removed at the end.
-    monkeypatch.setattr(rootfs, "built", lambda *_: [made.suite])
+    monkeypatch.setattr(rootfs, "list_built", lambda *_: [made.suite])
     asked = spec_loader.load(None, {"workers": 0, "name": f"test-{os.getpid()}"})
     with contextlib.ExitStack() as undo:
         built = build.ensure(place.docker, asked.wanted_kubernetes(), place.missing, print)

@@ -14,15 +14,15 @@ from kubedrill.config import versions
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.results import porcupine
-from kubedrill.results.linearizability import NOTHING, Operation, value
+from kubedrill.results.linearizability import MISSING_VALUE, Operation, value
 
 pytestmark = pytest.mark.engine
-WRITE = Operation("list", "api-write", "cas", 0, 1, "ok", NOTHING, value((1,)), revision=11)
+WRITE = Operation("list", "api-write", "cas", 0, 1, "ok", MISSING_VALUE, value((1,)), revision=11)
 
 
 @pytest.mark.parametrize(
     ("seen", "revision", "expected"),
-    [(value((1,)), 11, "linearizable"), (NOTHING, None, "not linearizable")],
+    [(value((1,)), 11, "linearizable"), (MISSING_VALUE, None, "not linearizable")],
 )
 def test_it_judges_without_go(
     place: Platform,
@@ -38,8 +38,8 @@ def test_it_judges_without_go(
     )
     description = SimpleNamespace(programs=[porcupine.COMPONENT])
     brought = SimpleNamespace(directory=tmp_path, description=description, built=lambda: built)
-    monkeypatch.setattr(porcupine.loaded, "builds", lambda: [brought])
-    monkeypatch.setattr(porcupine.processor, "is_the_same", lambda: False)
+    monkeypatch.setattr(porcupine.loaded, "list_builds", lambda: [brought])
+    monkeypatch.setattr(porcupine.processor, "can_run_node_binaries", lambda: False)
     monkeypatch.setattr(porcupine, "ensure", lambda _: pytest.fail("it would be compiled"))
     read = Operation("list", "api-read", "read", 2, 3, "ok", seen=seen, revision=revision)
     assert porcupine.check([WRITE, read], None, tmp_path, print).result == expected

@@ -144,7 +144,7 @@ def test_only_what_upstream_lacks_is_compiled(lab: Cluster) -> None:
 
 
 def test_the_registry_is_upstreams(lab: Cluster) -> None:
-    binary = upstream.binary(lab, "registry", print)
+    binary = upstream.fetch_binary(lab, "registry", print)
     assert binary is not None
     assert registry.lab_registry(lab.nodes, print, binary).port == registry.PORT
     assert "official-registry-" in registry.host(lab.nodes).run(["cat", registry.UNIT]).stdout

@@ -28,7 +28,7 @@ from kubedrill.images.formats import oci, push
 from kubedrill.images.nodes import store
 from kubedrill.images.saved import loaded, loading, saved_build, saved_location, saving
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
@@ -117,7 +117,7 @@ def in_store(
         image,
         ["bash", "-ec", f"cd /store\n{script}"],
         host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
-        labels={BUILDER: "test"},
+        labels={TEMPORARY_LABEL: "test"},
         archives=[("/", tar_of({"attributes.tar": (given, 0o644)}))],
         fetch=fetch,
     )
@@ -184,20 +184,20 @@ def _empty_cache(engine: Docker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(saving, "_find_compiled_components", dict)
     yield
-    for one in loaded.builds():
+    for one in loaded.list_builds():
         engine.remove_volume(one.built().store.volume)
         engine.remove_image(one.built().node_image)
 
 
 def save(engine: Docker, built: Built, target: str, *, overwrite: bool = False) -> str:
     location = saved_location.parse_target(target, versions.DEFAULT)
-    saving.require_free(engine, location, overwrite=overwrite)
+    saving.require_free_target(engine, location, overwrite=overwrite)
     return saving.save(engine, built, location, print, overwrite=overwrite)[0]
 
 
 def load(engine: Docker, origin: str, say: Callable[[str], None] = print) -> Built:
     location = saved_location.parse_origin(origin, versions.DEFAULT)
-    return loaded.built_of(loading.load(engine, location, versions.DEFAULT, say))
+    return loaded.parse_build(loading.load(engine, location, versions.DEFAULT, say))
 
 
 def listing(engine: Docker, built: Built) -> dict[str, tuple[object, dict[str, str], bytes]]:
@@ -250,7 +250,7 @@ def test_a_file_keeps_the_store_as_it_is_and_no_secret(
     assert len(original) == 6
     assert (original["snapshot/replaced"][1], original["snapshot/file"][1]) == (OPAQUE, CAPABILITY)
     assert listing(engine, got) == original
-    assert (loaded.builds()[0].directory / "kubectl").read_text() == "kubectl\n"
+    assert (loaded.list_builds()[0].directory / "kubectl").read_text() == "kubectl\n"
 
     inspected = shell.run(["docker", "inspect", got.node_image]).stdout
     assert '"StopSignal": "SIGRTMIN+3"' in inspected
@@ -292,7 +292,7 @@ def test_two_loads_at_once_and_one_while_a_node_uses_the_store(
         said = "".join(result.output for result in pool.map(shell.run, [command, command]))
     assert said.count("unpacking the image store") == 1
     assert said.count("create a cluster from it: kubedrill up\n") == 2
-    got = loaded.builds()[0].built()
+    got = loaded.list_builds()[0].built()
     node = shell.run(
         ["docker", "create", "--volume", f"{got.store.volume}:/store", got.node_image]
     ).stdout.strip()
@@ -310,7 +310,7 @@ def test_an_interrupted_load_is_not_found_and_can_be_repeated(
 
     def killed(image: str, *_: object, host: dict[str, list[str]], **__: object) -> None:
         """Leave a container and half a store, as kill -9 does."""
-        label = ["--label", f"{BUILDER}=load"]
+        label = ["--label", f"{TEMPORARY_LABEL}=load"]
         left.append(
             shell.run(
                 ["docker", "create", *label, "--volume", *host["binds"], image]
@@ -369,7 +369,7 @@ def test_images_of_the_user_stay(
 
 def test_a_registry_that_is_down_is_named_before_the_build(engine: Docker) -> None:
     with pytest.raises(KubedrillError, match="cannot reach the registry"):
-        saving.require_free(
+        saving.require_free_target(
             engine, InRegistry(f"127.0.0.1:{facts.free_port()}/builds", "1"), overwrite=False
         )
 
@@ -393,7 +393,7 @@ def test_what_the_workflow_publishes_loads(
         )
     finally:
         engine.remove_image(
-            f"{registry}/teacher/kubedrill:{saved_location.usual_tag(versions.DEFAULT)}"
+            f"{registry}/teacher/kubedrill:{saved_location.default_tag(versions.DEFAULT)}"
         )
     printed = (tmp_path / "summary").read_text().split()[-1]
     assert "@sha256:" in printed

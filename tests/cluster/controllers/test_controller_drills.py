@@ -44,7 +44,7 @@ OF_KUBERNETES = {
 def list_rows(run: Run) -> dict[str, ControllerRow]:
     return {
         row.name: row
-        for row in controllers.read(run.requirements)
+        for row in controllers.read_observations(run.requirements)
         if isinstance(row, ControllerRow)
     }
 
@@ -59,13 +59,13 @@ def beside_a_careless_controller(name: str) -> Callable[[Lab], None]:
     pod = {"containers": [container], "terminationGracePeriodSeconds": 0}
     subject = {"kind": "ServiceAccount", "name": "default", "namespace": "default"}
     objects = [
-        *rbac.grant("careless", [rbac.rule("", "namespaces", "watch")], subject),
+        *rbac.role_with_binding("careless", [rbac.rule("", "namespaces", "watch")], subject),
         {"apiVersion": "v1", "kind": "Pod", "metadata": about, "spec": pod},
     ]
 
     def body(lab: Lab) -> None:
         with (
-            audit_switch.switch_on(lab),
+            audit_switch.keep_log_enabled(lab),
             lab.fault(Objects(to_yaml([dict(item) for item in objects]))),
         ):
             function(name)(lab)
@@ -148,5 +148,9 @@ def test_etcd_restore_fails_without_a_higher_revision(lab: Cluster, console: Con
     assert list_rows(run)["kube-system/coredns"].deaf[0].is_stale
     assert "--bump-revision" in sentences.headline(run)
     # DNS itself agrees with the audit log.
-    times = [item for item in controllers.read(run.requirements) if isinstance(item, ReactionTime)]
+    times = [
+        item
+        for item in controllers.read_observations(run.requirements)
+        if isinstance(item, ReactionTime)
+    ]
     assert "still resolves it" in times[0].problem

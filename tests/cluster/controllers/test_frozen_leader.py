@@ -16,7 +16,7 @@ TAKEOVER = "another takes the Lease kube-system/kube-scheduler"
 
 
 def test_the_drill_passes(lab: Cluster, console: Console) -> None:
-    observations = controllers.read(passes(lab, console, "frozen-leader").requirements)
+    observations = controllers.read_observations(passes(lab, console, "frozen-leader").requirements)
     times = {item.name: item.after for item in observations if isinstance(item, ReactionTime)}
     assert times[TAKEOVER] > 10, "the Lease lasts 15 s"
     assert "the old leader of kube-system/kube-scheduler stands down" in times

@@ -98,7 +98,7 @@ def play(lab: Cluster, directory: Path, event: str, image: str, **values: object
 def find(run: Run, kind: type, name: str) -> ControllerRow | ReactionTime:
     return next(
         item
-        for item in controllers.read(run.requirements)
+        for item in controllers.read_observations(run.requirements)
         if isinstance(item, kind) and item.name == name
     )
 

@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAMES = {name: f"course-{name}-{os.getpid()}" for name in ("lab", "ha", "hand")}
 COMMANDS = [
     pytest.param(command, id=f"{lesson.name}: {command.run[:60]}")
-    for lesson in course.lessons()
+    for lesson in course.load_lessons()
     if lesson.name != "minikube"  # tests/cluster/platforms/test_minikube.py has one
     for command in lesson.commands
 ]
@@ -48,7 +48,7 @@ def cluster_of_earlier_lessons(command: LessonCommand, place: Platform) -> None:
 
     One that begins after the lesson `up` needs its cluster.
     """
-    lessons = {lesson.name: lesson for lesson in course.lessons()}
+    lessons = {lesson.name: lesson for lesson in course.load_lessons()}
     if command in (*lessons["machine"].commands, *lessons["up"].commands):
         return
     if NAMES["lab"] not in place.provider.clusters():
@@ -56,7 +56,7 @@ def cluster_of_earlier_lessons(command: LessonCommand, place: Platform) -> None:
 
 
 def as_typed(command: LessonCommand) -> list[str]:
-    line = course.on_cluster(command.run, NAMES["lab"])
+    line = course.add_name_flag(command.run, NAMES["lab"])
     line = re.sub(r"--name (ha|hand)\b", lambda found: f"--name {NAMES[found[1]]}", line)
     path = f"PATH={Path(sys.executable).parent}:{os.environ['PATH']}"
     # A shell that starts the tests in the background has them ignore Ctrl-C, and they pass that on.

@@ -29,14 +29,14 @@ def course(lab: Cluster, flags: str, status: int = 0) -> str:
 
 
 def solve(lab: Cluster, name: str) -> None:
-    for line in catalogue.find(name).solution:
+    for line in catalogue.find_lab(name).solution:
         practice.typed(lab, line)
 
 
 def test_four_repairs_in_turn(lab: Cluster) -> None:
     """The first task is solved in part, the third not at all, and the others whole."""
     name = lab.spec.name
-    assert [repair.name for repair in exam.choose(SEED, exam.IN_TURN)] == LABS
+    assert [repair.name for repair in exam.choose_labs(SEED, exam.FORM_IN_TURN)] == LABS
     shown = course(lab, f"--exam --form repairs --seed {SEED}")
     assert "\n1. Troubleshooting, 25 points\n" in shown
     assert "nothing was handed in" in course(lab, "--exam --check --json", status=1)
@@ -46,7 +46,7 @@ def test_four_repairs_in_turn(lab: Cluster) -> None:
     solve(lab, LABS[1])
 
     # As if Ctrl-C had come between the checks and the next task.
-    given, now = exam.current(name), practice.current(name)
+    given, now = exam.load_open_exam(name), practice.load_progress(name)
     assert given is not None
     assert now is not None
     exam.hand_in(lab, given, now)
@@ -61,10 +61,10 @@ def test_four_repairs_in_turn(lab: Cluster) -> None:
     assert [task["score"] for task in result["tasks"]] == [16.67, 25, 0, 25]
     assert "systemctl enable" in course(lab, "--solution 1")
 
-    handed_in = exam.current(name)
+    handed_in = exam.load_open_exam(name)
     assert handed_in is not None
-    exam.saved_in(handed_in).unlink()
+    exam.locate_result_file(handed_in).unlink()
     course(lab, "--undo")
-    assert exam.current(name) is None
+    assert exam.load_open_exam(name) is None
     assert Journal.of(name).is_empty()
-    assert not practice.unhealthy(lab)
+    assert not practice.list_health_problems(lab)

@@ -24,7 +24,7 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
-REPAIRS = catalogue.repairs()
+REPAIRS = catalogue.load_labs()
 # Seconds until a right repair shows. After an outage of the API, each kubelet and the scheduler
 # back off twice for up to 60 s: once until their watch connects, and once more until they list
 # again. Containers may back off, too.
@@ -62,10 +62,10 @@ def repaired(lab: Cluster, repair: Repair, commands: Sequence[str]) -> None:
 def as_before(place: Platform, name: str, repair: Repair) -> None:
     practice.undo(cluster.attach(place.provider, name), lambda _: None)
     assert Journal.of(name).is_empty()
-    assert practice.current(name) is None
+    assert practice.load_progress(name) is None
     lab = cluster.attach(place.provider, name)
     until(
-        lambda: practice.misfits(repair, lab),
+        lambda: practice.list_obstacles(repair, lab),
         lambda against: (not against, "; ".join(against)),
         within=REPAIRED,
         what="a healthy cluster",
@@ -82,7 +82,7 @@ def spec_like(lab: Cluster, repair: Repair, name: str) -> ClusterSpec:
 
     An upgrade leads to that version.
     """
-    wanted = practice.spec_of(repair, name)
+    wanted = practice.build_cluster_spec(repair, name)
     is_older = wanted.wanted_kubernetes() == versions.PREVIOUS
     version = versions.minor_before(lab.spec.version()) if is_older else lab.spec.kubernetes
     return wanted.model_copy(update={"kubernetes": version})
@@ -93,11 +93,11 @@ def begun(lab: Cluster, place: Platform, console: Console, repair: Repair) -> It
     """A cluster as the lab needs it, with the lab open. Afterwards it must be as before."""
     with contextlib.ExitStack() as stack:
         # A restore would outdate the fixture.
-        if practice.needs_another(repair, lab.spec) or repair.checkpoint:
+        if practice.list_spec_mismatches(repair, lab.spec) or repair.checkpoint:
             name = f"lab-{os.getpid()}"
             stack.callback(down.down, place.provider, name, console)
             lab = up.up(place, spec_like(lab, repair, name), console)
-        assert practice.begin(lab, repair) == practice.current(lab.spec.name)
+        assert practice.begin(lab, repair) == practice.load_progress(lab.spec.name)
         yield lab
         as_before(place, lab.spec.name, repair)
 
@@ -105,7 +105,7 @@ def begun(lab: Cluster, place: Platform, console: Console, repair: Repair) -> It
 def shows(lab: Cluster, command: str, text: str) -> None:
     until(
         lambda: steps.run(lab, lab.spec.name, command, check=False).output,
-        lambda said: (catalogue.on_cluster(text, lab.spec.name) in said, said[-1500:]),
+        lambda said: (catalogue.expand_node_names(text, lab.spec.name) in said, said[-1500:]),
         within=REPAIRED / 2,
         every=1,
         what=f"{text!r} from {command}",
@@ -124,9 +124,9 @@ def solution(lab: Cluster, repair: Repair) -> None:
     repaired(lab, repair, repair.solution)
     for command, text in repair.promised_later:
         shows(lab, command, text)
-    now = practice.current(lab.spec.name)
+    now = practice.load_progress(lab.spec.name)
     assert now is not None
-    gaps = practice.outages(lab, repair, now)
+    gaps = practice.read_outages(lab, repair, now)
     assert gaps is not None
     assert bool(gaps) if repair.hurts else sum(gap.shortest for gap in gaps) < 3, (
         "the shop's downtime"
@@ -211,13 +211,13 @@ def test_the_tasks_of_an_exam_do_not_disturb_each_other(
     """Seven are solved while a node and the others are still broken."""
     labs = next(
         found
-        for found in map(exam.choose, map(str, range(100)))
-        if catalogue.find("logs-fail") in found
+        for found in map(exam.choose_labs, map(str, range(100)))
+        if catalogue.find_lab("logs-fail") in found
     )
     given = exam.begin(lab, "test", labs, console)
     for one in labs[-7:]:
         repaired(lab, one, one.solution)
-    now = practice.current(lab.spec.name)
+    now = practice.load_progress(lab.spec.name)
     assert now is not None
     result = exam.hand_in(lab, given, now).result
     assert [one["name"] for one in result["tasks"] if one["solved"]] == [

@@ -11,7 +11,7 @@ import pytest
 import transcripts
 from verdicts import demand
 
-from kubedrill.cli.commands.remote import STATUS
+from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
 from kubedrill.results import run
@@ -87,7 +87,7 @@ def _follow(command: str, cluster: str, home: Path, status: int) -> str:
         timeout=PATIENCE,
         log=home / "output.txt",
     )
-    if command.startswith(DRILLS) and result.status == STATUS["inconclusive"]:
+    if command.startswith(DRILLS) and result.status == EXIT_STATUS_BY_VERDICT["inconclusive"]:
         newest = max(runner.runs().glob("*/report.json"))
         demand(run.load(newest.parent), "passed")  # skips the test if the machine was too busy
     assert result.status == status, f"$ {command}\n{result.output}"

@@ -19,7 +19,7 @@ from kubedrill.faults import DropForward
 from kubedrill.faults.model import NotUndone
 from kubedrill.judge.words import sentences
 from kubedrill.kube.components.loadbalancer import CONFIG_PATH
-from kubedrill.providers.nodes import of_role
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.results import linearizability
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
@@ -55,7 +55,7 @@ def leave_a_connection_to_a_dead_pod(cluster: Cluster) -> None:
     """Make the entry that a worker keeps if a request to the drill's node port went to a pod
     on a dead node.
     """
-    client, server = of_role(cluster.nodes, "worker")[:2]
+    client, server = filter_by_role(cluster.nodes, "worker")[:2]
     ends = [
         "--src",
         client.address,

@@ -115,7 +115,7 @@ def as_before(lab: Cluster) -> Iterator[None]:
 @pytest.fixture
 def play(lab: Cluster, console: Console, tmp_path: Path) -> Play:
     def run(name: str, body: Callable[[Lab], None]) -> tuple[Run, Path]:
-        drill = endpoint_swap.behind(control(DRILL, body), variant(name, tmp_path))
+        drill = endpoint_swap.with_endpoint(control(DRILL, body), variant(name, tmp_path))
         return runner.run(drill, lab, console)
 
     return run
@@ -232,7 +232,7 @@ def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str, tmp_
     setup = variant(name, tmp_path)
     run, _ = play(setup, partial(function(DRILL), harms=[harm]))
     demand(run, "failed" if cause else "passed")
-    assert cause in " ".join([sentences.headline(run), *sentences.details(run)])
+    assert cause in " ".join([sentences.headline(run), *sentences.list_details(run)])
     if cause and run.failovers:
         predicted = max(
             time.seconds for time in causes.predict(layout.arrange(read_setup(setup)), harm)

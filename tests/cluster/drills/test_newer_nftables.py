@@ -41,7 +41,7 @@ def test_the_rules_return_after_a_flush(lab: Cluster, tmp_path: Path) -> None:
     node.run(["sh", "-c", "nft flush ruleset"])
     until(
         lambda: node.run(["sh", "-c", "nft list tables"]).stdout,
-        lambda tables: guard.LASTING_TABLE in tables,
+        lambda tables: guard.RUNBOOK_TABLE in tables,
         within=10,
         what="the guard's table",
     )

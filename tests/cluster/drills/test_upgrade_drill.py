@@ -110,7 +110,7 @@ def test_a_feature_gate_that_the_next_version_lacks_is_refused(
         upgrade.upgrade(place, lab, following(lab), console)
     assert version_of(lab, place) == lab.spec.version()
     first.run(["bash", "-c", shlex.split(caught.value.todo[0].partition(": ")[2])[3]])
-    assert feature_gates.live(first, lab.nodes) == []
+    assert feature_gates.read_live_gates(first, lab.nodes) == []
 
 
 def test_a_cluster_that_was_upgraded_is_one_of_the_new_version(

@@ -37,7 +37,7 @@ def hidden(engine: Docker, cache: Path) -> Iterator[None]:
         _hide_other_sources(patch)
         # Keep the fallback at the pinned version, and never compile Kubernetes.
         patch.setattr(conda_forge, "releases", dict)
-        patch.setattr(releases, "of_modules", lambda _: None)
+        patch.setattr(releases, "find_compilable_version", lambda _: None)
 
         def remove_image(name: str) -> None:
             undo.callback(engine.remove_image, name)

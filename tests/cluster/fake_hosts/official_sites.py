@@ -67,10 +67,10 @@ def make(root: Path, engine: Docker, kubernetes: str, source: str = sources.COND
         source: the source whose binaries are served.
     """
     suite = rootfs.choose()
-    listed = sources.usual(source, kubernetes, suite)
+    listed = sources.choose_usual_parts(source, kubernetes, suite)
     other = Builder(engine, kubernetes, suite, listed, frozenset(), print)
     recorded, images, binaries = other.contents()
-    base, folders = other._gather()
+    base, folders = other._fetch_and_compile()
     version = recorded.kubernetes
     kubeadm = str(binaries["kubeadm"])
     command = [kubeadm, "config", "images", "list", "--kubernetes-version", version]
@@ -91,8 +91,8 @@ def make(root: Path, engine: Docker, kubernetes: str, source: str = sources.COND
     for reference in (*official, Reference.of(recorded.flannel_image)):
         _write_image(root, replace(by_path[reference.path], name=str(reference)))
 
-    of_packages = sources.usual(sources.PACKAGES, kubernetes, suite)
-    provisioner, helper = essentials.volumes_images(of_packages)
+    of_packages = sources.choose_usual_parts(sources.PACKAGES, kubernetes, suite)
+    provisioner, helper = essentials.list_volume_image_names(of_packages)
     name = essentials.VOLUMES
     publish(root, oci.Image(provisioner, {f"/usr/bin/{name}": folders[name] / name}))
     publish(root, oci.Image(helper, {}, base=tools))
@@ -102,7 +102,7 @@ def make_optional(root: Path) -> None:
     """Write what nodes pull only on request: kwok, the registry, and MetalLB with its manifest."""
     compiler = components.go_version()
     for component in ("kwok", "registry"):
-        name, path = upstream.image_of(component)
+        name, path = upstream.locate_binary(component)
         binary = components.build(component, compiler, print) / component
         publish(root, oci.Image(name, {f"/{path}": binary}))
     (path,) = pinned.read_pins("official")["metallb"].files

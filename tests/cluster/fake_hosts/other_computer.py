@@ -180,7 +180,7 @@ def _forwarded() -> Iterator[None]:
 
 
 def _join(client: socket.socket, port: int) -> None:
-    relay.join(client, lambda: socket.create_connection(("127.0.0.1", port)))
+    relay.relay_connection(client, lambda: socket.create_connection(("127.0.0.1", port)))
 
 
 def _enter(network: int) -> None:

@@ -80,7 +80,9 @@ def started() -> Iterator[Docker]:
     binaries = _ensure_binaries()
     cgroup = f"kubedrill-test-{os.getpid()}"
     with contextlib.ExitStack() as undo:
-        directory = undo.enter_context(cache.workplace(debian_13.cache_directory()))
+        directory = undo.enter_context(
+            cache.locked_temporary_directory(debian_13.cache_directory())
+        )
         _prepare(directory, cgroup)
         undo.callback(_remove_cgroups, cgroup)
         command = [

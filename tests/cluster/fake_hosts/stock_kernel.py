@@ -57,7 +57,7 @@ class Machine:
         Args:
             files: {path in the container: content}. All are executable.
         """
-        with cache.workplace(debian_13.cache_directory()) as work:
+        with cache.locked_temporary_directory(debian_13.cache_directory()) as work:
             self._write_initrd({**files, "/test/script.sh": script.encode()}, work)
             console = shell.run(self._command(), cwd=work, timeout=_LIMIT).output
         found = re.search(r"BEGIN OF OUTPUT\n(.*)EXIT STATUS (\d+)\n", console, flags=re.DOTALL)
@@ -95,7 +95,7 @@ def ensure() -> Machine:
     debian_13.require_tools(*host_packages.FOR_STOCK_KERNEL)
     directory, release = debian_13.cache_directory(), debian_13.RELEASE
     boot = digest.content_address(release, *_BOOT_PACKAGES, _BOOT_FILES, *_MODULES)
-    disk = digest.content_address(release, *_IMAGE_PACKAGES, rootfs.NO_MANUALS, _FORMAT)
+    disk = digest.content_address(release, *_IMAGE_PACKAGES, rootfs.REMOVE_MANUALS_HOOK, _FORMAT)
     return Machine(
         cache.ensure(directory / f"kernel-{boot}", _make_boot_files),
         cache.ensure(directory / f"disk-{disk}.raw", _make_disk),
@@ -130,5 +130,5 @@ def _add_module(name: str, unpacked: Path, modules: Path) -> None:
 
 def _make_disk(target: Path) -> None:
     tar = target.with_name("image.tar")
-    debian_13.bootstrap("apt", _IMAGE_PACKAGES, tar, f"--extract-hook={rootfs.NO_MANUALS}")
+    debian_13.bootstrap("apt", _IMAGE_PACKAGES, tar, f"--extract-hook={rootfs.REMOVE_MANUALS_HOOK}")
     shell.run(["fakeroot", "sh", "-ec", _FORMAT, "sh", str(target)], cwd=target.parent)

@@ -47,7 +47,7 @@ from kubedrill.remote import cluster as foreign
 from kubedrill.remote import doctor, hand, rights
 from kubedrill.remote.faults import SilenceNode
 from kubedrill.remote.node import RemoteNodes
-from kubedrill.remote.safeguards import refusals
+from kubedrill.remote.safeguards import explain_refusals
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.system import paths, shell
 from kubedrill.system.locks import Owner
@@ -461,7 +461,7 @@ def test_a_node_that_only_the_api_knows_heals_itself(lab: Cluster, tmp_path: Pat
     login, node = by_token(lab, tmp_path), lab.node("worker-1")
     assert exit_code(doctor.examine(login.kubectl, "", on_nodes=True)) == 0
     computers = RemoteNodes.of(
-        foreign.attach(login, HELLO), refusals(doctor.list_nodes(login.kubectl))
+        foreign.attach(login, HELLO), explain_refusals(doctor.list_nodes(login.kubectl))
     )
     fault, own = SilenceNode(node.name), Journal(tmp_path / "journal", Owner.me())
     (plan,) = fault.plans(computers, "c0ffee00")

@@ -65,7 +65,7 @@ def test_up_needs_nothing_else(
 def test_from_a_file_with_docker_elsewhere(
     place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    loaded.program("metallb", print)
+    loaded.ensure_binaries("metallb", print)
     saved = shell.run(
         [sys.executable, "-m", "kubedrill", "build", "--save", str(tmp_path / "build.tar")]
     ).stdout
@@ -83,7 +83,7 @@ def test_from_a_file_with_docker_elsewhere(
             there.invoke("scenario", "hello", "--name", NAME)
             there.invoke("add-node", "--name", NAME)
             there.invoke("checkpoint", "first", "--name", NAME)
-            (built,) = (one.built() for one in loaded.builds())
+            (built,) = (one.built() for one in loaded.list_builds())
             assert (
                 place.docker.inspect_container(f"{NAME}-worker-2")["Config"]["Image"]
                 == built.node_image
@@ -94,6 +94,6 @@ def test_from_a_file_with_docker_elsewhere(
             assert in_cache() == {"loaded", "stores"}
         finally:
             there.invoke("down", "--name", NAME, check=False)
-            for one in loaded.builds():
+            for one in loaded.list_builds():
                 place.docker.remove_volume(one.built().store.volume)
                 place.docker.remove_image(one.built().node_image)

@@ -30,7 +30,7 @@ class Shown:
 
     def section(self, name: str) -> Any:
         """A section as it is now."""
-        new = self._hub.since(self._version, 0)
+        new = self._hub.await_changes(self._version, 0)
         assert new is not None
         self._version = new[0]
         self._sections |= {key: json.loads(text) for key, text in new[1].items()}

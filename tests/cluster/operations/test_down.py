@@ -48,7 +48,7 @@ def test_down_after_a_kill_in_the_middle_of_up(
     assert not place.docker.containers(label)
     assert not place.docker.volumes(label)
     assert not place.docker.networks(label)
-    assert NAME not in kubeconfig.entries(user_config)
+    assert NAME not in kubeconfig.list_clusters(user_config)
 
 
 @pytest.mark.parametrize(("sent", "status"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])

@@ -19,7 +19,7 @@ from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube
-from kubedrill.providers.docker.labels import CLUSTER, HELPS, disk, network
+from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, disk, network
 from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints
 from kubedrill.scenario import Scenario, discovery, runner, workload
 from kubedrill.scenario.pool import Pool
@@ -100,7 +100,7 @@ def test_stop_and_up_again(lab: Cluster, place: Platform, console: Console) -> N
     uids, addresses = two_pods(lab, 0), [node.address for node in lab.nodes]
     worker, said = lab.node("worker-1"), list[str]()
     worker.run(["sh", "-c", "echo kept | tee /tmp/stopped /var/tmp/stopped /dev/shm/stopped"])
-    volatile.tell_losses(lab, said.append)
+    volatile.warn_about_losses(lab, said.append)
     assert said == [f"lost when {worker.name} stops: files (/dev/shm is in memory)"]
     lifecycle.stop(lab, console)
     found = status.cluster_status(lab)
@@ -285,13 +285,15 @@ def left_by_a_killed_run(place: Platform, lab: Cluster) -> Callable[[], Sequence
     gives what is left of it.
     """
     name = lab.node("control-plane-1").name
-    image, label = place.docker.inspect_container(name)["Image"], f"{HELPS}={lab.spec.name}"
+    image, label = place.docker.inspect_container(name)["Image"], f"{HELPER_OF}={lab.spec.name}"
     host = {"binds": [f"{disk(name)}:/from:ro"]}
 
     def copy() -> None:
         # It is removed under the one who waits for its end.
         with contextlib.suppress(KubedrillError):
-            place.docker.run_once(image, ["sleep", "600"], host=host, labels={HELPS: lab.spec.name})
+            place.docker.run_once(
+                image, ["sleep", "600"], host=host, labels={HELPER_OF: lab.spec.name}
+            )
 
     Thread(target=copy, daemon=True).start()
     until(

@@ -34,7 +34,7 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 # minikube knows versions up to the newest at its own release.
 SPEC = {"workers": 1, "kubernetes": "1.34"}
 # Nodes have the image already that the lesson builds and loads.
-LESSON = [one for one in course.lesson("minikube").commands if "--context minikube" in one.run]
+LESSON = [one for one in course.find_lesson("minikube").commands if "--context minikube" in one.run]
 # minikube calls sudo, which nodes lack, as `sudo -E NAME=VALUE COMMAND`.
 _SUDO = """#!/bin/sh
 while :; do case $1 in -*) ;; *=*) export "$1" ;; *) exec "$@" ;; esac; shift; done

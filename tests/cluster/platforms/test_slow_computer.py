@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 def test_a_cluster_comes_up(
     place: Platform, console: Console, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(speed, "this_machine", lambda: 5.0)
+    monkeypatch.setattr(speed, "measure_this_machine", lambda: 5.0)
     asked = spec_loader.load(None, {"controlPlanes": 1, "workers": 1, "name": "test-slow"})
     try:
         made = up.up(place, asked, console)

@@ -26,13 +26,13 @@ from kubedrill.host import cache
 from kubedrill.host.go import go_toolchain
 from kubedrill.images import digest
 from kubedrill.images.nodes import rootfs
-from kubedrill.rehearsal.install.site import TUNED
+from kubedrill.rehearsal.install.site import SHORT_TIMINGS
 from kubedrill.scenario import runner
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
-SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": TUNED}
+SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": SHORT_TIMINGS}
 PACKAGES = ("nodejs", "python3-redis", "ruby-redis", "ruby-webrick", "redis-server")
 WEBHOOK = FOLDER.with_name("webhook")
 NOT_IN_SHOP = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["shop"]}

@@ -13,12 +13,12 @@ from verdicts import demand
 from workload import kubectl
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.rehearsal.install.site import TUNED
+from kubedrill.rehearsal.install.site import SHORT_TIMINGS
 from kubedrill.rehearsal.report import again
 from kubedrill.scenario import runner
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
-SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": TUNED}
+SPEC = {"controlPlanes": 1, "workers": 3, "extraArgs": SHORT_TIMINGS}
 WRITE_AND_READ = """\
 etcdctl="kubectl exec deployment/etcd -- etcdctl"
 case $KUBEDRILL_WHEN in

@@ -58,7 +58,7 @@ def bootstrap(
     It is Debian on Ubuntu, too, so that tests get the same packages on every host.
     """
     host_packages.require(*host_packages.FOR_BOOTSTRAP)
-    suite = rootfs.of_mmdebstrap(ubuntu_answers=lambda: False)
+    suite = rootfs.choose_for_mmdebstrap(ubuntu_answers=lambda: False)
     is_this_release = (suite.distribution, suite.codename) == ("debian", codename)
     if not is_this_release or "mirror+file:" in suite.sources:
         suite = rootfs.Suite("debian", codename, "", "")

@@ -33,7 +33,7 @@ def operator(lab: Cluster, folder: Path) -> Iterator[Login]:
 def by_token(lab: Cluster, folder: Path) -> Login:
     """The login of the ServiceAccount `operator`, with whatever rights it has."""
     token = kubectl(lab, "create", "token", "operator", "--duration=10m").stdout.strip()
-    (folder / "ca.crt").write_text(kubeconfig.authority(lab.spec.name, lab.admin_conf()))
+    (folder / "ca.crt").write_text(kubeconfig.read_ca_certificate(lab.spec.name, lab.admin_conf()))
     config = {
         "contexts": [{"name": "shop", "context": {"cluster": "shop", "user": "me"}}],
         "clusters": [

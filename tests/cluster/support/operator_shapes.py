@@ -64,7 +64,7 @@ def list_objects(
     subject = {"kind": "ServiceAccount", "name": "shapes", "namespace": "default"}
     word = _object("v1", "ConfigMap", "word", data={"word": "0"})
     word["metadata"]["labels"] = {"role": "word"}
-    objects = [*map(dict, rbac.grant("shapes", rules, subject)), word]
+    objects = [*map(dict, rbac.role_with_binding("shapes", rules, subject)), word]
     objects += [_object("v1", "ServiceAccount", "shapes"), _object("v1", "Secret", "echo")]
     for name in names:
         if name in _ELECTED:

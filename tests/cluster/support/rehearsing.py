@@ -8,7 +8,7 @@ from pathlib import Path
 
 from workload import kubectl
 
-from kubedrill.cli.commands.remote import STATUS
+from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.clusters.add_ons import applications, deferred_manifests
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.providers.metadata import has_file
@@ -27,7 +27,7 @@ def rehearse(out: Path, *flags: str, cwd: Path | None = None) -> Run:
     result = shell.run(command, cwd=cwd, check=False, timeout=1500)
     assert (out / "report.json").exists(), result.output
     run = results.load(out)
-    assert result.status == STATUS[run.verdict]
+    assert result.status == EXIT_STATUS_BY_VERDICT[run.verdict]
     return run
 
 
@@ -39,7 +39,7 @@ def row(cells: tuple[Cell, ...], service: str) -> dict[str, Cell]:
 def list_traces(lab: Cluster) -> list[str]:
     """Return what a rehearsal might leave in a cluster."""
     # A new cluster gets its volumes and network policies in the background.
-    marker = f"{applications.ALWAYS}/{deferred_manifests.APPLIED}"
+    marker = f"{applications.ESSENTIALS_DIRECTORY}/{deferred_manifests.APPLIED_MARKER}"
     applied = partial(has_file, lab.node("control-plane-1"), marker)
     until(
         applied, lambda exists: (exists, "no marker"), within=180, what="the cluster's own add-ons"

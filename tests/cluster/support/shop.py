@@ -40,7 +40,7 @@ def images() -> Path:
     Build the images if the cache lacks it.
     """
     key = digest.content_address(
-        rootfs.DEBIAN_SUITE, *_PACKAGES, _TRIM, _USER, digest.of_tree(FOLDER / "images")
+        rootfs.DEBIAN_SUITE, *_PACKAGES, _TRIM, _USER, digest.hash_tree(FOLDER / "images")
     )
     return cache.ensure(paths.cache() / "rootfs" / f"shop-{key}.tar", _build)
 

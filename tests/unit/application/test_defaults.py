@@ -33,14 +33,14 @@ def test_the_last_object_of_a_name_counts() -> None:
     elsewhere = marked(deployment(5), namespace="test")
     inventory = read_as_file(deployment(2), elsewhere, deployment(3), SERVICE)
     assert [workload.replicas for workload in inventory.workloads] == [3, 5]
-    assert inventory.of_files
+    assert inventory.is_from_files
 
 
 def test_objects_keep_their_place_and_lose_the_state_of_a_cluster() -> None:
     exported = {**marked(deployment(), generation=7), "status": {"observedGeneration": 6}}
     (cart,) = read_as_file(exported).workloads
     assert (cart.item.file, cart.item.line, cart.item["apiVersion"]) == ("a.yaml", 1, "apps/v1")
-    assert (cart.rolling, cart.item["status"]) == (False, {})
+    assert (cart.is_rolling_out, cart.item["status"]) == (False, {})
 
 
 def test_the_number_of_objects_in_a_namespace_is_limited() -> None:

@@ -75,7 +75,7 @@ def sample(request: pytest.FixtureRequest) -> Sample:
 def describe_workload(workload: Workload) -> dict[str, Any]:
     return {
         "kind": workload.kind,
-        "fewest": workload.fewest,
+        "fewest": workload.min_replicas,
         "shares": workload.shares,
         "claims": workload.claim_names(),
         "volumes": workload.template.get("volumes"),

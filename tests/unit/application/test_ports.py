@@ -26,7 +26,7 @@ def pod(*containers: Item, init: tuple[Item, ...] = ()) -> Item:
 
 
 def rank(spec: Item, *service_ports: Item) -> list[Port]:
-    return ports.ranked([service(*service_ports)], spec)
+    return ports.rank_ports([service(*service_ports)], spec)
 
 
 def connects(port: int | str) -> Item:
@@ -52,15 +52,15 @@ def test_the_port_that_clients_use_comes_first(worse: Item, better: Item) -> Non
 def test_a_headless_service_comes_last_among_equals() -> None:
     headless = service({"port": 1})
     headless["spec"]["clusterIP"] = "None"
-    ranked = ports.ranked([headless, service({"port": 2})], pod(container("app", 1, 2)))
+    ranked = ports.rank_ports([headless, service({"port": 2})], pod(container("app", 1, 2)))
     assert [port.target for port in ranked] == [2, 1]
 
 
 def test_any_name_may_show_that_a_port_is_for_metrics() -> None:
     spec = pod({"name": "app", "ports": [{"containerPort": 1, "name": "prometheus"}]})
-    assert Port(service(), {"port": 1}, spec).for_metrics
-    assert Port(marked(service(), name="cart-metrics"), {"port": 2}, spec).for_metrics
-    assert not Port(service(), {"port": 2}, spec).for_metrics
+    assert Port(service(), {"port": 1}, spec).is_for_metrics
+    assert Port(marked(service(), name="cart-metrics"), {"port": 2}, spec).is_for_metrics
+    assert not Port(service(), {"port": 2}, spec).is_for_metrics
 
 
 def test_a_port_is_known_by_number_and_name_and_only_for_tcp() -> None:
@@ -77,8 +77,8 @@ def test_any_probe_of_any_running_container_counts(kind: str, handler: str) -> N
     probe = {handler: {"port": 1}}
     spec = pod(container("app", 1, 2), init=(sidecar("proxy", **{kind: probe}),))
     probed, other = rank(spec, {"port": 1}, {"port": 2})
-    assert (probed.probed, probed.probes(kind)) == (True, [probe])
-    assert (other.probed, other.probes(kind)) == (False, [])
+    assert (probed.is_probed, probed.probes(kind)) == (True, [probe])
+    assert (other.is_probed, other.probes(kind)) == (False, [])
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_which_container_serves(spec: Item, server: str | None) -> None:
     ],
 )
 def test_a_new_probe_might_never_succeed(spec: Item, service_ports: list[Item], doubt: str) -> None:
-    assert doubt in ports.why_not_probed(rank(spec, *service_ports))
+    assert doubt in ports.explain_unsafe_probe(rank(spec, *service_ports))
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_a_new_probe_might_never_succeed(spec: Item, service_ports: list[Item], 
 )
 def test_the_server_surely_listens(app: Item, other_port: Item) -> None:
     ranked = rank(pod(app), {"port": 1, "name": "main"}, other_port)
-    assert ports.why_not_probed(ranked) == ""
+    assert ports.explain_unsafe_probe(ranked) == ""
 
 
 def test_the_containers_of_a_pod() -> None:

@@ -7,7 +7,7 @@ from api_schemas import RELEASES
 from refused_objects import ACCEPTED, REFUSED
 from sound_files import APP, SERVICE, WEB, Item, edit, read
 
-from kubedrill.application.objects import dotted
+from kubedrill.application.objects import format_field_path
 from kubedrill.config import versions
 
 
@@ -15,7 +15,7 @@ from kubedrill.config import versions
 def test_a_refusal_names_its_field(item: Item, field: str, words: str) -> None:
     (stored,) = read(item).everything
     ((path, why),) = stored.refusals
-    assert dotted(path) == field
+    assert format_field_path(path) == field
     assert words in why
 
 

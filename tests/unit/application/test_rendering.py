@@ -41,7 +41,7 @@ def _in_a_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_helm_gets_the_values_the_namespace_and_the_kinds_of_the_cluster(tmp_path: Path) -> None:
     spec = {"group": "a.example", "names": {"kind": "Db"}, "versions": [{"name": "v1"}]}
-    chart = charts.of_flags(
+    chart = charts.build_from_flags(
         "-chart", ["values.yaml"], [{"kind": "CustomResourceDefinition", "spec": spec}]
     )
     assert len(objects.read([], "", chart).objects) == 2
@@ -65,7 +65,7 @@ def test_helm_gets_the_values_the_namespace_and_the_kinds_of_the_cluster(tmp_pat
 def test_what_cannot_be_rendered_is_told(chart: str, values: list[str], words: str) -> None:
     Path("broken").touch()
     with pytest.raises(InvalidSpec, match=words):
-        objects.read([], "", charts.of_flags(chart, values))
+        objects.read([], "", charts.build_from_flags(chart, values))
 
 
 @needs_kubectl

@@ -73,6 +73,6 @@ def test_the_address_is_what_the_flag_service_takes() -> None:
 
 def test_flags_add_to_the_request_and_replace_its_host() -> None:
     request = replace(HTTP, host="a.example", headers=(("a", "1"),))
-    probe = own_service.of_request(request, "200", ["B: 2"], "b.example")
+    probe = own_service.build_from_request(request, "200", ["B: 2"], "b.example")
     assert (probe.good, probe.host) == (((200, 200),), "b.example")
     assert probe.headers == (("a", "1"), ("B", "2"))

@@ -53,14 +53,14 @@ def readers_that_see_data(spec: Item) -> set[str]:
     metadata = {"name": "web-1", "namespace": "shop", "uid": "0a"}
     pod = {"kind": "Pod", "metadata": metadata, "spec": spec}
     survey = Survey([pod], [NODE])
-    paths_without_pods = volatile.paths_of(NODE, [], [])
+    paths_without_pods = volatile.list_candidate_paths(NODE, [], [])
     signs = {
         "drain": list(survey.empty_dirs(NODE)),
         "remove-node": list(survey.host_paths(NODE)),
-        "stop": volatile.paths_of(NODE, [pod], []) != paths_without_pods,
-        "ends": state.volatile(deployment(spec)),
-        "kept": state.kept(deployment(spec)),
-        "left behind": state.left_behind(deployment(spec)),
+        "stop": volatile.list_candidate_paths(NODE, [pod], []) != paths_without_pods,
+        "ends": state.find_volatile_data(deployment(spec)),
+        "kept": state.find_persistent_data(deployment(spec)),
+        "left behind": state.find_node_local_data(deployment(spec)),
     }
     return {reader for reader, sign in signs.items() if sign}
 
@@ -121,8 +121,10 @@ def test_a_volume_without_a_source_is_an_empty_dir(source: Item) -> None:
 
 def test_an_ephemeral_volume_ends_with_its_pod() -> None:
     workload = deployment(pod_spec({"ephemeral": {"volumeClaimTemplate": {}}}))
-    assert state.volatile(workload) == "its volume 'data' at /data is deleted with the pod"
-    assert state.kept(workload) == ""
+    assert (
+        state.find_volatile_data(workload) == "its volume 'data' at /data is deleted with the pod"
+    )
+    assert state.find_persistent_data(workload) == ""
 
 
 class TestEmptyDirBesideAnotherVolume:
@@ -131,7 +133,7 @@ class TestEmptyDirBesideAnotherVolume:
         spec["volumes"].append({"name": "carts", **EMPTY_DIR})
         mounts = spec["containers"][0].setdefault("volumeMounts", [])
         mounts.append({"name": "carts", "mountPath": "/carts"})
-        return state.volatile(deployment(spec))
+        return state.find_volatile_data(deployment(spec))
 
     @pytest.mark.parametrize(
         ("source", "use"),

@@ -92,7 +92,7 @@ def test_a_pod_belongs_to_its_owner(kind: str, owner_kind: str, owner: str, owne
     (pod,) = pods("a", owner=owner, kind=owner_kind)
     inventory = workloads.inventory([marked(deployment(kind=kind), name="cart-v2"), pod])
     assert inventory.workloads[0].pods == ((pod,) if owned else ())
-    assert inventory.strays == ([] if owned else [pod])
+    assert inventory.unowned_pods == ([] if owned else [pod])
 
 
 def test_finished_pods_are_left_out() -> None:
@@ -128,8 +128,8 @@ def test_a_selector_may_cover_the_pods_of_another_workload() -> None:
     canary = labelled("canary", {**CART, "track": "canary"})
     inventory = workloads.inventory([deployment(), canary, labelled("cart", CART, "test"), SERVICE])
     assert [workload.shares for workload in inventory.workloads] == [True, False, False]
-    assert [workload.name for workload in inventory.behind(SERVICE)] == ["cart", "canary"]
-    assert inventory.behind(marked(SERVICE, name="other")) == []
+    assert [workload.name for workload in inventory.list_backends(SERVICE)] == ["cart", "canary"]
+    assert inventory.list_backends(marked(SERVICE, name="other")) == []
 
 
 @pytest.mark.parametrize(
@@ -145,7 +145,7 @@ def test_a_selector_may_cover_the_pods_of_another_workload() -> None:
 def test_the_autoscaler_decides_on_the_fewest_pods(fields: Item, fewest: int) -> None:
     spec = {"scaleTargetRef": {"kind": "Deployment", "name": "cart"}, **fields}
     cart = first_workload(deployment(5), {**autoscaler(1, 9), "spec": spec})
-    assert (cart.replicas, cart.fewest) == (5, fewest)
+    assert (cart.replicas, cart.min_replicas) == (5, fewest)
 
 
 def test_replicas_that_the_object_does_not_state() -> None:
@@ -200,7 +200,7 @@ def test_only_the_pods_of_a_deployment_share_a_disk() -> None:
 )
 def test_whether_a_rollout_is_under_way(status: Item, rolling: bool) -> None:
     cart = {**marked(deployment(), generation=1), "status": status}
-    assert Workload(cart).rolling is rolling
+    assert Workload(cart).is_rolling_out is rolling
 
 
 def test_the_best_port_of_a_service_needs_pods() -> None:

@@ -12,7 +12,7 @@ import yaml
 from fake_kubernetes import ADMIN
 
 from kubedrill.bench import application
-from kubedrill.bench.figures import Cores, Reading
+from kubedrill.bench.figures import CpuLoad, Reading
 from kubedrill.errors import TimedOut
 from kubedrill.kube.access import kubeconfig
 from kubedrill.probes.http import HttpResponse, SocketAddress, Unanswered
@@ -35,7 +35,7 @@ def commands(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str | None]]:
 
 
 def test_the_pod_needs_the_volume_of_its_claim() -> None:
-    found = {one["kind"]: one for one in yaml.safe_load_all(application.manifest())}
+    found = {one["kind"]: one for one in yaml.safe_load_all(application.build_manifest())}
     assert found.keys() == {"Namespace", "PersistentVolumeClaim", "Deployment", "Service"}
     claim, pod = found["PersistentVolumeClaim"], found["Deployment"]["spec"]["template"]["spec"]
     assert "storageClassName" not in claim["spec"], "the default class"
@@ -65,13 +65,13 @@ def test_it_ends_with_the_first_good_answer(
 
     monkeypatch.setattr(application.http, "ask_once", ask)
     file = tmp_path / "kubeconfig"
-    file.write_text(kubeconfig.standalone("lab", ADMIN, "https://172.28.0.11:6443", proxy))
+    file.write_text(kubeconfig.create_standalone("lab", ADMIN, "https://172.28.0.11:6443", proxy))
     application.start(file)
     assert [line.split()[:3] for line, _ in commands] == [
         ["/kubectl", f"--kubeconfig={file}", "apply"],
         ["/kubectl", f"--kubeconfig={file}", "get"],
     ]
-    assert commands[0][1] == application.manifest()
+    assert commands[0][1] == application.build_manifest()
     assert asked == [SocketAddress("172.28.0.11", 30080, proxy=proxy)] * 3
 
 
@@ -87,13 +87,13 @@ def test_no_answer(commands: list[Any], monkeypatch: pytest.MonkeyPatch, tmp_pat
 
 def test_figures() -> None:
     ups, starts = (
-        [Reading(9, Cores(0.9, 0.0)), Reading(8)],
-        [Reading(4, Cores(0.5, 0.1)), Reading(5)],
+        [Reading(9, CpuLoad(0.9, 0.0)), Reading(8)],
+        [Reading(4, CpuLoad(0.5, 0.1)), Reading(5)],
     )
-    total, after = application.figures("1+2", ups, starts)
+    total, after = application.build_figures("1+2", ups, starts)
     assert (total.what, total.values) == (
         "until an application with a volume answers, 1+2",
         (13, 13),
     )
-    assert total.cores == (Cores(0.9, 0.1), None)
+    assert total.cores == (CpuLoad(0.9, 0.1), None)
     assert after.values == (4, 5)

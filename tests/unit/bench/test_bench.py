@@ -29,7 +29,7 @@ START = 0.5
 
 
 def take(place: Place, folder: Path, group: str, runs: int = 2) -> list[Figure]:
-    return measure.take(group, place.fresh(folder), runs, pytest.fail)
+    return measure.measure_group(group, place.fresh(folder), runs, pytest.fail)
 
 
 class TestGroups:
@@ -152,8 +152,8 @@ class TestGroups:
         assert place.clusters == {}
 
     def test_what_takes_long_is_named_or_left_out(self) -> None:
-        assert set(measure.LONG).isdisjoint(measure.groups(""))
-        assert [measure.groups(group) for group in measure.LONG] == [
+        assert set(measure.SLOW_GROUPS).isdisjoint(measure.choose_groups(""))
+        assert [measure.choose_groups(group) for group in measure.SLOW_GROUPS] == [
             ("many",),
             ("hollow",),
             ("idle",),
@@ -161,8 +161,8 @@ class TestGroups:
         ]
         told = tasks.bench.help["only"]
         usual, _, long = told.partition("; or a long one, which only runs if you name it: ")
-        assert usual == f"one group: {', '.join(measure.USUAL)}"
-        assert all(group in long for group in measure.LONG)
+        assert usual == f"one group: {', '.join(measure.DEFAULT_GROUPS)}"
+        assert all(group in long for group in measure.SLOW_GROUPS)
 
     @pytest.mark.parametrize(
         ("wanted", "built"),
@@ -191,7 +191,7 @@ class TestGroups:
 
     def test_no_such_group(self) -> None:
         with pytest.raises(InvalidSpec, match="did you mean 'single'"):
-            measure.groups("singel")
+            measure.choose_groups("singel")
 
 
 class TestDrills:
@@ -241,7 +241,7 @@ class TestDrills:
     ) -> None:
         verdicts += ["passed", "inconclusive", "passed"]
         left_out: list[str] = []
-        figures = measure.take("drill", place.fresh(tmp_path), 3, left_out.append)
+        figures = measure.measure_group("drill", place.fresh(tmp_path), 3, left_out.append)
         assert [len(one.values) for one in figures] == [2, 2, 2]
         (said,) = left_out
         assert "inconclusive: a sampler was late" in said
@@ -250,7 +250,7 @@ class TestDrills:
     def test_none_that_passed(self, place: Place, tmp_path: Path, verdicts: list[str]) -> None:
         verdicts += ["failed"]
         with pytest.raises(KubedrillError, match="none of 1"):
-            measure.take("drill", place.fresh(tmp_path), 1, lambda _: None)
+            measure.measure_group("drill", place.fresh(tmp_path), 1, lambda _: None)
         assert place.clusters == {}
 
 

@@ -16,7 +16,7 @@ def figures(count: int, *values: float) -> list[Figure]:
 
 @pytest.mark.parametrize(("runs", "likely"), [(3, 1 / 10), (4, 1 / 35), (5, 1 / 126)])
 def test_how_likely_ranges_are_apart_by_chance(runs: int, likely: float) -> None:
-    assert compare.chance(runs, runs) == pytest.approx(likely)
+    assert compare.compute_false_positive_rate(runs, runs) == pytest.approx(likely)
     values = random.Random(runs)
     apart = 0
     for _ in range(5000):
@@ -27,7 +27,7 @@ def test_how_likely_ranges_are_apart_by_chance(runs: int, likely: float) -> None
 
 @pytest.mark.parametrize(("count", "runs"), [(1, 4), (2, 5), (8, 6), (32, 7)])
 def test_the_more_figures_the_more_runs_decide(count: int, runs: int) -> None:
-    assert compare.runs_that_decide(count) == runs
+    assert compare.count_runs_needed(count) == runs
     for taken, word in ((runs, "less"), (runs - 1, "perhaps less")):
         old, new = figures(count, *range(20, 20 + taken)), figures(count, *range(5, 5 + taken))
         assert {one.word for one in compare.compare(old, new)} == {word}
@@ -57,8 +57,8 @@ def test_of_comparisons_of_the_same_one_in_twenty_says_less_or_more() -> None:
 
 def test_what_perhaps_means_is_said_where_it_stands() -> None:
     old, new = figures(8, 10, 11, 12), figures(8, 5, 6, 7)
-    assert compare.explained(compare.compare(old, new)) == [
+    assert compare.explain_perhaps(compare.compare(old, new)) == [
         "perhaps: with so few runs, some of 8 figures can differ by chance; "
         "6 runs on each side are enough to decide (--runs)"
     ]
-    assert compare.explained(compare.compare(old, old)) == []
+    assert compare.explain_perhaps(compare.compare(old, old)) == []

@@ -14,7 +14,7 @@ from bench_world import Place
 
 from kubedrill.bench import compare
 from kubedrill.bench.compare import Bench
-from kubedrill.bench.figures import Cores, Figure
+from kubedrill.bench.figures import CpuLoad, Figure
 from kubedrill.cli.commands import bench as command
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.system.shell import Result
@@ -22,11 +22,11 @@ from kubedrill.terminal.console import Console
 
 Capture = pytest.CaptureFixture[str]
 place = bench_world.place  # a fixture
-QUIET, DISTURBED = Cores(0.6, 0.05), Cores(0.9, 0.12)
+QUIET, DISTURBED = CpuLoad(0.6, 0.05), CpuLoad(0.9, 0.12)
 
 
 def figure(
-    *values: float, what: str = "up", unit: str = "s", cores: tuple[Cores | None, ...] = ()
+    *values: float, what: str = "up", unit: str = "s", cores: tuple[CpuLoad | None, ...] = ()
 ) -> Figure:
     return Figure(what, unit, values, "", cores)
 
@@ -68,12 +68,12 @@ class TestCompare:
             ((QUIET, QUIET), (QUIET, QUIET), ""),
             ((QUIET, DISTURBED), (QUIET, QUIET), "before 12%"),
             ((QUIET, QUIET), (None, DISTURBED), "now 12%"),
-            ((DISTURBED, QUIET), (QUIET, Cores(0.5, 0.4)), "before 12%, now 40%"),
+            ((DISTURBED, QUIET), (QUIET, CpuLoad(0.5, 0.4)), "before 12%, now 40%"),
             ((), (DISTURBED, QUIET), "now 12%"),
         ],
     )
     def test_one_in_whose_runs_the_host_took_much(
-        self, old: tuple[Cores | None, ...], new: tuple[Cores | None, ...], marked: str
+        self, old: tuple[CpuLoad | None, ...], new: tuple[CpuLoad | None, ...], marked: str
     ) -> None:
         (found,) = compare.compare([figure(1, 2, cores=old)], [figure(1, 2, cores=new)])
         assert found.taken == marked
@@ -87,7 +87,7 @@ class TestCompare:
             figure(1, what="d"),
         ]
         assert [one.what for one in compare.compare(old, new)] == ["c", "a"]
-        assert compare.only_in_one(old, new) == ["b", "b", "d"]
+        assert compare.list_unmatched_figures(old, new) == ["b", "b", "d"]
 
     def test_machines_that_differ(self) -> None:
         old = {"cores": "2", "processor": "A", "load": "0.1", "kubedrill": "a"}
@@ -151,7 +151,7 @@ class TestCommand:
     @pytest.fixture
     def measured(self, place: Place, monkeypatch: pytest.MonkeyPatch) -> Place:
         monkeypatch.setattr(command.cluster, "local_platform", lambda _: place.lab())
-        monkeypatch.setattr(command.machine, "revision", lambda: "0.1.0")
+        monkeypatch.setattr(command.machine, "describe_revision", lambda: "0.1.0")
         return place
 
     def bench(

@@ -12,7 +12,7 @@ import fake_shell
 import pytest
 from kind_world import IMAGE, MISSING, FakeEngine, FakeKube
 
-from kubedrill.bench.figures import Used
+from kubedrill.bench.figures import ResourceUsage
 from kubedrill.bench.kind import clusters, config
 from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, TimedOut
 from kubedrill.system import shell
@@ -24,7 +24,7 @@ class TestClusters:
     @pytest.fixture
     def engine(self, monkeypatch: pytest.MonkeyPatch) -> FakeEngine:
         monkeypatch.setattr(clusters, "Kube", FakeKube)
-        monkeypatch.setattr(FakeKube, "nodes", config.node_names(clusters._build_spec(1, 2)))
+        monkeypatch.setattr(FakeKube, "nodes", config.list_node_names(clusters._build_spec(1, 2)))
         return FakeEngine()
 
     @pytest.fixture
@@ -58,7 +58,7 @@ class TestClusters:
         assert ("kubedrill-peer-control-plane", "kubectl") in engine.ran
         assert b"kind: DaemonSet" in engine.written["kubedrill-peer-control-plane"]
         # Memory of both, /var of the node alone.
-        assert kind.used() == Used(180, 700)
+        assert kind.used() == ResourceUsage(180, 700)
         kind.down()
         (create, environment), (delete, _) = commands
         assert create[:3] == ["/kind", "create", "cluster"]

@@ -23,7 +23,7 @@ def asked(control_planes: int = 1, workers: int = 2) -> spec.ClusterSpec:
 
 class TestConfig:
     def test_a_cluster(self) -> None:
-        found = yaml.safe_load(config.cluster_config(asked(3, 1), IMAGE, 1))
+        found = yaml.safe_load(config.build_cluster_config(asked(3, 1), IMAGE, 1))
         assert (found["kind"], found["apiVersion"], found["name"]) == (
             "Cluster",
             "kind.x-k8s.io/v1alpha4",
@@ -48,7 +48,10 @@ class TestConfig:
 
     def test_no_help_under_cgroup_v2_and_no_tags_where_they_are_kubeadms_own(self) -> None:
         own = config.KindImage("image", None, None, "flannel:1")
-        assert yaml.safe_load(config.cluster_config(asked(), own, 2))["kubeadmConfigPatches"] == []
+        assert (
+            yaml.safe_load(config.build_cluster_config(asked(), own, 2))["kubeadmConfigPatches"]
+            == []
+        )
 
     @pytest.mark.parametrize(
         ("size", "names", "entrance"),
@@ -64,8 +67,8 @@ class TestConfig:
     def test_names_as_kind_gives_them(
         self, size: tuple[int, int], names: tuple[str, ...], entrance: str
     ) -> None:
-        assert config.node_names(asked(*size)) == names
-        assert config.endpoint_container(asked(*size)) == entrance
+        assert config.list_node_names(asked(*size)) == names
+        assert config.find_endpoint_container(asked(*size)) == entrance
 
     @pytest.mark.parametrize(
         ("control_planes", "missing", "cgroup", "envoy", "words"),
@@ -120,8 +123,10 @@ class TestConfig:
         parts = re.split(r"^# .*\n", script, flags=re.MULTILINE)[1:]
         assert len(parts) == 3
         lines = config.list_workarounds(asked(3, 0), MISSING, 1, envoy=False)
-        own = config.cluster_config(asked(3, 0), IMAGE, 1)
-        docker = config.wrapper("docker", config.flags(isolation.node_privileges(MISSING)))
+        own = config.build_cluster_config(asked(3, 0), IMAGE, 1)
+        docker = config.build_wrapper_script(
+            "docker", config.list_run_flags(isolation.node_privileges(MISSING))
+        )
         balancer = (
             (paths.repository() / "images" / "kind" / "balancer" / "envoy").read_text().lower()
         )
@@ -147,7 +152,9 @@ class TestWrapper:
         real.chmod(0o755)
         script = tmp_path / "docker"
         script.write_text(
-            config.wrapper(str(real), config.flags(isolation.node_privileges(MISSING)))
+            config.build_wrapper_script(
+                str(real), config.list_run_flags(isolation.node_privileges(MISSING))
+            )
         )
         result = shell.run(["sh", str(script), *words], check=False)
         assert result.status == 7, result.output

@@ -97,7 +97,7 @@ class TestImage:
     def test_what_a_cluster_and_the_measured_application_need(
         self, name: str, wanted: bool
     ) -> None:
-        assert image.wanted(name) is wanted
+        assert image.belongs_in_node_image(name) is wanted
 
     @pytest.mark.parametrize(
         ("path", "mode"),
@@ -109,7 +109,7 @@ class TestImage:
         ],
     )
     def test_modes_as_in_kinds_dockerfile(self, path: str, mode: int) -> None:
-        assert image.mode(path) == mode
+        assert image.choose_file_mode(path) == mode
 
     def test_what_the_node_image_is_built_from(
         self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
@@ -129,7 +129,7 @@ class TestImage:
         )
         cargo = Bundle("v1.37.2", {"kubeadm": file}, {one.name: one for one in images})
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-        monkeypatch.setattr(image, "name", lambda *_: "kubedrill/kind-node:1")
+        monkeypatch.setattr(image, "compute_node_image_name", lambda *_: "kubedrill/kind-node:1")
         fetched = json.dumps({"Dir": str(tmp_path / "module")})
         monkeypatch.setattr(image.go_toolchain, "go_command", lambda: (["go"], {}))
         fake_shell.answer(monkeypatch, {"go mod download": Result(0, fetched, "")})
@@ -185,4 +185,7 @@ class TestImage:
 
     def test_envoy_is_the_one_that_this_kind_starts(self) -> None:
         """Written down here by hand: a newer kind may start another."""
-        assert (image.version(), config.ENVOY) == ("v0.33.0", "docker.io/envoyproxy/envoy:v1.36.2")
+        assert (image.read_kind_version(), config.ENVOY) == (
+            "v0.33.0",
+            "docker.io/envoyproxy/envoy:v1.36.2",
+        )

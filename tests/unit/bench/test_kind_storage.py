@@ -18,7 +18,7 @@ def test_the_manifest_names_the_images() -> None:
         "image: docker.io/kindest/local-path-provisioner:v1\n"
         "args: [--helper-image, docker.io/kindest/local-path-helper:v2]\n"
     )
-    provisioner, helper = storage.images(driver, Path("/built"), b"a shell")
+    provisioner, helper = storage.describe_images(driver, Path("/built"), b"a shell")
     assert provisioner.name == "docker.io/kindest/local-path-provisioner:v1"
     assert provisioner.files == {
         "/usr/local/bin/local-path-provisioner": Path("/built/local-path-provisioner")

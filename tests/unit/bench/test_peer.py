@@ -13,7 +13,7 @@ import pytest
 from bench_world import Place
 
 from kubedrill.bench import application, compare, peer
-from kubedrill.bench.figures import Cores, Figure, Used
+from kubedrill.bench.figures import CpuLoad, Figure, ResourceUsage
 from kubedrill.cli.commands import bench
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.system.shell import Result
@@ -50,10 +50,10 @@ class Side:
             raise KubedrillError("it takes no more")
         self.clock.now += self.takes.pop(0)
 
-    def used(self) -> Used:
+    def used(self) -> ResourceUsage:
         if self.broken:
             raise KubedrillError("no figure")
-        return Used(self.memory, 10 * self.memory)
+        return ResourceUsage(self.memory, 10 * self.memory)
 
     def down(self) -> None:
         self.clock.log.append(f"{self.name} down")
@@ -70,7 +70,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 class TestInTurn:
     def test_one_of_ours_and_one_of_theirs(self, clock: Clock) -> None:
         ours, theirs = Side("ours", clock, [1, 2], 100), Side("kind", clock, [10, 20], 300)
-        found = peer.in_turn(ours, theirs, "small", 2, Console())
+        found = peer.measure_alternately(ours, theirs, "small", 2, Console())
         assert clock.log == ["ours 1+2", "ours down", "kind 1+2", "kind down"] * 2
         assert [(one.what, one.values) for one in found[0]] == [
             ("up 1+2, all Ready, CoreDNS available", (1, 2)),
@@ -90,14 +90,14 @@ class TestInTurn:
         monkeypatch.setattr(application, "start", start)
         ours = Side("ours", clock, [1, 2], 100, kubeconfig=Path("of-ours"))
         theirs = Side("kind", clock, [10, 20], 300, kubeconfig=Path("of-kind"))
-        found = peer.in_turn(ours, theirs, "app", 2, Console())
+        found = peer.measure_alternately(ours, theirs, "app", 2, Console())
         assert clock.log[:8] == [
             *("its command alone", "ours 1+2", "application with of-ours", "ours down"),
             *("its command alone", "kind 1+2", "application with of-kind", "kind down"),
         ]
         assert [one.values for one in found[0]] == [(6, 7), (5, 5), (6, 7)]
         assert [one.values for one in found[1]] == [(15, 25), (5, 5), (15, 25)]
-        assert [row[5:8:2] for row in peer.rows(*found)] == [
+        assert [row[5:8:2] for row in peer.list_rows(*found)] == [
             ("0.33", "at most 0.55"),
             ("1.00", ""),
             ("0.33", "at most 0.5"),
@@ -106,19 +106,19 @@ class TestInTurn:
     def test_a_cluster_goes_even_if_no_figure_can_be_taken(self, clock: Clock) -> None:
         ours, theirs = Side("ours", clock, [1], 100), Side("kind", clock, [10], 300, broken=True)
         with pytest.raises(KubedrillError, match="no figure"):
-            peer.in_turn(ours, theirs, "small", 1, Console())
+            peer.measure_alternately(ours, theirs, "small", 1, Console())
         assert clock.log == ["ours 1+2", "ours down", "kind 1+2", "kind down"]
 
 
 class TestSizes:
     def test_usual_and_one(self) -> None:
-        assert peer.sizes("") == {"small": (1, 2), "large": (3, 2)}
-        assert peer.sizes("single") == {"single": (1, 0)}
+        assert peer.choose_groups("") == {"small": (1, 2), "large": (3, 2)}
+        assert peer.choose_groups("single") == {"single": (1, 0)}
 
     @pytest.mark.parametrize("only", ["restart", "smal"])
     def test_others(self, only: str) -> None:
         with pytest.raises(InvalidSpec, match="single, small, large, ten, many"):
-            peer.sizes(only)
+            peer.choose_groups(only)
 
 
 def test_rows() -> None:
@@ -126,12 +126,12 @@ def test_rows() -> None:
         Figure("up 1+2, all", "s", (12, 10, 11), "at most 15 s"),
         Figure("disk of 1+2", "MiB", (0, 0, 0), ""),
     ]
-    much = (Cores(0.9, 0.2),) * 3
+    much = (CpuLoad(0.9, 0.2),) * 3
     theirs = [
         Figure("up 1+2, all", "s", (44, 40, 48), "", much),
         Figure("disk of 1+2", "MiB", (0, 0, 0), ""),
     ]
-    assert peer.rows(ours, theirs) == [
+    assert peer.list_rows(ours, theirs) == [
         (
             "up 1+2, all",
             "11.0 s",
@@ -170,10 +170,12 @@ class TestCommand:
             several_asked.append(several)
             yield side
 
-        monkeypatch.setattr(bench.machine, "revision", lambda: "0.1.0")
+        monkeypatch.setattr(bench.machine, "describe_revision", lambda: "0.1.0")
         monkeypatch.setattr(bench.cluster, "local_platform", lambda _: place.lab())
         monkeypatch.setattr(bench.clusters, "provide_kind", here)
-        monkeypatch.setattr(bench.peer, "Ours", lambda *_: Side("ours", clock, [10, 11, 12], 100))
+        monkeypatch.setattr(
+            bench.peer, "KubedrillSide", lambda *_: Side("ours", clock, [10, 11, 12], 100)
+        )
         return several_asked
 
     def bench(self, *, beside: str = "kind", only: str = "small", json_file: str = "") -> int:
@@ -218,18 +220,18 @@ class TestOurs:
     def test_it_is_made_from_the_same_modules_by_commands_as_theirs_is(
         self, place: Place, tmp_path: Path
     ) -> None:
-        ours = peer.Ours(place.fresh(tmp_path))
+        ours = peer.KubedrillSide(place.fresh(tmp_path))
         ours.up(1, 2)
         assert place.commands == [
             "up --name bench --control-planes 1 --workers 2 --source conda-forge"
         ]
-        assert ours.used() == Used(3 * 78, 3 * 19)
+        assert ours.used() == ResourceUsage(3 * 78, 3 * 19)
         ours.down()
         assert place.commands[1:] == ["down --name bench"]
         assert place.clusters == {}
 
     def test_what_down_leaves_is_removed(self, place: Place, tmp_path: Path) -> None:
-        ours = peer.Ours(place.fresh(tmp_path))
+        ours = peer.KubedrillSide(place.fresh(tmp_path))
         ours.up(1, 0)
         place.broken = lambda line: Result(1, "", "busy")
         with pytest.raises(KubedrillError, match="kubedrill down"):

@@ -30,24 +30,28 @@ def files(spec: ClusterSpec, key: str) -> dict[str, str]:
 def test_kubeadm_and_flannel_agree(planes: int, endpoint: str) -> None:
     spec = ClusterSpec(control_planes=planes, kubernetes="v1.37.2", pod_subnet="10.9.0.0/16")
     found = files(spec, "control-plane-1")
-    _, cluster, _ = yaml.safe_load_all(found[bare_nodes.KUBEADM])
+    _, cluster, _ = yaml.safe_load_all(found[bare_nodes.KUBEADM_CONFIG_PATH])
     assert cluster["controlPlaneEndpoint"] == f"{endpoint}:6443"
     assert cluster["kubernetesVersion"] == "v1.37.2"
     assert cluster["networking"]["podSubnet"] == "10.9.0.0/16"
     assert (cluster["etcd"]["local"]["imageTag"], "dns" in cluster) == ("3.7.3", False)
-    flannel = found[bare_nodes.FLANNEL]
+    flannel = found[bare_nodes.FLANNEL_MANIFEST_PATH]
     assert '"Network": "10.9.0.0/16"' in flannel.replace("\\", "")
     assert f"value: {endpoint}\n" in flannel
 
 
 def test_pods_can_run_without_workers() -> None:
     for workers, taints in ((0, []), (1, None)):
-        text = files(ClusterSpec(workers=workers), "control-plane-1")[bare_nodes.KUBEADM]
+        text = files(ClusterSpec(workers=workers), "control-plane-1")[
+            bare_nodes.KUBEADM_CONFIG_PATH
+        ]
         assert next(yaml.safe_load_all(text))["nodeRegistration"].get("taints") == taints
 
 
 def test_each_setting_is_explained() -> None:
-    lines = files(ClusterSpec(workers=0), "control-plane-1")[bare_nodes.KUBEADM].splitlines()
+    lines = files(ClusterSpec(workers=0), "control-plane-1")[
+        bare_nodes.KUBEADM_CONFIG_PATH
+    ].splitlines()
     for before, line in itertools.pairwise(lines):
         key, _, value = line.strip().partition(": ")
         if value and key not in ("apiVersion", "kind") and not key.startswith("#"):
@@ -56,7 +60,11 @@ def test_each_setting_is_explained() -> None:
 
 def test_a_worker_has_nothing_of_a_control_plane() -> None:
     assert (
-        not {bare_nodes.KUBEADM, bare_nodes.FLANNEL, bare_nodes.USUAL}
+        not {
+            bare_nodes.KUBEADM_CONFIG_PATH,
+            bare_nodes.FLANNEL_MANIFEST_PATH,
+            bare_nodes.FULL_CONFIG_PATH,
+        }
         & files(ClusterSpec(), "worker-1").keys()
     )
 
@@ -73,15 +81,15 @@ def test_the_kubelet_reads_settings_of_its_own() -> None:
 )
 def test_settings_that_kubeadm_would_not_get(more: dict[str, object]) -> None:
     with pytest.raises(InvalidSpec, match="--bare does not go with"):
-        bare_nodes.require_plain(ClusterSpec.model_validate(more))
-    bare_nodes.require_plain(
+        bare_nodes.require_supported_settings(ClusterSpec.model_validate(more))
+    bare_nodes.require_supported_settings(
         ClusterSpec(name="mine", control_planes=3, workers=0, kubernetes="1.36")
     )
 
 
 def test_bare_vms_are_refused_with_the_provider_that_works() -> None:
     with pytest.raises(InvalidSpec, match="provider vagrant: only containers") as refused:
-        bare_nodes.require_plain(ClusterSpec(provider="vagrant"))
+        bare_nodes.require_supported_settings(ClusterSpec(provider="vagrant"))
     assert "kubeadm.yaml" not in str(refused.value)
 
 
@@ -114,6 +122,9 @@ def test_images_get_the_names_that_kubeadm_wants(
     }.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
-    shell.run(bare_nodes.name_images("v1.34.3"), env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    shell.run(
+        bare_nodes.build_tag_images_command("v1.34.3"),
+        env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
+    )
     dns = "registry.k8s.io/coredns/coredns:v1.15.0 registry.k8s.io/coredns/coredns:v1.12.1"
     assert (tmp_path / "done").read_text().splitlines() == [*named, dns]

@@ -11,10 +11,10 @@ from bringup_world import SOON, Run, spec_of
 from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import init_phases, join_phases
-from kubedrill.bootstrap.init_phases import BEGIN
+from kubedrill.bootstrap.init_phases import START_ETCD_AND_API
 from kubedrill.kube import client
 from kubedrill.kube.components import loadbalancer
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
@@ -50,7 +50,10 @@ class TestEarly:
         run.up(spec_of())
         helper.join()
         first = "lab-control-plane-1"
-        held, asked = " ".join(init_phases.HOLD), ("asked", "default", "kube-root-ca.crt")
+        held, asked = (
+            " ".join(init_phases.WRITE_HELD_MANIFESTS),
+            ("asked", "default", "kube-root-ca.crt"),
+        )
         assert run.at("ran", first, held) < run.at("ran", first, let_go) < run.at(*asked)
         assert run.at(*asked) < run.at("run", first, shlex.join(LAST))
 
@@ -60,34 +63,40 @@ class TestEarly:
         """A controller manager that asks before whether it is well asks again a second later."""
         run.roles.clear()
         let_go = " ".join(init_phases.START_CONTROLLERS)
-        refusals = [client.PRIORITIES] * 5
+        refusals = [client.PRIORITY_CLASSES_CHECK] * 5
         usual = run.kubernetes.readyz
 
         def readyz(*without: str) -> str:
-            if without == (client.ROLES,):
-                assert run.ran(" ".join(init_phases.BOOTSTRAP))
+            if without == (client.ROLES_CHECK,):
+                assert run.ran(" ".join(init_phases.CREATE_BUILT_IN_OBJECTS))
                 assert run.ran(let_go) == []
                 if refusals:
                     raise client.ApiUnavailable("not yet", evidence=[refusals.pop()])
-                run.provider.note("asked", client.ROLES)
+                run.provider.note("asked", client.ROLES_CHECK)
             return usual(*without)
 
         run.kubernetes.readyz = readyz  # type: ignore[method-assign]
         run.kubernetes.answers = lambda _node, call: (
-            Result(0, "143 201", "") if call.argv[0] == init_phases.BOOTSTRAP[0] else None
+            Result(0, "143 201", "")
+            if call.argv[0] == init_phases.CREATE_BUILT_IN_OBJECTS[0]
+            else None
         )
         run.up(spec_of())
         assert refusals == []
         assert run.ran(let_go) == ["lab-control-plane-1"]
-        assert run.at("asked", client.ROLES) < run.at("ran", "lab-control-plane-1", let_go)
+        assert run.at("asked", client.ROLES_CHECK) < run.at("ran", "lab-control-plane-1", let_go)
         assert ("asked", init_phases.MARKER_ROLE) not in run.provider.events
 
-    @pytest.mark.parametrize(("status", "told"), [(init_phases.NO_LIST, False), (1, True)])
+    @pytest.mark.parametrize(
+        ("status", "told"), [(init_phases.UNSUPPORTED_STATUS, False), (1, True)]
+    )
     def test_roles_that_could_not_be_made_are_left_to_the_api_server(
         self, run: Run, capsys: pytest.CaptureFixture[str], status: int, told: bool
     ) -> None:
         run.kubernetes.answers = lambda _node, call: (
-            Result(status, "2 403\n", "") if call.argv[0] == init_phases.BOOTSTRAP[0] else None
+            Result(status, "2 403\n", "")
+            if call.argv[0] == init_phases.CREATE_BUILT_IN_OBJECTS[0]
+            else None
         )
         run.up(spec_of())
         assert run.ran(" ".join(init_phases.START_CONTROLLERS)) == ["lab-control-plane-1"]
@@ -105,7 +114,7 @@ class TestEarly:
         self, run: Run, settings: dict[str, object]
     ) -> None:
         run.up(spec_of().model_copy(update=settings))
-        assert run.ran(init_phases.BOOTSTRAP[0]) == []
+        assert run.ran(init_phases.CREATE_BUILT_IN_OBJECTS[0]) == []
         assert not [event for event in run.provider.events if event[0] == "made"]
         assert run.ran(" ".join(init_phases.START_CONTROLLERS)) == ["lab-control-plane-1"]
 
@@ -125,31 +134,35 @@ class TestEarly:
         made = [event for event in run.provider.events if event[0] == "made"]
         assert made == [("made", "system-node-critical"), ("made", "system-cluster-critical")]
         first = run.provider.events.index(made[0])
-        assert run.at("run", "lab-control-plane-1", init_phases.BOOTSTRAP[0]) > first
+        assert run.at("run", "lab-control-plane-1", init_phases.CREATE_BUILT_IN_OBJECTS[0]) > first
 
     def test_other_settings_change_no_roles(self, run: Run) -> None:
         run.up(spec_of().model_copy(update={"extra_args": {"apiserver": {"v": "4"}}}))
-        assert run.ran(init_phases.BOOTSTRAP[0]) == ["lab-control-plane-1"]
+        assert run.ran(init_phases.CREATE_BUILT_IN_OBJECTS[0]) == ["lab-control-plane-1"]
 
     def test_the_kubelet_is_not_started_again_before_its_static_pods_run(self, run: Run) -> None:
         looks = iter([Result(1, "", "no such socket"), Result(0, "", ""), Result(0, "9d1\n", "")])
 
         def answer(_node: FakeNode, call: Call) -> Result | None:
-            return next(looks, None) if list(call.argv) == init_phases.STARTED else None
+            return next(looks, None) if list(call.argv) == init_phases.LIST_STARTED_PODS else None
 
         run.kubernetes.answers = answer
         run.up(spec_of(1, 0))
-        assert len(run.ran(" ".join(init_phases.STARTED))) == 4
+        assert len(run.ran(" ".join(init_phases.LIST_STARTED_PODS))) == 4
         ran = [event[2] for event in run.provider.events if event[0] == "run"]
         last = max(
-            number for number, line in enumerate(ran) if line == " ".join(init_phases.STARTED)
+            number
+            for number, line in enumerate(ran)
+            if line == " ".join(init_phases.LIST_STARTED_PODS)
         )
-        assert last < ran.index(" ".join(init_phases.FINALIZE))
+        assert last < ran.index(" ".join(init_phases.FINALIZE_KUBELET))
 
     def test_others_boot_once_the_first_kubelet_runs(self, run: Run) -> None:
         run.up(spec_of(1, 2))
         for name in ("lab-worker-1", "lab-worker-2"):
-            assert run.at("ran", "lab-control-plane-1", shlex.join(BEGIN)) < run.at("create", name)
+            assert run.at("ran", "lab-control-plane-1", shlex.join(START_ETCD_AND_API)) < run.at(
+                "create", name
+            )
 
     def test_workers_join_early_and_are_held_until_the_api_is_well(self, run: Run) -> None:
         """Their kubelets would ask in vain before;
@@ -158,7 +171,7 @@ class TestEarly:
         well = threading.Event()
 
         def answer(_node: FakeNode, call: Call) -> Result | None:
-            if call.argv == tuple(join_phases.WHOLE):
+            if call.argv == tuple(join_phases.ALL_PHASES):
                 assert not well.is_set()
                 until(
                     lambda: len(run.joins()),
@@ -188,22 +201,27 @@ class TestEarly:
         run.kubernetes.readyz = readyz  # type: ignore[method-assign]
         run.up(spec_of(1, 2))
         for name in ("lab-worker-1", "lab-worker-2"):
-            assert {join_phases.HELD, join_phases.CERTIFICATE_FIRST} < set(run.node(name).disk)
+            assert {join_phases.HOLD_KUBELET_MARKER, join_phases.EARLY_CERTIFICATE_MARKER} < set(
+                run.node(name).disk
+            )
 
     def test_nobody_is_held_where_all_is_well(self, run: Run) -> None:
         run.up(spec_of(3, 1))
         assert run.ran(" ".join(join_phases.RELEASE_KUBELET)) == []
         disk = run.node("lab-worker-1").disk
-        assert (join_phases.CERTIFICATE_FIRST in disk, join_phases.HELD in disk) == (True, False)
+        assert (
+            join_phases.EARLY_CERTIFICATE_MARKER in disk,
+            join_phases.HOLD_KUBELET_MARKER in disk,
+        ) == (True, False)
         planes = [run.node(f"lab-control-plane-{number}").disk for number in (1, 2, 3)]
-        assert not [disk for disk in planes if join_phases.CERTIFICATE_FIRST in disk], (
+        assert not [disk for disk in planes if join_phases.EARLY_CERTIFICATE_MARKER in disk], (
             "static pods cannot wait for it"
         )
 
     def test_slow_nodes_start_no_kubelet_twice(self, run: Run) -> None:
         run.provider.slow = 20.0
         run.up(spec_of(1, 1))
-        assert not {join_phases.CERTIFICATE_FIRST, join_phases.HELD} & set(
+        assert not {join_phases.EARLY_CERTIFICATE_MARKER, join_phases.HOLD_KUBELET_MARKER} & set(
             run.node("lab-worker-1").disk
         )
         assert run.at("asked", "default", "kube-root-ca.crt") < run.at(
@@ -229,7 +247,7 @@ class TestEarly:
         assert (
             run.at("asked", "default", "kube-root-ca.crt")
             < checked
-            < run.at("write", "lab-control-plane-1", JOINED)
+            < run.at("write", "lab-control-plane-1", JOINED_MARKER_FILE)
         )
 
     def test_what_the_parts_of_init_printed_is_written_at_once(self, run: Run) -> None:

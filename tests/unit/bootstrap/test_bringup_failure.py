@@ -17,7 +17,7 @@ from kubedrill.bootstrap.steps import first_control_plane, readiness
 from kubedrill.errors import CommandFailed, KubedrillError, StepFailed
 from kubedrill.kube import client
 from kubedrill.providers.base import NodeSpec
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
@@ -31,7 +31,7 @@ FAILURES = {
     ),
     "init, its kubelet": (
         "lab-control-plane-1",
-        shlex.join(init_phases.FINALIZE),
+        shlex.join(init_phases.FINALIZE_KUBELET),
         "lab-control-plane-1: kubeadm init",
     ),
     "init, its end": (
@@ -41,7 +41,7 @@ FAILURES = {
     ),
     "init": (
         "lab-control-plane-1",
-        shlex.join(init_phases.BEGIN),
+        shlex.join(init_phases.START_ETCD_AND_API),
         "lab-control-plane-1: kubeadm init",
     ),
     "init, while the API starts": (
@@ -52,17 +52,17 @@ FAILURES = {
     "worker": ("lab-worker-2", "kubeadm join", "lab-worker-2: kubeadm join"),
     "control plane": (
         "lab-control-plane-3",
-        shlex.join(join_phases.ETCD),
+        shlex.join(join_phases.ETCD_PHASE),
         "lab-control-plane-3: kubeadm join: its etcd member",
     ),
     "control plane, its end": (
         "lab-control-plane-3",
-        shlex.join(join_phases.AT_LAST),
+        shlex.join(join_phases.LAST_PHASES),
         "lab-control-plane-3: kubeadm join",
     ),
     "control plane, its first half": (
         "lab-control-plane-3",
-        shlex.join(join_phases.AT_ONCE),
+        shlex.join(join_phases.FIRST_PHASES),
         "lab-control-plane-3: kubeadm join: checks, certificates, kubelet",
     ),
     "flannel": (
@@ -96,7 +96,7 @@ class TestFailure:
         log = "/var/log/kubedrill/kubeadm-join.log"
         assert log in told
         assert run.node("lab-worker-1").text(log) == "first line\n<secret>\nlast line"
-        assert JOINED not in run.node("lab-worker-1").disk
+        assert JOINED_MARKER_FILE not in run.node("lab-worker-1").disk
 
     @pytest.mark.parametrize("answers", [True, False])
     def test_other_waits_end_soon(self, run: Run, answers: bool) -> None:
@@ -126,18 +126,20 @@ class TestFailure:
 
     def test_no_worker_is_created_without_a_second_member_of_etcd(self, run: Run) -> None:
         def answer(_node: FakeNode, call: Call) -> Result | None:
-            return Result(1, "", "no member") if call.argv == tuple(join_phases.ETCD) else None
+            return (
+                Result(1, "", "no member") if call.argv == tuple(join_phases.ETCD_PHASE) else None
+            )
 
         run.kubernetes.answers = answer
         assert "no member" in run.fails(spec_of(3, 2))
         assert not [name for name in run.provider.names() if "worker" in name]
-        assert run.ran(shlex.join(join_phases.ETCD)) == ["lab-control-plane-2"]
+        assert run.ran(shlex.join(join_phases.ETCD_PHASE)) == ["lab-control-plane-2"]
         ended()
 
     def test_an_api_that_never_answers_is_told_with_where_to_look(
         self, run: Run, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(first_control_plane, "_API_SECONDS", 0.05)
+        monkeypatch.setattr(first_control_plane, "API_SECONDS", 0.05)
 
         def readyz(*_without: str) -> str:
             raise client.ApiUnavailable("connection refused")
@@ -156,14 +158,14 @@ class TestFailure:
         """On slow nodes it may end a few times, and come all the same."""
         endless = slow == 1 or times > 3
         monkeypatch.setattr(first_control_plane, "_CRASH_CHECK_SECONDS", 0.1)
-        monkeypatch.setattr(first_control_plane, "_API_SECONDS", 30 if endless else 0.05)
+        monkeypatch.setattr(first_control_plane, "API_SECONDS", 30 if endless else 0.05)
         run.provider.slow = slow
 
         def readyz(*_without: str) -> str:
             raise client.ApiUnavailable("connection refused")
 
         def answer(_: FakeNode, call: Call) -> Result | None:
-            if list(call.argv) != crash_loops.LOOK:
+            if list(call.argv) != crash_loops.PRINT_RESTARTS_AND_LOGS:
                 return None
             return Result(0, f"# kube-apiserver {times}\nError: unknown flag: --no\n", "")
 
@@ -190,7 +192,7 @@ class TestFailure:
         def answer(_: FakeNode, call: Call) -> Result | None:
             return (
                 Result(0, "# kube-apiserver 3\n", "")
-                if list(call.argv) == crash_loops.LOOK
+                if list(call.argv) == crash_loops.PRINT_RESTARTS_AND_LOGS
                 else None
             )
 
@@ -211,7 +213,7 @@ class TestFailure:
     def test_what_never_comes_is_told_with_where_to_look(
         self, run: Run, monkeypatch: pytest.MonkeyPatch, missing: str, where: str
     ) -> None:
-        monkeypatch.setattr(first_control_plane, "_API_SECONDS", 0.05)
+        monkeypatch.setattr(first_control_plane, "API_SECONDS", 0.05)
         run.kubernetes.static_pods = 0 if missing == "static pods" else 2
         if missing != "static pods":
             (run.roles if missing == "roles" else run.controllers).clear()
@@ -220,7 +222,7 @@ class TestFailure:
 
     def test_a_first_part_that_fails_is_told_though_the_api_is_waited_for(self, run: Run) -> None:
         run.kubernetes.answers = fail(
-            "lab-control-plane-1", shlex.join(init_phases.BEGIN), "init broke"
+            "lab-control-plane-1", shlex.join(init_phases.START_ETCD_AND_API), "init broke"
         )
         assert "init broke" in run.fails(spec_of())
         ended()
@@ -232,7 +234,7 @@ class TestFailure:
             if node.name == "lab-worker-1" and call.argv[0] == "systemctl":
                 booting.set()
                 return Result(3, "activating\n", "")
-            if list(call.argv) == init_phases.HOLD:  # others boot beside it
+            if list(call.argv) == init_phases.WRITE_HELD_MANIFESTS:  # others boot beside it
                 assert booting.wait(SOON)
                 return Result(1, "", "init broke")
             return None
@@ -269,7 +271,7 @@ class TestFailure:
                 go_on.wait(0.5)
 
         def answer(node: FakeNode, call: Call) -> Result | None:
-            if list(call.argv) == init_phases.HOLD:  # others are made beside it
+            if list(call.argv) == init_phases.WRITE_HELD_MANIFESTS:  # others are made beside it
                 assert begun.wait(SOON)
                 return Result(1, "", "init broke")
             return None

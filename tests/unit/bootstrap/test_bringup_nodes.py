@@ -20,12 +20,12 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ClusterSnapshot
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NodeSpec
-from kubedrill.providers.metadata import JOINED, READY
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, READY_MARKER_FILE
 from kubedrill.system.shell import Result
 
 run = bringup_world.run  # a fixture
 
-DNS = " ".join(init_phases.coredns())
+DNS = " ".join(init_phases.install_coredns())
 RESTART = "sh -c systemctl daemon-reload && systemctl restart containerd"
 
 
@@ -107,9 +107,9 @@ class TestNodes:
         assert run.at("create", "lab-worker-1") < run.at(
             "ran", leader.name, shlex.join(begin.argv)
         ), "nothing boots then"
-        assert run.at("ran", leader.name, init) < run.at("write", leader.name, JOINED), (
-            "half an init is none"
-        )
+        assert run.at("ran", leader.name, init) < run.at(
+            "write", leader.name, JOINED_MARKER_FILE
+        ), "half an init is none"
         assert all(
             f"/var/log/kubedrill/kubeadm-init{part}.log" in leader.disk for part in ("-begin", "")
         )
@@ -299,7 +299,7 @@ def test_coredns_waits_for_nobody_elsewhere(run: Run, control_planes: int, worke
 
 def test_coredns_is_made_up_for_where_up_was_ended_before(run: Run) -> None:
     run.up(spec_of(3, 1))
-    del run.node("lab-control-plane-1").disk[READY]
+    del run.node("lab-control-plane-1").disk[READY_MARKER_FILE]
     run.kubernetes.dns.clear()
     run.up(spec_of(3, 1))
     assert run.ran(DNS) == ["lab-control-plane-1"]

@@ -15,11 +15,11 @@ from fake_kubernetes import ADMIN, PROMOTED, SNAPSHOT, WORD, ends_init
 from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import init_phases, join_phases, kubeadm_config
-from kubedrill.bootstrap.init_phases import BEGIN
+from kubedrill.bootstrap.init_phases import START_ETCD_AND_API
 from kubedrill.kube import retry
 from kubedrill.kube.components import etcd
 from kubedrill.providers.base import NodeSpec
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -35,7 +35,13 @@ class TestOrder:
         run.up(spec_of())
         assert run.provider.names() == ["lab-control-plane-1", "lab-worker-1", "lab-worker-2"]
         early = init_phases.api_phases(other_planes=False, dns=True)
-        parts = [BEGIN, init_phases.HOLD, init_phases.FINALIZE, early, LAST]
+        parts = [
+            START_ETCD_AND_API,
+            init_phases.WRITE_HELD_MANIFESTS,
+            init_phases.FINALIZE_KUBELET,
+            early,
+            LAST,
+        ]
         for part in parts:
             assert run.ran(" ".join(part)) == ["lab-control-plane-1"]
         ended = [run.at("ran", "lab-control-plane-1", " ".join(part)) for part in parts]
@@ -43,11 +49,13 @@ class TestOrder:
         assert sorted(run.joins()) == ["lab-worker-1", "lab-worker-2"]
         assert run.published == [ADMIN]
         for name in run.provider.names():
-            assert JOINED in run.node(name).disk
+            assert JOINED_MARKER_FILE in run.node(name).disk
         assert run.at("run", "lab-control-plane-1", "kubeadm init") < run.at(
             "run", "lab-worker-1", "kubeadm join"
         )
-        assert ended[-1] < run.at("write", "lab-control-plane-1", JOINED), "half an init is none"
+        assert ended[-1] < run.at("write", "lab-control-plane-1", JOINED_MARKER_FILE), (
+            "half an init is none"
+        )
 
     def test_the_balancer_is_there_and_configured_before_init(self, run: Run) -> None:
         """`start` would keep an HAProxy that has read the distribution's configuration."""
@@ -201,7 +209,7 @@ class TestOrder:
         together = threading.Barrier(2)
 
         def answer(_node: FakeNode, call: Call) -> Result | None:
-            if call.argv == tuple(join_phases.AT_ONCE):
+            if call.argv == tuple(join_phases.FIRST_PHASES):
                 together.wait(SOON)
             return None
 
@@ -220,7 +228,7 @@ class TestOrder:
                 return Result(0 if looks[0] > 5 else 1, "", "Unauthorized")
             if call.line == "systemctl restart kubelet" and node.name.endswith("2"):
                 assert looks[0] > 5
-            if call.argv == tuple(join_phases.AT_LAST) and node.name.endswith("2"):
+            if call.argv == tuple(join_phases.LAST_PHASES) and node.name.endswith("2"):
                 run.kubernetes.joined(node)
                 until(
                     lambda: run.ran("systemctl restart kubelet"),
@@ -257,7 +265,7 @@ class TestOrder:
         def answer(node: FakeNode, call: Call) -> Result | None:
             if kubeadm_config.KUBELET_CERTIFICATE in call.line:
                 looks.append(call.argv[-1])
-            if call.argv == tuple(join_phases.AT_LAST):
+            if call.argv == tuple(join_phases.LAST_PHASES):
                 run.kubernetes.joined(node)
                 until(
                     lambda: run.ran("systemctl restart kubelet"),
@@ -300,7 +308,7 @@ class TestOrder:
                 for event in run.provider.events
                 if event == ("asked", "default", "kube-root-ca.crt")
             ]
-            return len(asked) >= 5 and len(run.ran(shlex.join(join_phases.ETCD))) == 2
+            return len(asked) >= 5 and len(run.ran(shlex.join(join_phases.ETCD_PHASE))) == 2
 
         run.kubernetes.answers = answer
         helper = threading.Thread(
@@ -322,7 +330,7 @@ class TestOrder:
     def test_workers_wait_for_the_second_member_of_etcd(self, run: Run) -> None:
         """Until then nobody takes the processors from what all the others are waited for."""
         run.up(spec_of(3, 2))
-        member = run.at("run", "lab-control-plane-2", shlex.join(join_phases.ETCD))
+        member = run.at("run", "lab-control-plane-2", shlex.join(join_phases.ETCD_PHASE))
         for name in ("lab-worker-1", "lab-worker-2"):
             assert member < run.at("create", name) < run.at("run", name, "kubeadm join")
 
@@ -333,12 +341,16 @@ class TestOrder:
         for name in ("lab-control-plane-2", "lab-control-plane-3"):
             parts = [
                 " ".join(part)
-                for part in (join_phases.AT_ONCE, join_phases.ETCD, join_phases.AT_LAST)
+                for part in (
+                    join_phases.FIRST_PHASES,
+                    join_phases.ETCD_PHASE,
+                    join_phases.LAST_PHASES,
+                )
             ]
             begun = [run.at("run", name, part) for part in parts]
             assert begun == sorted(begun)
             assert run.at("ran", name, parts[0]) < begun[1]
-            assert run.at("ran", name, parts[2]) < run.at("write", name, JOINED)
+            assert run.at("ran", name, parts[2]) < run.at("write", name, JOINED_MARKER_FILE)
 
     def test_nodes_are_made_at_once(self, run: Run) -> None:
         """All but the first control plane, which comes first."""
@@ -372,7 +384,7 @@ class TestOrder:
     def test_flannel_is_applied_again_if_etcd_was_too_busy(
         self, run: Run, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(retry, "_EVERY", 0)
+        monkeypatch.setattr(retry, "_PAUSE_SECONDS", 0)
         busy = [
             Result(
                 1,

@@ -169,7 +169,10 @@ def test_of_other_manifests_only_those_of_elections_change(
 
 @pytest.mark.parametrize("slow", [1.0, 2.0, 3.3, 17.0, 24.9])
 def test_how_slow_a_node_is_follows_from_what_it_was_given(slow: float) -> None:
-    assert slow_nodes.of_timeout(slow_nodes.kubeadm_timeouts(slow)["kubernetesAPICall"]) == slow
+    assert (
+        slow_nodes.slowdown_from_timeout(slow_nodes.kubeadm_timeouts(slow)["kubernetesAPICall"])
+        == slow
+    )
 
 
 def put(node: FakeNode) -> FakeNode:
@@ -211,8 +214,8 @@ def answer(node: FakeNode, call: Call) -> Result:
         for path in call.argv[2:]:
             del node.disk[path]
     if list(call.argv) == init_phases.START_CONTROLLERS:
-        for path in [path for path in node.disk if path.startswith(init_phases.HELD)]:
-            node.disk[path.replace(init_phases.HELD, MANIFESTS)] = node.disk.pop(path)
+        for path in [path for path in node.disk if path.startswith(init_phases.HELD_MANIFESTS)]:
+            node.disk[path.replace(init_phases.HELD_MANIFESTS, MANIFESTS)] = node.disk.pop(path)
     return node.command_line(call) or Result(0, "", "")
 
 
@@ -260,7 +263,7 @@ def test_controllers_come_back_also_where_their_end_was_not_seen(
 def test_manifests_that_a_killed_run_took_away_are_put_back(tmp_path: Path) -> None:
     (tmp_path / "there").mkdir()
     script = control_plane_flags._RESTORE_MANIFESTS.replace(
-        init_phases.HELD, f"{tmp_path}/held"
+        init_phases.HELD_MANIFESTS, f"{tmp_path}/held"
     ).replace(MANIFESTS, f"{tmp_path}/there")
     shell.run(["sh", "-c", script], timeout=20)
     (tmp_path / "held").mkdir()
@@ -295,8 +298,8 @@ def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_o
             return Result(0, "1020s\n", "")
         if "jsonpath={.data.ClusterConfiguration}" in call.line:
             return Result(0, kept, "")
-        if "upload-config" in call.line and call.argv[-1] == endpoint.CONFIG:
-            kept = yaml.safe_dump(list(yaml.safe_load_all(node.text(endpoint.CONFIG)))[1])
+        if "upload-config" in call.line and call.argv[-1] == endpoint.CONFIG_PATH:
+            kept = yaml.safe_dump(list(yaml.safe_load_all(node.text(endpoint.CONFIG_PATH)))[1])
         ours = (
             "manifests" in call.line and "kube-apiserver" not in call.line
         ) or "--raw" in call.line
@@ -314,7 +317,7 @@ def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_o
     world.add(control_plane=True)
     steps = [
         "upload-config kubeadm",
-        f"mv {control_plane_flags._NEW_ETCD}",
+        f"mv {control_plane_flags._STAGED_ETCD_MANIFEST}",
         "delete lease",
         "create lab-control-plane-2",
     ]

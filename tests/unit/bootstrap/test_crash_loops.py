@@ -70,7 +70,7 @@ def test_where_all_is_well_or_nothing_is_told(text: str) -> None:
 @pytest.mark.parametrize(("times", "fails"), [(2, False), (3, True)])
 def test_only_what_ends_again_and_again_is_given_up(times: int, fails: bool) -> None:
     def answer(_: FakeNode, call: Call) -> Result:
-        if list(call.argv) != crash_loops.LOOK:
+        if list(call.argv) != crash_loops.PRINT_RESTARTS_AND_LOGS:
             return Result(0, "", "")
         return Result(0, f"# kube-apiserver {times}\nError: unknown flag: --no\n", "")
 
@@ -98,7 +98,7 @@ def test_what_a_node_is_asked(tmp_path: Path) -> None:
     folder.mkdir(parents=True)
     for number, word in ((9, "first"), (10, "last")):
         (folder / f"{number}.log").write_text(f"2026-11-30T21:12:05.2Z stderr F Error: {word}\n")
-    script = crash_loops.LOOK[2].replace("/var/log/pods", str(tmp_path))
+    script = crash_loops.PRINT_RESTARTS_AND_LOGS[2].replace("/var/log/pods", str(tmp_path))
     fakes = "systemctl() { echo 4; }; journalctl() { echo Started kubelet; echo panic: no; };"
     told = shell.run(["bash", "-c", f"{fakes} {script}"]).stdout
     assert crash_loops.parse(told) == [

@@ -30,7 +30,7 @@ from kubedrill.kube.components import etcd
 from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console
@@ -62,8 +62,16 @@ class World:
     def answer(self, node: FakeNode, call: Call) -> Result | None:
         """What only etcd's nodes are asked."""
         match call.argv:
-            case ("kubeadm", "init", "phase", "certs", certificate, "--config", etcd_config.CONFIG):
-                assert etcd_config.CONFIG in node.disk
+            case (
+                "kubeadm",
+                "init",
+                "phase",
+                "certs",
+                certificate,
+                "--config",
+                etcd_config.KUBEADM_CONFIG,
+            ):
+                assert etcd_config.KUBEADM_CONFIG in node.disk
                 names = {"etcd-ca": "etcd/ca", "apiserver-etcd-client": "apiserver-etcd-client"}
                 for end in ("crt", "key"):
                     path = f"/etc/kubernetes/pki/{names.get(certificate, certificate)}.{end}"
@@ -101,7 +109,7 @@ class World:
                     0, "".join(f"https://{name} is healthy\n" for name in self.healthy), ""
                 )
             case ("sh", "-c", line) if "systemctl daemon-reload" in line:
-                assert node.text(etcd_config.UNIT) == etcd_config.NO_API
+                assert node.text(etcd_config.DROP_IN_PATH) == etcd_config.STANDALONE_DROP_IN
             case ("rm", "-f", path):
                 node.disk.pop(path, None)
             case _:
@@ -182,7 +190,7 @@ class TestBringUp:
             "member add",
             "etcd local",
             "certs apiserver-etcd-client",
-            " ".join(init_phases.BEGIN),
+            " ".join(init_phases.START_ETCD_AND_API),
         )
         first, second, third = MEMBERS
         assert steps == [
@@ -194,12 +202,12 @@ class TestBringUp:
             f"{first}: member add",
             f"{first}: member add",
             f"{third}: etcd local",
-            f"{PLANES[0]}: {' '.join(init_phases.BEGIN)}",
+            f"{PLANES[0]}: {' '.join(init_phases.START_ETCD_AND_API)}",
         ]
         assert [world.provider.node(name).text(external_etcd.CA_KEY) for name in MEMBERS] == [
             f"etcd-ca key of {first}"
         ] * 3, "any of them can be replaced"
-        assert all(JOINED in world.provider.node(name).disk for name in MEMBERS)
+        assert all(JOINED_MARKER_FILE in world.provider.node(name).disk for name in MEMBERS)
 
     def test_control_planes_wait_for_no_member_of_their_own(self, world: World) -> None:
         world.up(spec_of())
@@ -273,12 +281,12 @@ class TestReplace:
             f"{lost}: etcd local",
         ]
         node = world.provider.node(lost)
-        _, cluster = yaml.safe_load_all(node.text(etcd_config.CONFIG))
+        _, cluster = yaml.safe_load_all(node.text(etcd_config.KUBEADM_CONFIG))
         flags = {one["name"]: one["value"] for one in cluster["etcd"]["local"]["extraArgs"]}
         everybody = ",".join(f"lab-etcd-{n}=https://172.28.0.2{n}:2380" for n in (1, 2, 3))
         assert flags == {"initial-cluster": everybody, "initial-cluster-state": "existing"}
         assert node.text(external_etcd.CA_KEY) == f"etcd-ca key of {MEMBERS[0]}"
-        assert JOINED in node.disk
+        assert JOINED_MARKER_FILE in node.disk
 
     def test_without_the_ca_s_key_nothing_changes(self, world: World) -> None:
         """As older versions left it: only the first computer had the key."""
@@ -381,7 +389,7 @@ class TestGone:
         fresh, joined = there.find_existing(world.provider, spec, Console())
         assert (fresh, MEMBERS[2] in joined) == (False, False)
         world.up(spec)
-        assert JOINED in world.provider.node(MEMBERS[2]).disk
+        assert JOINED_MARKER_FILE in world.provider.node(MEMBERS[2]).disk
         assert any(
             "member remove" in event[2] for event in world.provider.events if event[0] == "run"
         )
@@ -399,6 +407,6 @@ class TestGone:
         spec = self.up(world)
         for name in (MEMBERS[1], PLANES[0]):
             world.provider.node(name).disk.pop(
-                JOINED if name in MEMBERS else "/var/lib/kubedrill/ready"
+                JOINED_MARKER_FILE if name in MEMBERS else "/var/lib/kubedrill/ready"
             )
         assert there.find_existing(world.provider, spec, Console()) == (True, {})

@@ -11,7 +11,7 @@ from bringup_world import Run, spec_of
 
 from kubedrill.bootstrap import bringup
 from kubedrill.bootstrap.steps import host_name
-from kubedrill.bootstrap.steps.host_name import NAME
+from kubedrill.bootstrap.steps.host_name import HOST_DNS_NAME
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.providers.base import Node
 from kubedrill.system import shell
@@ -19,7 +19,7 @@ from kubedrill.system.shell import Result
 
 run = bringup_world.run  # a fixture
 
-BLOCK = f"{NAME}:53 {{\n    hosts {{\n        172.28.0.1 {NAME}\n    }}\n}}\n"
+BLOCK = f"{HOST_DNS_NAME}:53 {{\n    hosts {{\n        172.28.0.1 {HOST_DNS_NAME}\n    }}\n}}\n"
 EDITED = (
     "# mine\n.:53 {\n    hosts {\n        10.0.0.1 db\n        fallthrough\n    }\n}\ncorp:53 {\n"
     "    whoami\n}"
@@ -41,7 +41,7 @@ def test_a_new_cluster_knows_it(run: Run, planes: int) -> None:
     before = run.kubernetes.corefile
     run.up(spec_of(planes, 1))
     assert run.kubernetes.corefile == BLOCK + before
-    assert len(set(run.ran(f"sh -c grep -qF {NAME}"))) == planes + 1
+    assert len(set(run.ran(f"sh -c grep -qF {HOST_DNS_NAME}"))) == planes + 1
 
 
 def test_an_older_cluster_gets_it_once_and_keeps_the_users_edits(run: Run) -> None:
@@ -62,7 +62,7 @@ def test_a_refused_change_does_not_fail_up(
     monkeypatch.setattr(host_name, "_UPDATE_SECONDS", 0.05)
     run.up(spec_of())
     said = "".join(capsys.readouterr())
-    assert f"could not add {NAME} to CoreDNS" in said
+    assert f"could not add {HOST_DNS_NAME} to CoreDNS" in said
     assert "denied by a policy" in said
 
 
@@ -76,7 +76,7 @@ def test_a_refused_change_does_not_fail_up(
     ],
 )
 def test_corefiles_that_stay_as_they_are(corefile: str) -> None:
-    assert host_name.with_name(corefile, "172.28.0.1") == corefile
+    assert host_name.add_host_block(corefile, "172.28.0.1") == corefile
 
 
 @pytest.mark.parametrize(
@@ -109,6 +109,8 @@ def test_a_node_gets_one_line_and_a_container_again_at_each_boot(
     (tmp_path / "hosts").write_text("127.0.0.1 localhost\n")
     for _ in range(2):
         host_name.add_to_node(cast(Node, Shell(tmp_path)), "172.28.0.1", virtual=virtual)
-    assert (tmp_path / "hosts").read_text() == f"127.0.0.1 localhost\n172.28.0.1 {NAME}\n"
+    assert (tmp_path / "hosts").read_text() == f"127.0.0.1 localhost\n172.28.0.1 {HOST_DNS_NAME}\n"
     at_boot = [file.read_text() for file in (tmp_path / "tmpfiles.d").iterdir()]
-    assert at_boot == ([] if virtual else [f"w+ {tmp_path}/hosts - - - - 172.28.0.1 {NAME}\\n\n"])
+    assert at_boot == (
+        [] if virtual else [f"w+ {tmp_path}/hosts - - - - 172.28.0.1 {HOST_DNS_NAME}\\n\n"]
+    )

@@ -70,14 +70,14 @@ def all_parts(*, slow: bool = False, other_planes: bool = True, dns: bool = True
     """All that `up` runs on the first control plane."""
     early = init_phases.api_phases(other_planes=other_planes, dns=dns)
     quick = [
-        init_phases.HOLD,
-        init_phases.FINALIZE,
+        init_phases.WRITE_HELD_MANIFESTS,
+        init_phases.FINALIZE_KUBELET,
         early,
         init_phases.last_phases(other_planes=other_planes),
     ]
     rest = [init_phases.remaining_phases(dns=dns)] if slow else quick
-    rest += [] if dns else [init_phases.coredns()]
-    return [part for command in [init_phases.BEGIN, *rest] for part in parts(command)]
+    rest += [] if dns else [init_phases.install_coredns()]
+    return [part for command in [init_phases.START_ETCD_AND_API, *rest] for part in parts(command)]
 
 
 @pytest.mark.parametrize(("other_planes", "dns"), [(False, True), (True, True), (True, False)])
@@ -95,14 +95,14 @@ def test_each_phase_is_done_once(slow: bool, other_planes: bool, dns: bool) -> N
 
 
 def test_it_begins_with_the_api_server_alone() -> None:
-    began = done(shlex.join(init_phases.BEGIN))
+    began = done(shlex.join(init_phases.START_ETCD_AND_API))
     assert {"etcd", "control-plane/apiserver", "kubelet-start"} < began
     assert not began & {"control-plane/controller-manager", "control-plane/scheduler"}
 
 
 def test_who_waits_for_the_control_plane_has_started_it() -> None:
     """kubeadm reads their manifests to know where to ask."""
-    assert done(shlex.join(init_phases.HOLD)) == {
+    assert done(shlex.join(init_phases.WRITE_HELD_MANIFESTS)) == {
         "control-plane/controller-manager",
         "control-plane/scheduler",
     }
@@ -118,7 +118,9 @@ def test_nothing_that_needs_roles_is_asked_for_before_they_are_made() -> None:
         "which asks until it may, and lets admin.conf have its rights"
     )
     assert all("--kubeconfig /etc/kubernetes/super-admin.conf" in part for part in early)
-    assert done(shlex.join(init_phases.FINALIZE)) == {"kubelet-finalize"}, "which asks nobody"
+    assert done(shlex.join(init_phases.FINALIZE_KUBELET)) == {"kubelet-finalize"}, (
+        "which asks nobody"
+    )
 
 
 @pytest.mark.parametrize(
@@ -153,7 +155,7 @@ def test_held_manifests_are_not_where_the_kubelet_looks(tmp_path: Path) -> None:
         here = [word.replace("/etc/kubernetes/", f"{etc}/") for word in command]
         shell.run(here, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, timeout=20)
 
-    run(init_phases.HOLD)
+    run(init_phases.WRITE_HELD_MANIFESTS)
     assert [path.name for path in (etc / "manifests").iterdir()] == ["etcd.yaml"]
     run(init_phases.START_CONTROLLERS)
     texts = {path.name: path.read_text() for path in (etc / "manifests").iterdir()}

@@ -30,13 +30,13 @@ def done(command: list[str]) -> set[str]:
 
 
 def test_each_phase_is_done_once() -> None:
-    parts = [join_phases.AT_ONCE, join_phases.ETCD, join_phases.AT_LAST]
+    parts = [join_phases.FIRST_PHASES, join_phases.ETCD_PHASE, join_phases.LAST_PHASES]
     assert Counter(phase for part in parts for phase in done(part)) == Counter(PHASES)
 
 
 def test_the_api_server_comes_after_its_etcd_and_the_kubelet_before_both() -> None:
-    assert "kubelet-start" in done(join_phases.AT_ONCE)
-    assert done(join_phases.ETCD) == {"etcd-join"}
+    assert "kubelet-start" in done(join_phases.FIRST_PHASES)
+    assert done(join_phases.ETCD_PHASE) == {"etcd-join"}
     assert {"control-plane-prepare/control-plane", "kubelet-wait-bootstrap"} < done(
-        join_phases.AT_LAST
+        join_phases.LAST_PHASES
     )

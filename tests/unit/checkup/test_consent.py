@@ -59,7 +59,7 @@ def test_a_new_rule_patches_nothing_unless_it_says_that_it_is_safe() -> None:
     inventory = read(WEB)
     problem = Problem(inventory.workloads[0], "what", "hurts", changes=[WEB])
     declare = rule("new", rank=1, severity="note", about="a", fix="b", explains=(), provable=None)
-    assert declare(lambda _: [problem]).findings(inventory)[0].held_back
+    assert declare(lambda _: [problem]).list_findings(inventory)[0].held_back
 
 
 def test_a_port_that_the_kubelet_checks_is_open() -> None:

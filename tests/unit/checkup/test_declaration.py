@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from shop_objects import DISK, SERVICE, deployment, findings, inventory, pods
 
-from kubedrill.checkup.declaration import Problem, by_name, rule
+from kubedrill.checkup.declaration import Problem, index_by_name, rule
 from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.rules import RULES
 
@@ -48,18 +48,18 @@ def test_a_wrong_value_is_refused(argument: str, value: Any) -> None:
 def test_two_rules_may_not_share_a_name() -> None:
     twin = rule(**{**DECLARED, "name": "one-node"})(lambda _: ())
     with pytest.raises(ValueError, match="two rules have the name 'one-node'"):
-        by_name([*RULES.values(), twin])
+        index_by_name([*RULES.values(), twin])
 
 
 def test_the_rank_gives_a_rule_its_place() -> None:
     added = rule(**DECLARED)(lambda _: ())
-    rules = by_name([added, RULES["not-ready"], RULES["no-endpoints"], added])
+    rules = index_by_name([added, RULES["not-ready"], RULES["no-endpoints"], added])
     assert list(rules) == ["no-endpoints", "no-limits", "not-ready"]
 
 
 def test_a_finding_has_all_that_its_rule_declares() -> None:
     problem = Problem(SERVICE, "it has no limits", "it may starve")
-    (finding,) = rule(**DECLARED)(lambda _: [problem]).findings(inventory())
+    (finding,) = rule(**DECLARED)(lambda _: [problem]).list_findings(inventory())
     assert (finding.rule, finding.workload) == ("no-limits", "shop/cart")
     assert (finding.severity, finding.fix) == ("warning", "a limit")
     assert finding.provable is Disruption.ROLLOUT

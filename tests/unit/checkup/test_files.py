@@ -237,7 +237,7 @@ def test_no_field_of_another_type_crashes_a_rule() -> None:
             except InvalidSpec:
                 refused += 1
                 continue
-            formats.writer("text")(formats.Checked(there, rules.findings_of(there)))
+            formats.choose_formatter("text")(formats.CheckupResult(there, rules.findings_of(there)))
     assert refused > 100
 
 

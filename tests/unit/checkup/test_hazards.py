@@ -394,13 +394,13 @@ def test_the_drill_evicts_no_pod_with_local_data_unasked(
     workload: workloads.Workload, named: str
 ) -> None:
     with pytest.raises(KubedrillError, match="--delete-emptydir-data") as refused:
-        proof.victim(workload)
+        proof.choose_node_to_drain(workload)
     assert named in str(refused.value)
-    assert proof.victim(workload, delete_data=True) == "a"
+    assert proof.choose_node_to_drain(workload, delete_data=True) == "a"
 
 
 def test_the_drill_takes_what_a_drain_moves() -> None:
-    assert proof.victim(running(deployment(volumes=DISK))) == "a"
+    assert proof.choose_node_to_drain(running(deployment(volumes=DISK))) == "a"
     for made in (deployment(kind="DaemonSet"), deployment(nodeName="a")):
         with pytest.raises(KubedrillError, match="a drain does not move its pods"):
-            proof.victim(running(made), delete_data=True)
+            proof.choose_node_to_drain(running(made), delete_data=True)

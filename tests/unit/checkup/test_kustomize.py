@@ -85,7 +85,9 @@ def generate_application(rng: random.Random) -> Iterator[Item]:
 def write_fixes(directory: Path, items: list[Item]) -> Manifests:
     (directory / "a.yaml").write_text(to_yaml(items))
     manifests = Manifests(objects.read([str(directory / "a.yaml")]).objects)
-    component.write(directory / "fixes", component.files(manifests.findings, manifests.inventory))
+    component.write(
+        directory / "fixes", component.render_files(manifests.findings, manifests.inventory)
+    )
     (directory / "kustomization.yaml").write_text("{resources: [a.yaml], components: [fixes]}")
     return manifests
 
@@ -120,12 +122,12 @@ def test_generated_pods(tmp_path: Path, seed: int) -> None:
     items = list(generate_application(random.Random(seed)))
     manifests = write_fixes(tmp_path, items)
     built = leaves(kustomize(tmp_path))
-    assert built == leaves(manifests.fixed().objects)
+    assert built == leaves(manifests.with_fixes_applied().objects)
     assert {path[-1] for path, _ in leaves(items) - built} <= REPLACED
     added = [path for path, _ in built - leaves(items) if path[0] != "policy/v1"]
     assert added
     assert [path for path in added if ADDED.isdisjoint(path)] == []
-    assert not manifests.fixed().has_fixes
+    assert not manifests.with_fixes_applied().has_fixes
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from kubedrill.api import Unmet
 from kubedrill.checkup import proof
 from kubedrill.checkup.findings import Finding
 from kubedrill.kube.client import PodSnapshot
-from kubedrill.probes.own_service import OwnService
+from kubedrill.probes.own_service import UserService
 
 FINDING = Finding("no-budget", "shop/cart", "it has no budget", "", {}, no_patch="ask Helm")
 UNSCHEDULABLE = {
@@ -40,7 +40,7 @@ class ScriptedLab:
         self.eviction_error = ""
         self.requests_fail = False
         self.clock = 0.0
-        self.probes: list[OwnService] = []
+        self.probes: list[UserService] = []
         self.cordoned: list[str] = []
         self.evictions: list[dict[str, Any]] = []
         self.requirements: list[SimpleNamespace] = []
@@ -76,7 +76,7 @@ class ScriptedLab:
     def now(self) -> float:
         return self.clock
 
-    def add_service(self, probe: OwnService) -> str:
+    def add_service(self, probe: UserService) -> str:
         self.probes.append(probe)
         return probe.lane
 

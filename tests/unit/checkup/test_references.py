@@ -263,7 +263,7 @@ def test_flagger_creates_services_and_a_copy_of_the_pods() -> None:
 def test_a_chart_writes_its_namespace_into_some_objects(items: list[Item]) -> None:
     (finding,) = check(*items)
     assert (finding.note, finding.patches, "--namespace" in finding.no_patch) == (True, [], True)
-    assert "some objects name a namespace (shop)" in " ".join(scope.left_out(read(*items)))
+    assert "some objects name a namespace (shop)" in " ".join(scope.describe_left_out(read(*items)))
 
 
 def test_an_autoscaler_without_the_namespace_may_own_the_replicas() -> None:
@@ -276,7 +276,7 @@ def test_what_is_not_examined_is_named() -> None:
     inventory = read(
         in_shop(WEB), OPERATED, MONITOR, edit(WEB, {"kind": "ReplicaSet"}), namespace="a"
     )
-    assert scope.left_out(inventory)[:-1] == [
+    assert scope.describe_left_out(inventory)[:-1] == [
         "left out, in another namespace than a: Deployment shop/web",
         (
             "left out, other kinds that may run pods: "
@@ -344,10 +344,13 @@ def test_an_annotation_in_a_wrong_place_gets_a_line() -> None:
         edit(item, {"metadata.annotations": allow}) for item in (WEB, SERVICE)
     )
     on_pods = edit(WEB, {"spec.template.metadata.annotations": allow})
-    assert "no effect" not in scope.left_out(read(on_workload, SERVICE))[0]
-    assert "no effect on the Service default/web" in scope.left_out(read(WEB, on_service))[0]
+    assert "no effect" not in scope.describe_left_out(read(on_workload, SERVICE))[0]
     assert (
-        "no effect on the pod template of default/web" in scope.left_out(read(on_pods, SERVICE))[0]
+        "no effect on the Service default/web" in scope.describe_left_out(read(WEB, on_service))[0]
+    )
+    assert (
+        "no effect on the pod template of default/web"
+        in scope.describe_left_out(read(on_pods, SERVICE))[0]
     )
 
 

@@ -72,7 +72,7 @@ def test_commands_in_the_source_exist() -> None:
 
 def list_refused_habits() -> list[str]:
     """Return one habit for each command that is advised in its place."""
-    return [theirs[0] for theirs in habits._ADVISED.values()]
+    return [theirs[0] for theirs in habits._REJECTED_PHRASES.values()]
 
 
 @pytest.mark.parametrize("habit", list_refused_habits())
@@ -84,7 +84,7 @@ def test_advice_for_a_habit_parses(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     record_commands(monkeypatch)
-    monkeypatch.setattr(default_cluster, "existing", list)
+    monkeypatch.setattr(default_cluster, "list_existing", list)
     assert status_of(f"{habit} {rest}") == 1
     (advice,) = re.findall(r"-> .*?: kubedrill (.*)", capsys.readouterr().err)
     assert status_of(advice) == 0, advice

@@ -25,7 +25,7 @@ def test_a_pipe_that_is_closed_ends_a_task_quietly() -> None:
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
 def test_each_signal_has_its_status(number: signal.Signals) -> None:
-    @invoke.friendly
+    @invoke.handle_errors
     def body() -> None:
         assert signal.getsignal(number) != signal.SIG_DFL
         signal.raise_signal(number)

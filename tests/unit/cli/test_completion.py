@@ -106,7 +106,7 @@ def test_candidates(line: str, output: str) -> None:
 
 def test_all_events_and_labs_are_offered() -> None:
     assert set(EVENTS) <= set(complete("rehearse --event ").split())
-    assert {lab.name for lab in catalogue.repairs()} <= set(complete("course ").split())
+    assert {lab.name for lab in catalogue.load_labs()} <= set(complete("course ").split())
 
 
 @pytest.mark.parametrize("line", ["down --name ", "shell ", "restore "])
@@ -118,8 +118,8 @@ def test_without_docker_it_is_silent(line: str) -> None:
 
 def test_it_does_not_wait_for_a_docker_that_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
     responds = threading.Event()
-    monkeypatch.setattr(default_cluster, "existing", lambda: responds.wait(30) and ["late"])
-    monkeypatch.setattr(values, "_TIMEOUT", 0.01)
+    monkeypatch.setattr(default_cluster, "list_existing", lambda: responds.wait(30) and ["late"])
+    monkeypatch.setattr(values, "_SOURCE_TIMEOUT_SECONDS", 0.01)
     assert complete("down --name ") == "words"
     responds.set()
 

@@ -97,7 +97,7 @@ def test_a_function_needs_examples_and_the_name_of_its_cluster() -> None:
 
 
 def test_a_new_command_appears_in_its_group() -> None:
-    overview = help_texts.overview(COMMANDS | {"reboot": declare()})
+    overview = help_texts.format_overview(COMMANDS | {"reboot": declare()})
     assert "Nodes:        exec, add-node, reboot, remove-node," in overview
 
 

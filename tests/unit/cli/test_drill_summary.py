@@ -100,7 +100,7 @@ def scenario(
         write(pytester.path, more, titles)
         status: object = 0
         try:
-            tasking.friendly(drill_commands.scenario)(
+            tasking.handle_errors(drill_commands.scenario)(
                 Console(), list(titles), everything=False, name="", flags={}
             )
         except SystemExit as ended:
@@ -118,7 +118,7 @@ def scenario(
         finally:
             modules.restore()
 
-    monkeypatch.setattr(shell, "tied", run_here)
+    monkeypatch.setattr(shell, "run_tied_child", run_here)
     for module, name in ((pool, "Pool"), (runner, "run"), (runner, "build")):
         # Puts back what the stand-ins replace.
         monkeypatch.setattr(module, name, getattr(module, name))
@@ -224,7 +224,7 @@ def test_a_long_reason_is_shortened_and_what_did_not_run_has_no_time() -> None:
         Line("a", "failed", 3.4, "word " * 99),
         Line("long-name", "skipped", None, "slow: --slow"),
     ]
-    first, second, count = drill_summary.summary(lines)
+    first, second, count = drill_summary.format_summary(lines)
     assert first.startswith("a          failed      3 s  word word")
     assert first.endswith("word ...")
     assert len(first) < 160

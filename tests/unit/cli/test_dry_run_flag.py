@@ -12,7 +12,7 @@ from kubedrill.system import paths
 
 @pytest.fixture
 def ran(monkeypatch: pytest.MonkeyPatch) -> Ran:
-    monkeypatch.setattr(default_cluster, "existing", lambda: ["lab"])
+    monkeypatch.setattr(default_cluster, "list_existing", lambda: ["lab"])
     return record_commands(monkeypatch)
 
 

@@ -9,10 +9,10 @@ from collections.abc import Callable
 
 import pytest
 
-from kubedrill.cli.exit_status import ERROR, friendly
+from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
 from kubedrill.errors import KubedrillError
 
-gating = functools.partial(friendly, failed=ERROR)
+gating = functools.partial(handle_errors, failed=GATE_ERROR_STATUS)
 EXPLAINED = [
     (KubedrillError("no such cluster"), "no such cluster"),
     (PermissionError(errno.EACCES, "denied"), "lacks the permission"),
@@ -32,14 +32,14 @@ def status_of(command: Callable[..., None], *arguments: object, **flags: object)
     return caught.value.code
 
 
-@pytest.mark.parametrize("wrap", [friendly, gating])
+@pytest.mark.parametrize("wrap", [handle_errors, gating])
 def test_the_status_is_what_the_command_returns(wrap: Callable[..., Callable[..., None]]) -> None:
     assert status_of(wrap(lambda first, *, second: first + second), 1, second=2) == 3
     assert wrap(lambda: 0)() is None
     assert wrap(lambda: None)() is None
 
 
-@pytest.mark.parametrize(("wrap", "status"), [(friendly, 1), (gating, 2)])
+@pytest.mark.parametrize(("wrap", "status"), [(handle_errors, 1), (gating, 2)])
 @pytest.mark.parametrize(("error", "message"), EXPLAINED)
 def test_an_error_is_printed_and_is_not_taken_for_a_result(
     wrap: Callable[..., Callable[..., None]],
@@ -54,7 +54,7 @@ def test_an_error_is_printed_and_is_not_taken_for_a_result(
 
 def test_a_bug_keeps_its_traceback() -> None:
     with pytest.raises(RuntimeError, match="a bug"):
-        friendly(raise_error)(RuntimeError("a bug"))
+        handle_errors(raise_error)(RuntimeError("a bug"))
 
 
 def test_an_interrupted_command_does_not_succeed() -> None:
@@ -62,11 +62,11 @@ def test_an_interrupted_command_does_not_succeed() -> None:
 
 
 def test_a_command_keeps_its_help() -> None:
-    assert friendly(raise_error).__doc__ == raise_error.__doc__
+    assert handle_errors(raise_error).__doc__ == raise_error.__doc__
 
 
 def test_python_decides_on_bytecode_not_invoke(monkeypatch: pytest.MonkeyPatch) -> None:
     forbidden = bool(sys.flags.dont_write_bytecode)
     monkeypatch.setattr(sys, "dont_write_bytecode", not forbidden)
-    friendly(lambda: None)()
+    handle_errors(lambda: None)()
     assert sys.dont_write_bytecode is forbidden

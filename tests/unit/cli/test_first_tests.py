@@ -179,7 +179,7 @@ def test_a_long_silence_in_a_pipe_is_broken(monkeypatch: pytest.MonkeyPatch) -> 
         lines.append(line)
         has_spoken.set()
 
-    with live_line.running("the API"), live_line.breaking_silence(say):
+    with live_line.waiting_for("the API"), live_line.breaking_silence(say):
         assert has_spoken.wait(30)
     assert lines[0] == "waiting for the API"
 

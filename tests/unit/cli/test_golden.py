@@ -30,7 +30,7 @@ def _harmless_commands(monkeypatch: pytest.MonkeyPatch) -> None:
     """Commands only print their cluster. The only cluster is named `test`, as a command is."""
     for task in COMMANDS.values():
         monkeypatch.setattr(task, "body", harmless(task.body))
-    monkeypatch.setattr(default_cluster, "existing", lambda: ["test"])
+    monkeypatch.setattr(default_cluster, "list_existing", lambda: ["test"])
     monkeypatch.setenv(program_name.VARIABLE, "yes")
     monkeypatch.setenv("COLUMNS", "100")
 
@@ -112,7 +112,7 @@ def test_dry_for_each_command_and_flag(capsys: Capture, golden: Golden) -> None:
 
 
 def test_commands_in_hints(golden: Golden) -> None:
-    program_name.about("shop")
+    program_name.set_hinted_cluster("shop")
     steps = ["break", "hint", "check", "solution", "undo", "exam", "language"]
     hints = [*COMMANDS, *(f"course --{step}" for step in steps)]
-    golden("cli-hints.txt", "".join(program_name.hinted(f"invoke {hint}\n") for hint in hints))
+    golden("cli-hints.txt", "".join(program_name.adapt_hints(f"invoke {hint}\n") for hint in hints))

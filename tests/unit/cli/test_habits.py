@@ -205,7 +205,7 @@ def test_which_cluster(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("KUBEDRILL_NAME", variable)
-    monkeypatch.setattr(default_cluster, "existing", lambda: there)
+    monkeypatch.setattr(default_cluster, "list_existing", lambda: there)
     assert status_of(line) == 0
     assert ran[0][1]["name"] == name
 
@@ -246,8 +246,8 @@ def test_printed_commands_carry_the_name(
     cluster: str, variable: str, hint: str, printed: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBEDRILL_NAME", variable)
-    program_name.about(cluster)
-    assert program_name.hinted(hint) == (printed or hint)
+    program_name.set_hinted_cluster(cluster)
+    assert program_name.adapt_hints(hint) == (printed or hint)
 
 
 @pytest.mark.parametrize(

@@ -109,5 +109,5 @@ def test_probes_of_a_killed_measurement_are_named(
 
 
 def test_heal_can_find_the_probe_pod_of_a_drill() -> None:
-    pod = yaml.safe_load(service_probes.pod("probe", "worker", [], 1))
+    pod = yaml.safe_load(service_probes.build_pod_manifests("probe", "worker", [], 1))
     assert manifest.OWNER.items() <= pod["metadata"]["labels"].items()

@@ -146,7 +146,7 @@ def test_a_line_that_would_hit_another_cluster_is_refused(
     typed: str, ran: Ran, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (file := tmp_path / "shop.yaml").write_text("name: shop\n")
-    monkeypatch.setattr(default_cluster, "existing", lambda: ["lab", "test"])
+    monkeypatch.setattr(default_cluster, "list_existing", lambda: ["lab", "test"])
     assert (status_of(*(str(file) if word == "FILE" else word for word in typed.split())), ran) == (
         1,
         [],
@@ -168,7 +168,7 @@ def test_a_question_runs_no_command(typed: str, ran: Ran) -> None:
 
 
 def test_lines_that_keep_working(ran: Ran, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(default_cluster, "existing", lambda: ["lab"])
+    monkeypatch.setattr(default_cluster, "list_existing", lambda: ["lab"])
     (file := tmp_path / "invoke.yaml").write_text("run: {pty: true}\n")
     assert status_of("-f", str(file), "-e", "down", "up", "-enshop", "-w3") == 0
     (first, _), (_, flags) = ran

@@ -103,12 +103,12 @@ class TestNamed:
         manifest = "/etc/kubernetes/manifests/kube-apiserver.yaml"
         world.provider.node("lab-control-plane-1").disk[manifest] = Stored(b"", 0o600)
         world.kubernetes.api.clear()
-        monkeypatch.setattr(outage, "STARTING", 0)
-        left = fault_journals.announce_left("lab", print)
+        monkeypatch.setattr(outage, "KUBELET_START_SECONDS", 0)
+        left = fault_journals.announce_leftover_faults("lab", print)
         there = cluster.attach(world.provider, "lab")
         with pytest.raises(TimedOut, match="still has faults of a drill"):
             lifecycle.start_and_wait(there, Console(), within=0.05, leftover_error=left)
-        assert fault_journals.suspect(left, 60)() is None, "the cluster may only be starting"
+        assert fault_journals.blame_after(left, 60)() is None, "the cluster may only be starting"
 
 
 class TestDrop:

@@ -21,7 +21,7 @@ Capture = pytest.CaptureFixture[str]
 def as_program(monkeypatch: pytest.MonkeyPatch) -> None:
     """As if `kubedrill` had been called."""
     monkeypatch.setenv(program_name.VARIABLE, "of the test")  # what `called` sets goes with it
-    program_name.called()
+    program_name.record_program_call()
 
 
 def run(*words: str) -> str:
@@ -125,7 +125,7 @@ class TestHints:
         ["`invoke`", "invoke TASK", "reinvoke up", "invoke upside", "failed to invoke webhook"],
     )
     def test_what_is_no_task(self, text: str) -> None:
-        assert program_name.hinted(text) == text
+        assert program_name.adapt_hints(text) == text
 
     def test_in_the_help_of_a_task_and_of_its_flags(self) -> None:
         assert "kubedrill scenario ha-failover" in run("scenario", "--help")
@@ -133,9 +133,9 @@ class TestHints:
 
     def test_an_installed_one_needs_not_be_called(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """`pytest scenarios/` in somebody's repository: there is no task of invoke there."""
-        assert program_name.hinted("run: invoke heal") == "run: invoke heal"
+        assert program_name.adapt_hints("run: invoke heal") == "run: invoke heal"
         monkeypatch.setattr(paths, "is_installed", lambda: True)
-        assert program_name.hinted("run: invoke heal") == "run: kubedrill heal"
+        assert program_name.adapt_hints("run: invoke heal") == "run: kubedrill heal"
 
     @pytest.mark.usefixtures("as_program")
     def test_what_the_program_starts_is_told(self) -> None:

@@ -150,7 +150,7 @@ def test_who_is_told_to_end_twice_removes_what_it_removes() -> None:
     """As `timeout` does: it tells the process, and then its group."""
     done: list[str] = []
 
-    @invoke.friendly
+    @invoke.handle_errors
     def body() -> None:
         try:
             signal.raise_signal(signal.SIGTERM)
@@ -166,7 +166,7 @@ def test_who_is_told_to_end_twice_removes_what_it_removes() -> None:
 def test_a_file_of_root_is_no_traceback(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    @invoke.friendly
+    @invoke.handle_errors
     def body() -> None:
         raise PermissionError(errno.EACCES, "Permission denied", "/home/me/lab.lock")
 

@@ -20,7 +20,7 @@ Capture = pytest.CaptureFixture[str]
 
 @pytest.fixture
 def ran(monkeypatch: pytest.MonkeyPatch) -> Ran:
-    monkeypatch.setattr(default_cluster, "existing", lambda: ["lab", "shop", "worker-2"])
+    monkeypatch.setattr(default_cluster, "list_existing", lambda: ["lab", "shop", "worker-2"])
     return record_commands(monkeypatch)
 
 

@@ -128,7 +128,7 @@ def test_older_programs_find_it_in_its_old_module() -> None:
 def test_those_in_an_emulated_host_run_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     ran: list[list[str]] = []
     monkeypatch.setattr(shell, "interactive", lambda argv: ran.append(argv) or 1)
-    assert testing.in_emulated_host("arm64", "hello", {"unit": False}) == 1
+    assert testing.run_in_emulated_host("arm64", "hello", {"unit": False}) == 1
     ((*_, directory, _, processor, _, mark, _, keyword),) = ran
     assert directory == str(paths.repository() / "tests" / "host")
     assert (processor, mark, keyword) == ("--host-processor=arm64", "host", "hello")
@@ -142,5 +142,5 @@ def test_a_wrong_request_for_a_host_starts_nothing(
     ran: list[Any], processor: str, unit: bool, said: str
 ) -> None:
     with pytest.raises(InvalidSpec, match=said):
-        testing.in_emulated_host(processor, "", {"unit": unit})
+        testing.run_in_emulated_host(processor, "", {"unit": unit})
     assert ran == []

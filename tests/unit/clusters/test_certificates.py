@@ -56,10 +56,10 @@ def test_the_script_reads_certificates_of_files_and_kubeconfigs(tmp_path: Path) 
         user = {"user": {"client-certificate-data": base64.b64encode(text.encode()).decode()}}
         (tmp_path / name).write_text(yaml.safe_dump({"users": [user]}, width=1000000))
     said = shell.run(
-        ["sh", "-c", certificates.LOOK.replace("/etc/kubernetes", str(tmp_path))]
+        ["sh", "-c", certificates.EXPIRY_SCRIPT.replace("/etc/kubernetes", str(tmp_path))]
     ).stdout
-    assert certificates.ended(said, time.time()) == {}
-    found = certificates.ended(said, time.time() + 10 * 86400)
+    assert certificates.parse_expired(said, time.time()) == {}
+    found = certificates.parse_expired(said, time.time() + 10 * 86400)
     assert list(found) == ["pki/apiserver.crt", "pki/etcd/peer.crt", "admin.conf"]
     assert all(re.fullmatch(r"20\d\d-\d\d-\d\d \d\d:\d\d:\d\d UTC", end) for end in found.values())
 
@@ -73,7 +73,7 @@ class Expired:
 
     def answer(self, node: FakeNode, call: Call) -> Result:
         """What a node answers."""
-        if call.line.endswith(certificates.LOOK):
+        if call.line.endswith(certificates.EXPIRY_SCRIPT):
             paths = self.found.get(node.name, [])
             return Result(
                 0,

@@ -20,7 +20,7 @@ from kubedrill.providers import metadata
 from kubedrill.providers.base import NetworkSpec, Provider
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.pool import Pool
-from kubedrill.system.locks import Owner, only_one
+from kubedrill.system.locks import Owner, lock_cluster
 from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
@@ -197,14 +197,14 @@ class TestDrillsFromACheckpoint:
         put_back = world.provider.put_back
 
         def alone(whose: str, name: str) -> None:
-            with pytest.raises(Busy), only_one(whose):
+            with pytest.raises(Busy), lock_cluster(whose):
                 pass
             put_back(whose, name)
 
         monkeypatch.setattr(world.provider, "put_back", alone)
         pool = Pool(name="lab", checkpoint="clean")
         pool.cluster(DRILL)
-        with only_one("lab"), pytest.raises(Busy):
+        with lock_cluster("lab"), pytest.raises(Busy):
             pool.cluster(DRILL)
         notes = Journal.of("lab")
         entry = notes.entry("0badcafe", "kill the node lab-worker-1", "", (), ())

@@ -111,4 +111,4 @@ class TestHandle:
     def test_everything(self, world: World) -> None:
         world.up(merge=False)
         kubeconfig.merge_into(world.folder / "kubeconfig", "stale", ADMIN, "https://127.0.0.1:1")
-        assert down.everything(world.provider) == ["lab", "stale"]
+        assert down.list_all_clusters(world.provider) == ["lab", "stale"]

@@ -13,7 +13,7 @@ from kubedrill.bootstrap.steps import node_boot
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system.shell import Result
 
 world = cluster_world.world  # a fixture
@@ -101,7 +101,7 @@ class TestInterrupted:
         assert "lab-control-plane-1" in removed
         assert "lab" in [event[1] for event in world.happened("network")]
         for name in world.provider.names():
-            assert JOINED in world.provider.node(name).disk
+            assert JOINED_MARKER_FILE in world.provider.node(name).disk
 
     def test_a_network_less_rest_is_removed_first(self, world: World) -> None:
         self.make(world, ClusterSpec(), "kubeadm init")

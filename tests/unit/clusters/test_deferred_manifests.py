@@ -13,7 +13,7 @@ from cluster_world import world as world
 from fake_node import Call, FakeNode
 
 from kubedrill.clusters.add_ons.applications import ALWAYS
-from kubedrill.clusters.add_ons.deferred_manifests import APPLIED, SCRIPT
+from kubedrill.clusters.add_ons.deferred_manifests import APPLIED_MARKER, SCRIPT
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
@@ -38,7 +38,7 @@ def again(world: World, *missing: str, found_by: str = "") -> str:
 
 
 @pytest.mark.parametrize(
-    "missing", [[APPLIED], [APPLIED, SCRIPT]], ids=["this release", "an earlier one"]
+    "missing", [[APPLIED_MARKER], [APPLIED_MARKER, SCRIPT]], ids=["this release", "an earlier one"]
 )
 def test_up_finishes_what_never_succeeded(world: World, missing: list[str]) -> None:
     assert "network-policies" in again(world, *missing)
@@ -48,8 +48,8 @@ def test_up_finishes_what_never_succeeded(world: World, missing: list[str]) -> N
 def test_what_an_earlier_release_applied_stays_as_the_user_left_it(
     world: World, found_by: str
 ) -> None:
-    assert again(world, APPLIED, SCRIPT, found_by=found_by) == ""
-    assert f"{ALWAYS}/{APPLIED}" in world.provider.node(PLANE).disk
+    assert again(world, APPLIED_MARKER, SCRIPT, found_by=found_by) == ""
+    assert f"{ALWAYS}/{APPLIED_MARKER}" in world.provider.node(PLANE).disk
 
 
 @pytest.mark.parametrize(
@@ -58,11 +58,15 @@ def test_what_an_earlier_release_applied_stays_as_the_user_left_it(
         ([], "exit 0", True),
         ([], "exit 1", False),
         (
-            [APPLIED, SCRIPT],
+            [APPLIED_MARKER, SCRIPT],
             "echo 'a/b created'; echo 'Error from server (AlreadyExists): c' >&2; exit 1",
             True,
         ),
-        ([APPLIED, SCRIPT], "echo 'The connection to the server was refused' >&2; exit 1", False),
+        (
+            [APPLIED_MARKER, SCRIPT],
+            "echo 'The connection to the server was refused' >&2; exit 1",
+            False,
+        ),
     ],
 )
 def test_the_script_marks_a_success_alone(
@@ -73,7 +77,7 @@ def test_the_script_marks_a_success_alone(
     (tmp_path / "kubectl").write_text(f"#!/bin/sh\n{kubectl}\n")
     (tmp_path / "kubectl").chmod(0o755)
     shell.run(["sh", "-c", script], env={"PATH": f"{tmp_path}:{os.defpath}"}, check=False)
-    assert (tmp_path / APPLIED).exists() == marked
+    assert (tmp_path / APPLIED_MARKER).exists() == marked
 
 
 def test_a_metallb_of_the_users_is_not_overwritten(

@@ -77,7 +77,9 @@ def test_a_cluster_without_gates_has_none() -> None:
 
 
 def ask(store: Path, *questions: str) -> shell.Result:
-    return shell.run(["sh", "-c", feature_gates.ASK, "ask", str(store), *questions], check=False)
+    return shell.run(
+        ["sh", "-c", feature_gates.TRY_GATES_SCRIPT, "ask", str(store), *questions], check=False
+    )
 
 
 @pytest.fixture

@@ -31,18 +31,18 @@ drill = loading.by_path("many_nodes", paths.repository() / "scenarios" / "many_n
 
 class TestParts:
     def test_a_node_is_told_from_real_ones_and_takes_no_strangers(self) -> None:
-        (node,) = json.loads(hollow_parts.nodes([7]))["items"]
+        (node,) = json.loads(hollow_parts.render_nodes([7]))["items"]
         assert node["metadata"]["name"] == "hollow-7"
-        assert node["metadata"]["labels"][hollow_parts.LABEL] == "true"
+        assert node["metadata"]["labels"][hollow_parts.HOLLOW_LABEL] == "true"
         assert "kubernetes.io/os" not in node["metadata"]["labels"], (
             "kube-proxy and flannel select by it"
         )
         assert node["spec"]["taints"] == [
-            {"key": hollow_parts.LABEL, "value": "true", "effect": "NoSchedule"}
+            {"key": hollow_parts.HOLLOW_LABEL, "value": "true", "effect": "NoSchedule"}
         ]
 
     def test_the_stages_are_of_nodes_and_pods(self) -> None:
-        options, *stages = yaml.safe_load_all(hollow_parts.stages("v1.37.2"))
+        options, *stages = yaml.safe_load_all(hollow_parts.render_kwok_config("v1.37.2"))
         assert options["options"]["nodeLeaseParallelism"] >= 10
         # Without a figure kwok refuses to start: none has a default once one is given.
         assert options["options"].keys() >= {
@@ -71,7 +71,7 @@ class TestParts:
     def test_a_pod_whose_readiness_the_controller_manager_took_gets_it_again(self) -> None:
         (stage,) = [
             one
-            for one in yaml.safe_load_all(hollow_parts.stages("v1"))
+            for one in yaml.safe_load_all(hollow_parts.render_kwok_config("v1"))
             if one.get("metadata", {}).get("name") == "pod-is-ready-again"
         ]
         (ready,) = (
@@ -82,12 +82,12 @@ class TestParts:
 
     def test_kwok_plays_those_that_are_not_silenced(self) -> None:
         assert (
-            f"--manage-nodes-with-label-selector={hollow_parts.PLAYED}=runs"
-            in hollow_parts.unit("/kwok")
+            f"--manage-nodes-with-label-selector={hollow_parts.SIMULATED_LABEL}=runs"
+            in hollow_parts.render_unit("/kwok")
         )
 
     def test_kwok_may_not_read_secrets_or_delete_nodes(self) -> None:
-        objects = list(yaml.safe_load_all(hollow_parts.rights()))
+        objects = list(yaml.safe_load_all(hollow_parts.render_rbac()))
         rules = [rule for item in objects for rule in item.get("rules", [])]
         assert {resource for rule in rules for resource in rule["resources"]} == {
             "nodes",
@@ -104,7 +104,7 @@ class FakeApi:
     """An API that knows of hollow nodes; a created one is Ready the second time somebody looks."""
 
     def __init__(self, there: int) -> None:
-        self.found = {hollow_parts.name(number): True for number in range(1, there + 1)}
+        self.found = {hollow_parts.node_name(number): True for number in range(1, there + 1)}
         self.looked = 0
 
     def hollow(self) -> Mapping[str, bool]:
@@ -225,8 +225,8 @@ class TestFault:
         assert isinstance(broken, Command)
         assert isinstance(mended, Command)
         assert broken.node == mended.node == ANY_CONTROL_PLANE
-        assert broken.argv[-1] == f"{hollow_parts.PLAYED}-"
-        assert mended.argv[-1] == f"{hollow_parts.PLAYED}=runs"
+        assert broken.argv[-1] == f"{hollow_parts.SIMULATED_LABEL}-"
+        assert mended.argv[-1] == f"{hollow_parts.SIMULATED_LABEL}=runs"
         assert from_data(to_data(mended)) == mended
 
 
@@ -240,7 +240,7 @@ class Dying:
     """
 
     def __init__(self, count: int) -> None:
-        self.nodes = [hollow_parts.name(number) for number in range(1, count + 1)]
+        self.nodes = [hollow_parts.node_name(number) for number in range(1, count + 1)]
         self.time = 0.0
         self.dead_at: float | None = None
         self.dead: tuple[str, ...] = ()
@@ -324,11 +324,11 @@ class TestDrill:
         assert control.met == [False]
 
     def test_its_pods_are_for_hollow_nodes(self) -> None:
-        made: Any = drill.hollow_deployment(10, 5)
+        made: Any = drill.build_hollow_deployment(10, 5)
         spec = made["spec"]["template"]["spec"]
-        assert spec["nodeSelector"] == {hollow_parts.LABEL: "true"}
+        assert spec["nodeSelector"] == {hollow_parts.HOLLOW_LABEL: "true"}
         assert {one["key"] for one in spec["tolerations"]} >= {
-            hollow_parts.LABEL,
+            hollow_parts.HOLLOW_LABEL,
             "node.kubernetes.io/unreachable",
         }
 

@@ -109,6 +109,6 @@ def test_killed_anywhere(
             life.last
         )
         assert len(there.nodes) == there.spec.computers(), life.last
-        assert kubeconfig.server(kubeconfig.path(), "lab") == there.server, life.last
+        assert kubeconfig.read_server_url(kubeconfig.path(), "lab") == there.server, life.last
     assert not stuck, "\n".join(stuck)
     assert steps > 10

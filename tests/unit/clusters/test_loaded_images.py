@@ -44,5 +44,5 @@ def test_only_the_users_image_is_copied(
         "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "node")
     )
     new = provider.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.21", "node"))
-    loaded_images.spread("lab", [old, new], [new], Console())
+    loaded_images.copy_to_new_nodes("lab", [old, new], [new], Console())
     assert copied == [(OF_USER, ["lab-worker-1"])]

@@ -13,7 +13,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, NoAnswer, NotFound
 from kubedrill.kube.access import kubeconfig
 from kubedrill.providers import metadata
-from kubedrill.providers.metadata import JOINED, READY, has_file
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, READY_MARKER_FILE, has_file
 from kubedrill.system.shell import Result
 
 world = cluster_world.world  # a fixture
@@ -36,7 +36,7 @@ class TestMajority:
         world.up(THREE)
         assert made(world) == [f"lab-{lost}"]
         assert world.happened("remove", "network") == [], "nothing that is left is removed"
-        assert JOINED in world.provider.node(f"lab-{lost}").disk
+        assert JOINED_MARKER_FILE in world.provider.node(f"lab-{lost}").disk
         assert list(world.provider.aside) == [f"lab-{lost}"], "its old disk is kept"
         forgotten = [
             event[1]
@@ -82,7 +82,7 @@ class TestMajority:
         world.up(THREE)
         # Made by a revision in which the first one alone knew that there was a cluster.
         for number in (2, 3):
-            del world.provider.node(f"lab-control-plane-{number}").disk[READY]
+            del world.provider.node(f"lab-control-plane-{number}").disk[READY_MARKER_FILE]
         world.provider.lose("lab-control-plane-1")
         world.breaks("kubeadm join", "control-plane-1")
         with pytest.raises(KubedrillError):
@@ -196,7 +196,7 @@ class TestEvidence:
     def test_every_control_plane_knows(self, world: World) -> None:
         world.up(THREE)
         planes = [node for node in world.provider.nodes("lab") if node.role == "control-plane"]
-        assert [has_file(node, READY) for node in planes] == [True] * 3
+        assert [has_file(node, READY_MARKER_FILE) for node in planes] == [True] * 3
 
 
 class TestEnd:
@@ -210,13 +210,13 @@ class TestEnd:
             return None
 
         world.kubernetes.answers = answer
-        mark = losses.mark_cluster
+        mark = losses.write_ready_markers
 
         def marked(nodes: dict[str, FakeNode]) -> None:
             mark(nodes)
             interrupted()
 
-        monkeypatch.setattr(losses, "mark_cluster", marked)
+        monkeypatch.setattr(losses, "write_ready_markers", marked)
         with pytest.raises(KeyboardInterrupt):
             world.up()
         assert len(world.provider.names()) == 3
@@ -234,7 +234,7 @@ class TestEnd:
             "remove the lock",
             "then: invoke kubeconfig --merge --name lab",
         )
-        assert READY in world.provider.node("lab-control-plane-1").disk
+        assert READY_MARKER_FILE in world.provider.node("lab-control-plane-1").disk
 
 
 def _gone(name: str, state: object) -> object:

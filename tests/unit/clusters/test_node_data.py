@@ -27,10 +27,10 @@ from kubedrill.faults.model import Fault, PutBack, ShrinkBack
 from kubedrill.faults.node.scheduling import Drain, Taint
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.faults.undo.whole_cluster import cluster_undo
-from kubedrill.kube.volumes import LOST
+from kubedrill.kube.volumes import DATA_LOST_ANNOTATION
 from kubedrill.providers.base import File
 from kubedrill.providers.docker.storage import salvage
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
@@ -238,7 +238,7 @@ class TestUp:
     def test_a_node_that_seems_unjoined_keeps_its_volumes(self, world: World) -> None:
         world.up()
         store(world, [volume("pv-1", LAST)], FILE)
-        del world.provider.node(LAST).disk[JOINED]
+        del world.provider.node(LAST).disk[JOINED_MARKER_FILE]
         with pytest.raises(DataInTheWay, match="invoke up --name lab --delete-data"):
             world.up()
         assert world.provider.node(LAST).text(FILE) == "orders"
@@ -257,11 +257,11 @@ class TestUp:
         world.up()
         store(world, [volume("pv-1", LAST), volume("pv-2", LAST, "shop/old", **ON_NODE)], FILE)
         world.provider.lose(LAST)
-        monkeypatch.setattr(salvage, "kept_disks", lambda *_: {LAST: "kept"})
+        monkeypatch.setattr(salvage, "find_set_aside_disks", lambda *_: {LAST: "kept"})
         monkeypatch.setattr(salvage, "copy_back", copy_back)
         world.up()
         assert list(lost(world)) == ["shop/old"]
-        assert LOST not in str(world.kubernetes.objects[0])
+        assert DATA_LOST_ANNOTATION not in str(world.kubernetes.objects[0])
         assert "PersistentVolumeClaim shop/old has lost" in capsys.readouterr().out
 
 

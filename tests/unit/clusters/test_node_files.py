@@ -146,7 +146,7 @@ class FakeDocker:
 
     def node(self) -> DockerNode:
         engine: Any = Docker()
-        engine._connected = SimpleNamespace(api=self)
+        engine._connected_client = SimpleNamespace(api=self)
         return DockerNode(engine, engine, "lab-worker-1", "worker", "", lambda *_: None)
 
 

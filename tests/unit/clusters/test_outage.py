@@ -26,7 +26,11 @@ def silent(world: World, *, dead: tuple[str, ...] = (), expired: str = "") -> No
     def answer(node: FakeNode, call: Call) -> Result:
         if call.argv[0] == "pgrep":
             return Result(int(node.name.removeprefix("lab-") in dead), "", "")
-        if call.line.endswith(certificates.LOOK) and node.name.endswith("plane-1") and expired:
+        if (
+            call.line.endswith(certificates.EXPIRY_SCRIPT)
+            and node.name.endswith("plane-1")
+            and expired
+        ):
             return Result(0, f"pki/{expired}:\nJan  2 03:04:05 2026 GMT\n", "")
         if "/var/log/pods" in call.line:
             return Result(0, '# etcd 4\n{"level":"fatal","msg":"failed to verify WAL"}\n', "")

@@ -31,7 +31,9 @@ from kubedrill.providers import record
 from kubedrill.results import history
 from kubedrill.terminal.console import Console
 
-CONDA, OFFICIAL = (sources.usual(name, "1.34.3", SUITE) for name in ("conda-forge", "packages"))
+CONDA, OFFICIAL = (
+    sources.choose_usual_parts(name, "1.34.3", SUITE) for name in ("conda-forge", "packages")
+)
 WITHOUT_GO = tuple(part for part in OFFICIAL if part.origin != parts.COMPILED)
 
 
@@ -141,14 +143,14 @@ class TestUpgrade:
         ):
             there.run()
         assert there.metadata() == before
-        upgrade_parts.require_etcd_serves(there.there, "1.35")
+        upgrade_parts.require_compatible_etcd(there.there, "1.35")
 
     def test_official_images_are_not_replaced_by_others(
         self, make: type[upgrade_world.World]
     ) -> None:
         official = replace(made(make, 1, 1).there, parts=OFFICIAL)
         with pytest.raises(KubedrillError, match="runs the official images"):
-            upgrade_parts.require_official(official, built(CONDA), "invoke upgrade")
+            upgrade_parts.require_official_images(official, built(CONDA), "invoke upgrade")
 
     def test_the_list_follows_what_kubeadm_replaces(self) -> None:
         new = built(tuple(replace(part, version="new") for part in OFFICIAL))

@@ -53,7 +53,7 @@ class TestSeveralFiles:
         assert publishing.add("lab", ADMIN, SERVER) == first
         assert names(first.read_text(), "contexts") == ["home", "kubedrill-lab"]
         assert read(first.read_text())["current-context"] == "kubedrill-lab"
-        assert publishing.published() == ["lab"]
+        assert publishing.list_published() == ["lab"]
         assert publishing.remove("lab") is True
         assert read(first.read_text())["current-context"] == "work", "a context of the second file"
         assert "kubedrill" not in first.read_text()
@@ -67,7 +67,7 @@ class TestSeveralFiles:
             second.read_text().replace("current-context: kubedrill-lab", "current-context: other")
         )
         assert publishing.add("lab", ADMIN, SERVER) == second
-        assert kubeconfig.server(second, "lab") == SERVER
+        assert kubeconfig.read_server_url(second, "lab") == SERVER
         assert read(second.read_text())["current-context"] == "other"
         assert names(first.read_text(), "contexts") == ["home"]
         assert read(first.read_text())["current-context"] == "kubedrill-lab"
@@ -79,7 +79,7 @@ class TestSeveralFiles:
         for path in two:
             kubeconfig.merge_into(path, "lab", ADMIN, SERVER)
         publishing.remove("lab")
-        assert [kubeconfig.entries(path) for path in two] == [[], []]
+        assert [kubeconfig.list_clusters(path) for path in two] == [[], []]
 
     def test_a_file_without_the_cluster_may_be_locked(self, two: tuple[Path, Path]) -> None:
         first, second = two
@@ -87,7 +87,7 @@ class TestSeveralFiles:
         second.with_name("second.lock").touch()
         publishing.require_writable("lab")
         assert publishing.remove("lab") is True
-        assert kubeconfig.entries(first) == []
+        assert kubeconfig.list_clusters(first) == []
 
 
 class TestUp:
@@ -168,7 +168,7 @@ class TestRestore:
             config.read_text().replace("current-context: kubedrill-lab", "current-context: work")
         )
         there = checkpoints.restore(world.provider, "lab", "clean", world.console)
-        assert kubeconfig.server(config, "lab") == there.server
+        assert kubeconfig.read_server_url(config, "lab") == there.server
         assert read(config.read_text())["current-context"] == "work"
 
     @pytest.mark.usefixtures("config")
@@ -190,4 +190,4 @@ class TestRestore:
         checkpoints.restore(world.provider, "lab", "clean", world.console)
         assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
         assert "lab is up, but your kubeconfig could not be updated" in capsys.readouterr().out
-        assert kubeconfig.server(config, "lab") == "https://127.0.0.1:1"
+        assert kubeconfig.read_server_url(config, "lab") == "https://127.0.0.1:1"

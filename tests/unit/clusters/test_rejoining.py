@@ -17,7 +17,7 @@ from kubedrill.clusters import cluster, fault_journals, lifecycle
 from kubedrill.clusters.health import node_checks, status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, KubedrillError, NoAnswer, TimedOut
-from kubedrill.providers.metadata import JOINED, READY
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, READY_MARKER_FILE
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
@@ -89,10 +89,12 @@ class TestReset:
         world.breaks("kubeadm join")
         with pytest.raises(KubedrillError):
             world.up(THREE)
-        assert commands(world, f"sh -c rm -f {JOINED}") == []
+        assert commands(world, f"sh -c rm -f {JOINED_MARKER_FILE}") == []
         world.mended()
         world.up(THREE)
-        assert [name for name, _ in commands(world, f"sh -c rm -f {JOINED}")] == [node.name]
+        assert [name for name, _ in commands(world, f"sh -c rm -f {JOINED_MARKER_FILE}")] == [
+            node.name
+        ]
 
     @pytest.mark.parametrize("was_ready", [True, False])
     def test_the_only_control_plane_is_not_initialized_again(
@@ -103,7 +105,7 @@ class TestReset:
         world.up()
         node = reset(world, "control-plane-1")
         if not was_ready:
-            del node.disk[READY]
+            del node.disk[READY_MARKER_FILE]
         with pytest.raises(KubedrillError, match="nothing was changed") as caught:
             world.up()
         assert "deletes etcd's data" in str(caught.value)
@@ -146,7 +148,7 @@ class TestDeleted:
         world.up()
         [(name, script)] = commands(world, "sh -c systemctl stop kubelet")
         assert name == "lab-worker-1"
-        assert script.index("crictl stopp") < script.index(deleted_nodes.FORGET_SUBNET)
+        assert script.index("crictl stopp") < script.index(deleted_nodes.REMOVE_FLANNEL_FILES)
         assert commands(world, "kubeadm") == commands(world, "kubectl label") == []
         assert "lab-worker-1 had no Node object" in capsys.readouterr().out
 
@@ -232,11 +234,11 @@ class TestStatus:
     ("files", "role", "pgrep", "answer"),
     [
         ([], "member", 1, ""),
-        ([JOINED], "other", 1, node_checks.RESET),
-        ([JOINED, reset_nodes.KUBELET_KUBECONFIG], "other", 1, ""),
-        ([JOINED, reset_nodes.KUBELET_KUBECONFIG], "member", 0, ""),
-        ([JOINED, reset_nodes.KUBELET_KUBECONFIG], "member", 1, node_checks.NO_ETCD),
-        ([JOINED, reset_nodes.KUBELET_KUBECONFIG], "member", 3, ""),
+        ([JOINED_MARKER_FILE], "other", 1, node_checks.RESET),
+        ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "other", 1, ""),
+        ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "member", 0, ""),
+        ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "member", 1, node_checks.NO_ETCD),
+        ([JOINED_MARKER_FILE, reset_nodes.KUBELET_KUBECONFIG], "member", 3, ""),
     ],
 )
 def test_the_script_in_a_shell(

@@ -123,9 +123,9 @@ class TestKubeconfig:
             patch.setattr("kubedrill.clusters.publishing.republish", kill)
             with pytest.raises(Killed):
                 operations.restore(Console(), "clean", "lab")
-        assert world.cluster.server == right != kubeconfig.server(config, "lab")
+        assert world.cluster.server == right != kubeconfig.read_server_url(config, "lab")
         operations.restore(Console(), "clean", "lab")
-        assert kubeconfig.server(config, "lab") == right
+        assert kubeconfig.read_server_url(config, "lab") == right
 
     def test_where_nothing_moved_it_stays_as_it_is(self, world: World, config: Path) -> None:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
@@ -138,4 +138,4 @@ class TestKubeconfig:
         kubeconfig.remove_from(config, "lab")
         kubeconfig.merge_into(config, "other", ADMIN, "https://127.0.0.1:9")
         operations.restore(Console(), "clean", "lab")
-        assert kubeconfig.entries(config) == ["other"]
+        assert kubeconfig.list_clusters(config) == ["other"]

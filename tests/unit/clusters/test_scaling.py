@@ -110,7 +110,7 @@ class TestWorkers:
                 world.remove("control-plane-2")
         left = world.remove("control-plane-2")
         assert left.spec.control_planes == 1
-        assert kubeconfig.server(kubeconfig.path(), "lab") == left.server
+        assert kubeconfig.read_server_url(kubeconfig.path(), "lab") == left.server
 
     def test_one_less(self, world: World) -> None:
         world.up(workers=2)
@@ -158,7 +158,7 @@ class TestControlPlanes:
             "curl --silent --show-error",
             "kubelet.conf && systemctl restart",
             "create lab-control-plane-2",
-            f"lab-control-plane-2 {' '.join(join_phases.ETCD)}",
+            f"lab-control-plane-2 {' '.join(join_phases.ETCD_PHASE)}",
         ]
         assert world.order(*steps) == steps, "whoever joins finds the endpoint that stays"
         assert second.server in (kubeconfig.path()).read_text()

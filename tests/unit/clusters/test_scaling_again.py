@@ -68,7 +68,7 @@ class TestAdd:
         )
         there = world.add(control_plane=True)
         assert "current-context: production" in path.read_text()
-        assert kubeconfig.server(path, "lab") == there.server
+        assert kubeconfig.read_server_url(path, "lab") == there.server
 
     def test_a_newer_kubedrill_gives_it_the_images_that_the_cluster_runs(
         self, world: World, monkeypatch: pytest.MonkeyPatch

@@ -39,13 +39,15 @@ class Machine(FakeEngine):
 
     def rows(self, spec: ClusterSpec | None = None) -> dict[str, tuple[str, str, str]]:
         """Return the findings by name."""
-        found = surroundings.findings(FakeProvider(), self, spec or ClusterSpec(), frozenset())
+        found = surroundings.list_doctor_findings(
+            FakeProvider(), self, spec or ClusterSpec(), frozenset()
+        )
         return {one.name: (one.verdict, one.found, one.follows) for one in found}
 
 
 @pytest.fixture
 def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
-    monkeypatch.setattr(trial, "refusal", lambda *_: "")
+    monkeypatch.setattr(trial, "why_privileges_refused", lambda *_: "")
     monkeypatch.setattr(docker_check, "locate", lambda *_: docker_check.DockerLocation())
     monkeypatch.setattr(facts, "host_networks", list)
     monkeypatch.setattr(facts, "upstream_nameservers", list)
@@ -64,7 +66,7 @@ def test_a_good_one(machine: Machine) -> None:
 def test_an_engine_that_refuses_or_is_elsewhere(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(trial, "refusal", lambda *_: "403 Forbidden")
+    monkeypatch.setattr(trial, "why_privileges_refused", lambda *_: "403 Forbidden")
     monkeypatch.setattr(docker_check, "locate", lambda *_: OUT_OF_REACH)
     rows = machine.rows()
     assert (rows["containers"][0], rows["API"][0]) == ("fail", "fail")
@@ -128,5 +130,5 @@ def test_an_empty_engine_elsewhere_gets_the_rootfs(
     )
     monkeypatch.setattr(rootfs, "choose", lambda: rootfs.Suite("debian", "bookworm", "", ""))
     monkeypatch.setattr(node_image, "ensure_rootfs", lambda *_: made.append("rootfs"))
-    surroundings.require_image(machine, ClusterSpec(), Console())
+    surroundings.ensure_inspection_image(machine, ClusterSpec(), Console())
     assert made == ["rootfs"]

@@ -13,7 +13,7 @@ from kubedrill.clusters.data import node_data
 from kubedrill.clusters.data.node_data import Data, DataInTheWay, NoSurvey, Survey
 from kubedrill.config import spec_loader
 from kubedrill.faults import user_data
-from kubedrill.kube.volumes import LOST
+from kubedrill.kube.volumes import DATA_LOST_ANNOTATION
 
 FILE = "/var/local-path/pv/file"
 SRV = {"hostPath": {"path": "/srv"}}
@@ -29,7 +29,7 @@ def marked(item: Item, **metadata: object) -> Item:
 
 
 def lost_before(item: Item) -> Item:
-    return marked(item, annotations={LOST: WORKER})
+    return marked(item, annotations={DATA_LOST_ANNOTATION: WORKER})
 
 
 def controller(kind: str) -> Item:
@@ -44,8 +44,10 @@ def in_the_way(cluster: SimpleNamespace, objects: list[Item], *paths: str) -> li
     """Return what stops the removal of the first worker."""
     cluster.objects += objects
     cluster.worker.paths += paths
-    found = node_data.on_disk(cluster.spec, cluster.worker, Survey.of(cluster.nodes), ["drill"])
-    return [str(data) for data in found if data.stops]
+    found = node_data.list_data_on_disk(
+        cluster.spec, cluster.worker, Survey.read(cluster.nodes), ["drill"]
+    )
+    return [str(data) for data in found if data.needs_permission]
 
 
 @pytest.mark.parametrize(
@@ -141,9 +143,15 @@ def test_on_a_stopped_node_all_that_is_in_use_counts(cluster) -> None:
 def test_leftovers_and_bare_pods_are_only_named(cluster) -> None:
     cluster.objects += [pod(name, WORKER, {}, owner="") for name in ("shop/debug", "drill/own")]
     cluster.worker.paths.append(FILE)
-    assert node_data.on_disk(cluster.spec, cluster.worker, Survey.of(cluster.nodes), ["drill"]) == [
-        Data("files of a deleted PersistentVolume", "/var/local-path/pv", stops=False),
-        Data("pod shop/debug, which no controller creates again", stops=False, pod="shop/debug"),
+    assert node_data.list_data_on_disk(
+        cluster.spec, cluster.worker, Survey.read(cluster.nodes), ["drill"]
+    ) == [
+        Data("files of a deleted PersistentVolume", "/var/local-path/pv", needs_permission=False),
+        Data(
+            "pod shop/debug, which no controller creates again",
+            needs_permission=False,
+            pod="shop/debug",
+        ),
     ]
 
 
@@ -154,9 +162,9 @@ def test_directories_of_the_host_survive(cluster) -> None:
     ]
     cluster.spec = spec_loader.load(None, {"nodes": {"worker-1": {"mounts": mounts}}})
     assert in_the_way(cluster, [volume("pv", WORKER)], FILE) == []
-    assert node_data.on_disk(cluster.spec, cluster.worker, None) == []
-    assert node_data.on_host(cluster.spec, WORKER, FILE) == "/b/file"
-    assert node_data.on_host(cluster.spec, OTHER, FILE) == ""
+    assert node_data.list_data_on_disk(cluster.spec, cluster.worker, None) == []
+    assert node_data.find_host_path(cluster.spec, WORKER, FILE) == "/b/file"
+    assert node_data.find_host_path(cluster.spec, OTHER, FILE) == ""
 
 
 def test_a_restore_names_only_the_users_data(cluster) -> None:
@@ -174,24 +182,24 @@ def test_without_the_api_disks_are_searched(cluster) -> None:
     cluster.worker.paths.append(FILE)
     assert user_data.stored(cluster) == [f"{WORKER}: volume: /var/local-path/pv"]
     with pytest.raises(NoSurvey, match="invoke status") as refused:
-        Survey.of(cluster.nodes)
+        Survey.read(cluster.nodes)
     assert list(refused.value.evidence) == [f"{PLANE}: connection refused"]
 
 
 def test_the_survey_asks_a_running_control_plane_for_all_namespaces() -> None:
     stopped = Node("a", "control-plane", "stopped", objects=[])
     running = Node("b", "control-plane", objects=[CLAIMING])
-    assert Survey.of([stopped, running], missing=["c"]) == Survey([CLAIMING], ["a", "b", "c"])
+    assert Survey.read([stopped, running], missing=["c"]) == Survey([CLAIMING], ["a", "b", "c"])
     command = f"kubectl get {node_data.KINDS} --all-namespaces --request-timeout=30s -o json"
     assert running.calls == [(command, {"show": False, "timeout": 120})]
     with pytest.raises(NoSurvey, match="no control plane is running"):
-        Survey.of([stopped])
+        Survey.read([stopped])
 
 
 def test_a_bare_pod_beside_a_volume_does_not_permit_the_deletion() -> None:
     said: list[str] = []
     console = SimpleNamespace(say=said.append)
-    data = [Data("a pod", stops=False), Data("a volume", "/srv/\x1b")]
+    data = [Data("a pod", needs_permission=False), Data("a volume", "/srv/\x1b")]
     with pytest.raises(DataInTheWay, match="removing it would delete data") as refused:
         node_data.require_allowed(
             data, "removing it", "remove", console, allowed=False, todo=["copy"]
@@ -208,4 +216,4 @@ def test_a_bare_pod_beside_a_volume_does_not_permit_the_deletion() -> None:
     ("status", "first"), [("running", "invoke exec"), ("stopped", "invoke start")]
 )
 def test_a_copy_needs_a_running_node(status: str, first: str) -> None:
-    assert first in node_data.how_to_copy("lab", Node(WORKER, status=status))[0]
+    assert first in node_data.suggest_backup("lab", Node(WORKER, status=status))[0]

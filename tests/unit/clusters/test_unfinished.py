@@ -16,7 +16,7 @@ from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
 from kubedrill.providers import record
 from kubedrill.providers.base import File
-from kubedrill.providers.metadata import JOINED, READY
+from kubedrill.providers.metadata import JOINED_MARKER_FILE, READY_MARKER_FILE
 from kubedrill.terminal.console import Console
 
 world = whole_world.world  # fixtures
@@ -40,7 +40,7 @@ ADDING = ("adding", "worker-2", "invoke add-node --name lab")
 def begun(world: whole_world.World, task: tuple[str, str, str]) -> None:
     """Let a task be unfinished in a cluster whose nodes are all there."""
     for node in world.nodes:
-        node.write([File(JOINED, ""), File(READY, "")])
+        node.write([File(JOINED_MARKER_FILE, ""), File(READY_MARKER_FILE, "")])
     world.provider.change("lab", {**record.stored(world.provider, "lab"), task[0]: task[1]})
     world.provider.events.clear()
 

@@ -72,7 +72,7 @@ class TestUp:
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(bring_up, "Kube", lambda *_, **__: None)
-        monkeypatch.setattr(hollow_nodes, "add", lambda *_: cpu.Taken(20.44, 0.9, 0.01))
+        monkeypatch.setattr(hollow_nodes, "add", lambda *_: cpu.TimeAndLoad(20.44, 0.9, 0.01))
         world.up(ClusterSpec(hollow=20))
         world.up(ClusterSpec(hollow=20))
         up, added = history.read()
@@ -105,7 +105,7 @@ class TestUp:
             kubeadm_config.NodeFacts(2, None, None),
             (),
         )
-        monkeypatch.setattr(node_specs, "of_vms", lambda *_: made)
+        monkeypatch.setattr(node_specs, "images_for_vms", lambda *_: made)
         world.provider.slow = 17
         found = world.up(ClusterSpec(provider="vagrant", workers=1))
         assert (found.server, found.slow) == ("https://172.28.0.11:6443", 17)
@@ -119,11 +119,13 @@ class TestUp:
         self, world: World, monkeypatch: pytest.MonkeyPatch, first: str, later: str
     ) -> None:
         spec = ClusterSpec(provider="vagrant")
-        monkeypatch.setattr(node_specs, "of_vms", lambda _docker, _built, _console, driver: driver)
-        monkeypatch.setattr("kubedrill.host.vms.vm_drivers.choose", lambda _: first)
+        monkeypatch.setattr(
+            node_specs, "images_for_vms", lambda _docker, _built, _console, driver: driver
+        )
+        monkeypatch.setattr("kubedrill.host.vms.vm_drivers.resolve_driver", lambda _: first)
         assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
         world.provider.create_network(spec.name, NetworkSpec("172.28.1.0/24", {"vm-driver": first}))
-        monkeypatch.setattr("kubedrill.host.vms.vm_drivers.choose", lambda _: later)
+        monkeypatch.setattr("kubedrill.host.vms.vm_drivers.resolve_driver", lambda _: later)
         assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
 
     @pytest.mark.parametrize(
@@ -185,7 +187,7 @@ class TestUp:
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(
-            system_errors, "problem_with", lambda folder: f"{folder}: No space left on device"
+            system_errors, "why_unwritable", lambda folder: f"{folder}: No space left on device"
         )
         monkeypatch.setattr(build, "ensure", lambda *_, **__: pytest.fail("built in vain"))
         with pytest.raises(MissingPrerequisite, match="cannot write"):

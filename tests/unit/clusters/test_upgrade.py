@@ -124,7 +124,7 @@ class TestRefused:
         assert (
             world.order(
                 "kubeadm upgrade",
-                f"--timeout={upgrade_kubelet.DRAIN}s",
+                f"--timeout={upgrade_kubelet.DRAIN_SECONDS}s",
                 "kubectl apply",
                 "kubectl delete",
             )

@@ -46,7 +46,11 @@ MOUNTS = [
 
 def full(node: FakeNode, call: Call) -> Result:
     """On the first worker, every path but /dev/shm has data that a boot removes."""
-    asked = call.argv[4:] if volatile.LOOK in call.argv and node.name == "lab-worker-1" else ()
+    asked = (
+        call.argv[4:]
+        if volatile.FIND_VOLATILE_SCRIPT in call.argv and node.name == "lab-worker-1"
+        else ()
+    )
     return Result(
         0, "".join(f"{number}\n" for number, path in enumerate(asked) if path != "/dev/shm"), ""
     )
@@ -57,7 +61,7 @@ def test_each_loss_is_named_with_its_owner(world: World) -> None:
     world.objects = {"/api/v1/pods": [POD], "/api/v1/persistentvolumes": [volume]}
     world.provider.script = full
     said: list[str] = []
-    volatile.tell_losses(world.cluster, said.append)
+    volatile.warn_about_losses(world.cluster, said.append)
     assert [line.removeprefix("lost when lab-worker-1 stops: ") for line in said] == [
         "PersistentVolume old (/tmp/data; this node keeps nothing in /tmp)",
         "volume run of pod shop/db (/run/app is in memory)",
@@ -67,10 +71,10 @@ def test_each_loss_is_named_with_its_owner(world: World) -> None:
 
 def test_nothing_is_said_without_a_loss_and_a_silent_api_is_admitted(world: World) -> None:
     said: list[str] = []
-    volatile.tell_losses(world.cluster, said.append)
+    volatile.warn_about_losses(world.cluster, said.append)
     assert said == []
     world.seen = None
-    volatile.tell_losses(world.cluster, said.append)
+    volatile.warn_about_losses(world.cluster, said.append)
     assert [line.startswith("not examined") for line in said] == [True]
 
 
@@ -110,4 +114,6 @@ def test_the_script_finds_files_in_memory() -> None:
             f"{folder}/with $pace",
             folder,
         ]
-        assert shell.run(["sh", "-c", volatile.LOOK, "sh", *paths]).stdout.split() == ["3", "4"]
+        assert shell.run(
+            ["sh", "-c", volatile.FIND_VOLATILE_SCRIPT, "sh", *paths]
+        ).stdout.split() == ["3", "4"]

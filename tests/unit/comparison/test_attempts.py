@@ -25,7 +25,7 @@ def make_run(faults: list, down: list, end: int = 70, blind: Window = (0, 0)) ->
     run = replace(
         Run("drill", "", "passed", "", "", end, {}, "", ""),
         lanes=(API,),
-        figures=(outages.figures(API, samples, faults, end),),
+        figures=(outages.compute_figures(API, samples, faults, end),),
         faults=tuple(FaultSpan("kill node", "node", "", *span) for span in faults),
     )
     return recoveries.add_to_run(run, {API.name: samples})

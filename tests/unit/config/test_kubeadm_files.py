@@ -91,8 +91,8 @@ def test_each_change_is_said_with_its_line_and_stored() -> None:
         + 1
     )
     assert (
-        f"hardened.yaml, line {line}: left out oidc-client-id of apiserver: {production.SERVERS}"
-        in said
+        f"hardened.yaml, line {line}: left out oidc-client-id of apiserver: "
+        f"{production.WHY_NO_SERVERS}" in said
     )
     assert list(ClusterSpec.from_json(spec.to_json()).imported.changes) == said[1:]
 
@@ -450,7 +450,7 @@ def test_a_drill_decides_the_nodes_and_the_file_all_else(tmp_path: Path) -> None
     tuned = {"controllerManager": {"node-monitor-grace-period": "20s"}}
     drill = scenario(control_planes=3, workers=1, extraArgs=tuned, prefers=["extraArgs"])(
         lambda lab: None
-    ).lenient()
+    ).without_preferred_settings()
     drill = drill.within(settings.read_file(HARDENED, drill.needs))
     spec, direct = (
         drill.spec("new"),

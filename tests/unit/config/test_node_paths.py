@@ -13,7 +13,7 @@ from kubedrill.config import node_paths, spec, spec_loader
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.components import storage
 from kubedrill.providers.docker.provider import STORES
-from kubedrill.providers.metadata import JOINED
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
 
 
 def at(*targets: str) -> dict[str, Any]:
@@ -49,7 +49,7 @@ def at(*targets: str) -> dict[str, Any]:
             "/etc/machine-id",
             "/opt/cni/bin",
         ),
-        *(STORES, JOINED),
+        *(STORES, JOINED_MARKER_FILE),
     ],
 )
 def test_a_path_that_the_node_needs(target: str) -> None:
@@ -112,4 +112,4 @@ def test_an_existing_cluster_with_such_mounts_can_be_opened() -> None:
 
 
 def test_volumes_are_where_the_provisioner_puts_them() -> None:
-    assert node_paths.VOLUMES == storage.FOLDER
+    assert node_paths.VOLUME_DIRECTORY == storage.FOLDER

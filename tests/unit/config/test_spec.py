@@ -594,4 +594,4 @@ def test_differences() -> None:
     ],
 )
 def test_nearest(word: str, known: tuple[str, ...], hint: str) -> None:
-    assert spec.nearest(word, known) == hint
+    assert spec.did_you_mean(word, known) == hint

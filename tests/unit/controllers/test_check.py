@@ -60,7 +60,7 @@ def test_a_cluster_without_workloads_passes(fake: ControllerLab) -> None:
 
 
 def test_a_named_service_is_a_measurement(fake: ControllerLab) -> None:
-    fake.monitor.own = ["shop/web"]
+    fake.monitor.own_services = ["shop/web"]
     assert play(fake) == "passed"
 
 
@@ -112,7 +112,7 @@ def test_a_busy_host_excuses_only_delay(
 def test_a_long_lease_never_raises_the_users_limit(
     fake: ControllerLab, is_firm: bool, verdict: str
 ) -> None:
-    fake.controllers.is_firm = is_firm
+    fake.controllers.is_set_by_user = is_firm
     assert play(fake, 1, 305, more=(AT_ONCE,)) == verdict
     assert {item.rule["limit"] for item in fake.requirements} == {150 if is_firm else 279}
 

@@ -57,7 +57,7 @@ class TestReader:
     @pytest.fixture(autouse=True)
     def _directory(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(audit_log, "_DIRECTORY", tmp_path)
-        monkeypatch.setattr(audit_log, "_CUT", str(tmp_path / "cut"))
+        monkeypatch.setattr(audit_log, "_CUT_TIME_FILE", str(tmp_path / "cut"))
         (tmp_path / "audit.log").write_text("".join(self.LINES))
 
     def open_log(self, server: float = -99, pod: float = -99) -> audit_log.AuditLog:
@@ -100,7 +100,7 @@ class TestReader:
 
 
 def test_a_new_cluster_keeps_the_users_own_audit_flags() -> None:
-    assert audit_log.as_files(spec_loader.load(None, {}))
-    assert not audit_log.as_files(
+    assert audit_log.build_cluster_files(spec_loader.load(None, {}))
+    assert not audit_log.build_cluster_files(
         spec_loader.load(None, {"extraArgs": {"apiserver": {"audit-log-path": "-"}}})
     )

@@ -261,7 +261,7 @@ def test_the_log_names_pods_kubelets_and_static_pods() -> None:
         entry("alice"),
         '{"cut off',
     ]
-    requests = list(api_requests.parse(lines, "cp1", zero=100).values())
+    requests = list(api_requests.parse(lines, "cp1", run_start=100).values())
     assert [(request.client, request.end) for request in requests] == [
         (FIRST, None),
         ("kubelet of w1", 20),
@@ -283,7 +283,12 @@ def test_pods_are_named_by_their_workloads() -> None:
         pod("db-0", "StatefulSet/db"),
     ]
     pods += [pod("alone", ""), pod("done", "Job/once", "Succeeded")]
-    assert list(workloads.name_workloads(pods).values()) == ["a/web", "a/etcd", "a/db", "a/alone"]
+    assert list(workloads.map_pods_to_workloads(pods).values()) == [
+        "a/web",
+        "a/etcd",
+        "a/db",
+        "a/alone",
+    ]
 
 
 def test_kinds_are_spelled_as_in_manifests() -> None:
@@ -346,4 +351,4 @@ def test_a_report_stores_the_values() -> None:
         for requirement in requirements
     ]
     assert stored == requirements
-    assert controllers.read(stored) == observations
+    assert controllers.read_observations(stored) == observations

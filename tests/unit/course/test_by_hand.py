@@ -89,7 +89,7 @@ def test_a_cluster_like_any_other(world: World, monkeypatch: pytest.MonkeyPatch)
     world.kubernetes.answers = lambda _node, call: (
         Result(0, "", "") if call.argv[0] in ("cp", "kubeadm") else None
     )
-    now = by_hand.take_in(world.lab, there, world.console)
+    now = by_hand.adopt_cluster(world.lab, there, world.console)
     assert now.unfinished == {}
     assert "host.kubedrill.internal" in world.kubernetes.corefile
     assert world.contexts() == ["lab"]

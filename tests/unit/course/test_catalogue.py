@@ -9,12 +9,12 @@ from documented import DOCS
 
 from kubedrill.course import catalogue, curriculum, exam, overview, pages
 from kubedrill.course.catalogue import Repair
-from kubedrill.course.syllabus import LANGUAGES, lesson_page, lessons
+from kubedrill.course.syllabus import LANGUAGES, format_lesson, load_lessons
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 
-REPAIRS = catalogue.repairs()
-LAB = (catalogue.FOLDER / "pods-wait.toml").read_text("utf-8")
+REPAIRS = catalogue.load_labs()
+LAB = (catalogue.LABS_DIRECTORY / "pods-wait.toml").read_text("utf-8")
 
 
 @pytest.mark.parametrize("repair", REPAIRS, ids=lambda one: one.name)
@@ -40,7 +40,9 @@ def test_a_lab(repair: Repair) -> None:
     assert repair.wrong, "its test needs a tempting wrong repair"
     for question in repair.ask:
         assert question.run or question.pods
-    shown = "\n".join([*pages.report(repair, "lab", "en"), *pages.solution(repair, "lab", "zh")])
+    shown = "\n".join(
+        [*pages.format_report(repair, "lab", "en"), *pages.format_solution(repair, "lab", "zh")]
+    )
     assert not re.search(r"{(worker|control)", shown)
 
 
@@ -62,10 +64,10 @@ def test_the_test_of_a_lab_runs_each_command_that_a_hint_names(repair: Repair) -
 
 def test_names_are_those_of_no_lesson() -> None:
     names = [
-        *(one.name for one in (*REPAIRS, *lessons())),
+        *(one.name for one in (*REPAIRS, *load_lessons())),
         *curriculum.domains(),
-        overview.LESSONS,
-        exam.NAME,
+        overview.LESSONS_ARGUMENT,
+        exam.OPEN_LAB_NAME,
     ]
     assert len(names) == len(set(names))
 
@@ -87,7 +89,7 @@ def test_names_are_those_of_no_lesson() -> None:
 def test_a_mistake_in_a_lab(old: str, new: str, says: str) -> None:
     assert old in LAB
     with pytest.raises(ValueError, match=says):
-        catalogue.read("mine", LAB.replace(old, new))
+        catalogue.parse_lab("mine", LAB.replace(old, new))
 
 
 @pytest.mark.parametrize(
@@ -99,32 +101,32 @@ def test_a_mistake_in_a_lab(old: str, new: str, says: str) -> None:
 )
 def test_a_mistake_in_a_fault(old: str, new: str, says: str) -> None:
     with pytest.raises(ValueError, match=says):
-        catalogue.read("mine", LAB.replace(old, new)).faults("lab")
+        catalogue.parse_lab("mine", LAB.replace(old, new)).faults("lab")
 
 
 def test_the_lab_of_the_manual() -> None:
     (text,) = re.findall(
         r"```toml\n(.*?)```", (DOCS / "writing-a-lab.md").read_text("utf-8"), flags=re.DOTALL
     )
-    assert [str(fault) for fault in catalogue.read("idle-node", text).faults("lab")] == [
+    assert [str(fault) for fault in catalogue.parse_lab("idle-node", text).faults("lab")] == [
         "cordon worker-1"
     ]
 
 
 def test_an_unknown_lab() -> None:
     with pytest.raises(InvalidSpec, match="did you mean 'pods-wait'"):
-        catalogue.find("pods-wit")
+        catalogue.find_lab("pods-wit")
 
 
 def test_what_the_exam_makes_you_type_begins_with_a_task() -> None:
-    typed = {one.name: one for one in lessons() if one.labs}
+    typed = {one.name: one for one in load_lessons() if one.labs}
     assert typed.keys() == {"drain", "upgrade", "static-pods", "dns", "etcd"}
     for lesson in typed.values():
-        page = "\n".join(lesson_page(lesson, "en"))
-        for lab in map(catalogue.find, lesson.labs):
+        page = "\n".join(format_lesson(lesson, "en"))
+        for lab in map(catalogue.find_lab, lesson.labs):
             assert lab.task
             assert page.index(f"--break {lab.name}") < page.index(f"scenario {lab.drill}")
 
 
 def test_a_manifest_in_a_solution_can_be_pasted() -> None:
-    assert "END" in list(pages.solution(catalogue.find("new-kind"), "lab", "en"))
+    assert "END" in list(pages.format_solution(catalogue.find_lab("new-kind"), "lab", "en"))

@@ -64,14 +64,14 @@ def fake(directory: Path, name: str, replies: Mapping[str, object]) -> None:
 
 def run(directory: Path, script: str) -> Result:
     """Run a script as a check does, with the commands of a directory."""
-    whole = f"{steps.prelude()}\n{catalogue.on_cluster(script, '')}"
+    whole = f"{steps.read_prelude()}\n{catalogue.expand_node_names(script, '')}"
     path = f"{directory}:{os.environ['PATH']}"
     return shell.run(["sh", "-c", whole], env={"PATH": path}, check=False)
 
 
 def saw(directory: Path, lab: str, number: int) -> str:
     """Return what a check of a lab saw; '' if it passes."""
-    result = run(directory, catalogue.find(lab).ask[number - 1].run)
+    result = run(directory, catalogue.find_lab(lab).ask[number - 1].run)
     return describe_failure(result) if result.status else ""
 
 

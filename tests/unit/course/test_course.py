@@ -18,7 +18,7 @@ from kubedrill.scenario import discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 
-LESSONS = course.lessons()
+LESSONS = course.load_lessons()
 COMMANDS = [command for lesson in LESSONS for command in lesson.commands]
 DRILLS = {drill.name for drill in discovery.drills(paths.repository() / "scenarios")}
 
@@ -63,8 +63,8 @@ def test_chinese_is_chinese() -> None:
 
 @pytest.mark.parametrize("language", course.LANGUAGES)
 def test_a_lesson_shows_question_commands_and_answer(language: str) -> None:
-    lesson = course.lesson("up")
-    text = "\n".join(page.lesson_page(lesson, language))
+    lesson = course.find_lesson("up")
+    text = "\n".join(page.format_lesson(lesson, language))
     for part in (
         lesson.question[language],
         lesson.answer[language],
@@ -74,19 +74,19 @@ def test_a_lesson_shows_question_commands_and_answer(language: str) -> None:
 
 
 def test_the_list_names_every_lesson() -> None:
-    text = "\n".join(page.contents(LESSONS, "en"))
+    text = "\n".join(page.format_contents(LESSONS, "en"))
     assert all(f"  {lesson.name} " in text for lesson in LESSONS)
 
 
 def test_a_lesson_that_lacks_a_language_is_no_lesson() -> None:
     text = course.LESSONS.read_text().replace('zh = "安装"', 'zh = ""', 1)
     with pytest.raises(ValueError, match="install: no title in zh"):
-        course.lessons(text)
+        course.load_lessons(text)
 
 
 def test_a_wrong_name_is_told_the_nearest() -> None:
     with pytest.raises(InvalidSpec, match="selfhosting"):
-        course.lesson("selfhostin")
+        course.find_lesson("selfhostin")
 
 
 @pytest.mark.parametrize(
@@ -101,12 +101,12 @@ def test_a_wrong_name_is_told_the_nearest() -> None:
     ],
 )
 def test_the_language(asked: str, environment: dict[str, str], spoken: str) -> None:
-    assert course.language(asked, environment) == spoken
+    assert course.choose_language(asked, environment) == spoken
 
 
 def test_a_language_that_there_is_not() -> None:
     with pytest.raises(InvalidSpec, match="'de'"):
-        course.language("de")
+        course.choose_language("de")
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_a_language_that_there_is_not() -> None:
     ],
 )
 def test_on_another_cluster(command: str, moved: str) -> None:
-    assert course.on_cluster(command, "c") == moved
+    assert course.add_name_flag(command, "c") == moved
 
 
 def test_a_topic_points_to_its_labs() -> None:
@@ -134,7 +134,7 @@ def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(
         commands.cluster, "local_platform", lambda _: SimpleNamespace(provider=provider)
     )
-    monkeypatch.setattr(commands.practice, "current", lambda _: None)
+    monkeypatch.setattr(commands.practice, "load_progress", lambda _: None)
     with pytest.raises(KubedrillError, match="no lab is open") as caught:
         commands.check(Console(), "cka", "en")
     assert "course --break" in caught.value.todo[0]
@@ -144,6 +144,8 @@ def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch
 def test_the_first_page_tells_of_an_interrupted_lab(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], since: float, is_told: bool
 ) -> None:
-    monkeypatch.setattr(commands.practice, "current", lambda _: commands.Practice("no-room", since))
+    monkeypatch.setattr(
+        commands.practice, "load_progress", lambda _: commands.LabProgress("no-room", since)
+    )
     commands.course(Console(), None, "en")
     assert ("has not finished" in capsys.readouterr().out) == is_told

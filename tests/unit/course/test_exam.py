@@ -13,26 +13,26 @@ from kubedrill.cli.main import program
 from kubedrill.course import catalogue, exam, exam_pages, practice
 from kubedrill.course.catalogue import Question, Repair
 from kubedrill.course.exam import Exam
-from kubedrill.course.practice import Practice
+from kubedrill.course.practice import LabProgress
 from kubedrill.results.run import Gap
 
-POOL = [one for one in catalogue.repairs() if one.exam is not None]
-LABS = exam.choose("class-a")
+POOL = [one for one in catalogue.load_labs() if one.exam is not None]
+LABS = exam.choose_labs("class-a")
 REPAIRS = ["logs-fail", "pods-wait", "runtime-lost", "api-refuses"]
 GUARD = Question(says={"en": "nothing is harmed", "zh": "没有损害"})
 PART = Question(says={"en": "a part is done", "zh": "完成了一部分"}, part=True)
 
 
 def test_each_seed_gives_a_weighted_set_without_conflicts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(catalogue, "repairs", lambda: POOL)
-    sets = [exam.choose(str(seed)) for seed in range(300)]
+    monkeypatch.setattr(catalogue, "load_labs", lambda: POOL)
+    sets = [exam.choose_labs(str(seed)) for seed in range(300)]
     for labs in sets:
         assert list(Counter(one.domain.name for one in labs).values()) == [4, 3, 2, 2, 1]
         taken = [thing for one in labs for thing in one.exam or ()]
         assert len(taken) == len(set(taken))
     assert {one.name for labs in sets for one in labs} == {one.name for one in POOL}
     assert len({frozenset(one.name for one in labs) for labs in sets}) > 290
-    assert exam.choose("class-a") == LABS
+    assert exam.choose_labs("class-a") == LABS
 
 
 @pytest.mark.parametrize("lab", POOL, ids=lambda one: one.name)
@@ -60,12 +60,12 @@ def result(solved: range, seconds: float = 600, gaps: list[Gap] | None = None) -
         for number in range(len(LABS))
     ]
     given = Exam("class-a", [lab.name for lab in LABS], {})
-    return exam.graded(
-        "lab", given, Practice("exam", 1000, solved=1000 + seconds), found, gaps
+    return exam.add_grades(
+        "lab", given, LabProgress("exam", 1000, solved=1000 + seconds), found, gaps
     ).result
 
 
-def answers(checks: str) -> exam.Answers:
+def answers(checks: str) -> exam.TaskResults:
     """P is a part and G any other check; in lower case, it failed."""
     return [(PART if check in "Pp" else GUARD, (check.isupper(), "none")) for check in checks]
 
@@ -83,15 +83,15 @@ def answers(checks: str) -> exam.Answers:
     ],
 )
 def test_the_share_of_a_task(checks: str, share: float) -> None:
-    assert exam.share(answers(checks)) == share
+    assert exam.compute_earned_share(answers(checks)) == share
 
 
 def test_repairs_are_two_nodes_and_two_control_planes_in_turn() -> None:
-    sets = [[lab.name for lab in exam.choose(str(seed), "repairs")] for seed in range(30)]
-    assert {name for names in sets for name in names[::2]} == set(exam.BROKEN_NODES)
-    assert {name for names in sets for name in names[1::2]} == set(exam.BROKEN_CONTROL_PLANES)
+    sets = [[lab.name for lab in exam.choose_labs(str(seed), "repairs")] for seed in range(30)]
+    assert {name for names in sets for name in names[::2]} == set(exam.NODE_LABS)
+    assert {name for names in sets for name in names[1::2]} == set(exam.CONTROL_PLANE_LABS)
     assert {len(set(names)) for names in sets} == {4}
-    for lab in map(catalogue.find, (*exam.BROKEN_NODES, *exam.BROKEN_CONTROL_PLANES)):
+    for lab in map(catalogue.find_lab, (*exam.NODE_LABS, *exam.CONTROL_PLANE_LABS)):
         assert (lab.needs, lab.checkpoint) == (LABS[0].needs, False)
 
 
@@ -99,11 +99,11 @@ def test_repairs_add_up_their_points_and_only_the_time_of_their_tasks() -> None:
     given = Exam("a", REPAIRS, {}, "repairs")
     for number, checks in enumerate(["PP", "G", "Pp", "g"], 1):
         assert (list(given.open_numbers), given.result) == ([number], {})
-        shown = "\n".join(exam_pages.tasks(given, "lab", 0, "en"))
+        shown = "\n".join(exam_pages.format_open_tasks(given, "lab", 0, "en"))
         assert f"{70 - 10 * number} min left." in shown
         assert not any(name in shown for name in REPAIRS)
-        ended = Practice("exam", 1000 * number, solved=1000 * number + 600)
-        given = exam.graded("lab", given, ended, [answers(checks)], [])
+        ended = LabProgress("exam", 1000 * number, solved=1000 * number + 600)
+        given = exam.add_grades("lab", given, ended, [answers(checks)], [])
     assert [task["score"] for task in given.result["tasks"]] == [25, 25, 12.5, 0]
     assert (given.result["score"], given.result["seconds"], given.result["passed"]) == (
         62.5,
@@ -111,7 +111,7 @@ def test_repairs_add_up_their_points_and_only_the_time_of_their_tasks() -> None:
         False,
     )
     assert given.result["began"] == "1970-01-01T00:16:40Z"
-    assert list(exam_pages.verdicts(given.result, "lab", "en"))[2:5] == [
+    assert list(exam_pages.format_verdicts(given.result, "lab", "en"))[2:5] == [
         "PART   3. runtime-lost  12.5 of 25 points",
         "          expected: a part is done",
         "          saw:      none",
@@ -119,8 +119,8 @@ def test_repairs_add_up_their_points_and_only_the_time_of_their_tasks() -> None:
 
 
 def store(since: float, **fields: object) -> None:
-    practice.note("lab", Practice("exam", since))
-    practice.exam_file("lab").write_text(
+    practice.save_progress("lab", LabProgress("exam", since))
+    practice.locate_exam_file("lab").write_text(
         json.dumps({"seed": "1", "labs": REPAIRS, "result": {}, **fields})
     )
 
@@ -130,7 +130,7 @@ def test_an_interrupted_preparation_keeps_an_exam_with_graded_tasks(
     done: list[object], is_open: bool
 ) -> None:
     store(0, form="repairs", done=done)
-    assert (exam.current("lab") is not None) == is_open
+    assert (exam.load_open_exam("lab") is not None) == is_open
 
 
 def test_the_result_of_an_older_version_opens() -> None:
@@ -153,22 +153,22 @@ def test_the_result_of_an_older_version_opens() -> None:
         ],
     }
     store(1000, labs=["log-lines", "logs-fail"], result=old)
-    given = exam.current("lab")
+    given = exam.load_open_exam("lab")
     assert given is not None
-    assert list(exam_pages.verdicts(given.result, "lab", "en")) == [
+    assert list(exam_pages.format_verdicts(given.result, "lab", "en")) == [
         "PASS   1. log-lines  15 of 15 points",
         "FAIL   2. logs-fail  0 of 15 points",
         "          expected: a check that is gone",
         "          saw:      replicas: 1",
     ]
-    assert next(exam_pages.end(given, "en")).startswith("FAILED: 15 of 100 points")
+    assert next(exam_pages.format_result(given, "en")).startswith("FAILED: 15 of 100 points")
 
 
 def test_a_number_names_a_task(capsys: pytest.CaptureFixture[str]) -> None:
     store(1000)
     program().run(["kubedrill", "course", "--exam", "2", "--name", "lab"])
     shown = capsys.readouterr().out
-    assert [name for name in REPAIRS if catalogue.find(name).report["en"][:20] in shown] == [
+    assert [name for name in REPAIRS if catalogue.find_lab(name).report["en"][:20] in shown] == [
         REPAIRS[1]
     ]
     assert "from 1 to 4" in refused("--exam 5", capsys)
@@ -177,7 +177,7 @@ def test_a_number_names_a_task(capsys: pytest.CaptureFixture[str]) -> None:
     assert "task 2 is not open" in refused("--exam 2", capsys)
     store(1000, result={"score": 0})
     program().run(["kubedrill", "course", "--solution", "2", "--name", "lab"])
-    assert catalogue.find(REPAIRS[1]).teaches["en"] in capsys.readouterr().out
+    assert catalogue.find_lab(REPAIRS[1]).teaches["en"] in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
@@ -197,16 +197,18 @@ def test_the_score(solved: range, seconds: float, score: float, passed: bool) ->
 
 def test_the_end_has_the_domains_and_the_downtime() -> None:
     found = json.loads(json.dumps(result(range(5), 5500, [Gap(1.0, 1.2, 1.4, 5.4, 4.0, bad=20)])))
-    assert list(exam_pages.domains(found, "en"))[:2] == [
+    assert list(exam_pages.list_domain_rows(found, "en"))[:2] == [
         ("Troubleshooting", "4 of 4 tasks solved", "30 of 30 points"),
         ("Architecture", "1 of 3 tasks solved", "8.3 of 25 points"),
     ]
-    assert list(exam_pages.end(Exam("class-a", [], found), "en"))[:3] == [
+    assert list(exam_pages.format_result(Exam("class-a", [], found), "en"))[:3] == [
         "FAILED: 38.3 of 100 points (needed: 66), in 91 min 40 s (allowed: 90 min)",
         "You handed in 1 min 40 s late.",
         "The shop was down for 4.2 s while you worked.",
     ]
-    assert "unknown" in list(exam_pages.end(Exam("class-a", [], result(range(5))), "en"))[1]
+    assert (
+        "unknown" in list(exam_pages.format_result(Exam("class-a", [], result(range(5))), "en"))[1]
+    )
 
 
 def refused(line: str, capsys: pytest.CaptureFixture[str]) -> str:
@@ -240,13 +242,13 @@ def test_a_wrong_command_line(line: str, says: str, capsys: pytest.CaptureFixtur
 
 @pytest.mark.parametrize("line", ["--hint", "--solution", f"--solution {LABS[0].name}"])
 def test_a_running_exam_gives_no_help(line: str, capsys: pytest.CaptureFixture[str]) -> None:
-    practice.note("lab", Practice("exam", 1000))
-    practice.exam_file("lab").write_text(json.dumps({"seed": "1", "labs": [], "result": {}}))
+    practice.save_progress("lab", LabProgress("exam", 1000))
+    practice.locate_exam_file("lab").write_text(json.dumps({"seed": "1", "labs": [], "result": {}}))
     assert "an exam is running" in refused(line, capsys)
 
 
 def test_reading_the_solution_counts_only_for_the_open_lab() -> None:
-    practice.note("lab", Practice("no-room", 1000))
+    practice.save_progress("lab", LabProgress("no-room", 1000))
     for lab, peeked in (("pods-wait", False), ("no-room", True)):
         program().run(["kubedrill", "course", "--solution", lab, "--name", "lab"])
-        assert practice.current("lab") == Practice("no-room", 1000, peeked=peeked)
+        assert practice.load_progress("lab") == LabProgress("no-room", 1000, peeked=peeked)

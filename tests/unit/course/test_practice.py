@@ -18,8 +18,8 @@ from kubedrill.clusters import fault_journals
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, pages, practice, shop, steps
 from kubedrill.course.catalogue import Question
-from kubedrill.course.practice import Practice, Unnamed
-from kubedrill.course.questions import ask
+from kubedrill.course.practice import HiddenFault, LabProgress
+from kubedrill.course.questions import run_question
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, inject
 from kubedrill.images.compiled import components
@@ -28,11 +28,11 @@ from kubedrill.system.shell import Result
 
 world = faulty_world.world  # fixture
 SAYS = {"en": "it works", "zh": "它能工作"}
-REPAIR = catalogue.find("no-room")
+REPAIR = catalogue.find_lab("no-room")
 
 
 def told(world: World, question: Question) -> tuple[bool, str]:
-    return ask(world.cluster, "lab", question, within=0.1)
+    return run_question(world.cluster, "lab", question, within=0.1)
 
 
 class TestAsk:
@@ -89,7 +89,7 @@ class TestAsk:
 
 
 def test_the_cause_stays_unnamed(world: World) -> None:
-    with inject(Unnamed(Cordon("worker-1"), "no-room"), world.cluster, world.journal):
+    with inject(HiddenFault(Cordon("worker-1"), "no-room"), world.cluster, world.journal):
         pass
     ((entry,), _) = world.journal.read()
     assert entry.fault == "the lab no-room"
@@ -97,34 +97,36 @@ def test_the_cause_stays_unnamed(world: World) -> None:
 
 
 def test_what_is_kept(tmp_path: object) -> None:
-    assert practice.current("lab") is None
-    practice.note("lab", Practice("no-room", 100.0, hints=1))
-    assert practice.current("lab") == Practice("no-room", 100.0, hints=1)
+    assert practice.load_progress("lab") is None
+    practice.save_progress("lab", LabProgress("no-room", 100.0, hints=1))
+    assert practice.load_progress("lab") == LabProgress("no-room", 100.0, hints=1)
     with pytest.raises(KubedrillError, match="a lab is open in lab"):
         fault_journals.require_no_lab("lab")
-    practice.record(Practice("no-room", 100.0, solved=160.0))
-    practice.record(Practice("no-room", 100.0, solved=190.0))
-    assert practice.solved() == {"no-room": 60.0}
+    practice.record_solved(LabProgress("no-room", 100.0, solved=160.0))
+    practice.record_solved(LabProgress("no-room", 100.0, solved=190.0))
+    assert practice.load_best_times() == {"no-room": 60.0}
     practice.close("lab")
-    assert practice.current("lab") is None
+    assert practice.load_progress("lab") is None
     fault_journals.require_no_lab("lab")
 
 
 def test_what_the_repair_cost() -> None:
     gap = Gap(1.0, 1.2, 1.4, 5.4, 4.0, bad=20)
-    assert list(pages.end(REPAIR, 460, 1, [gap], "en"))[:2] == [
+    assert list(pages.format_solved(REPAIR, 460, 1, [gap], "en"))[:2] == [
         "Solved in 7 min 40 s. Hints used: 1.",
         "The shop was down for 4.2 s while you worked.",
     ]
-    assert "The shop's customers noticed nothing." in list(pages.end(REPAIR, 60, 0, [], "en"))
-    assert list(pages.end(REPAIR, 60, 0, None, "en"))[:3] == [
+    assert "The shop's customers noticed nothing." in list(
+        pages.format_solved(REPAIR, 60, 0, [], "en")
+    )
+    assert list(pages.format_solved(REPAIR, 60, 0, None, "en"))[:3] == [
         "Solved in 1 min. Hints used: 0.",
         "",
         "Next:",
     ]
 
 
-@pytest.mark.parametrize(("third", "calls"), [(REPAIR.ask[0], 4), (practice.UNNOTICED, 3)])
+@pytest.mark.parametrize(("third", "calls"), [(REPAIR.ask[0], 4), (practice.NO_DOWNTIME_CHECK, 3)])
 def test_patient_checks_end_with_success_or_with_downtime(
     monkeypatch: pytest.MonkeyPatch, third: Question, calls: int
 ) -> None:
@@ -137,28 +139,28 @@ def test_patient_checks_end_with_success_or_with_downtime(
     monkeypatch.setattr(practice, "check", lambda *_: next(given))
     monkeypatch.setattr(time, "sleep", lambda _: None)
     assert (
-        practice.check_patiently(cast(Cluster, SimpleNamespace(limit=float)), REPAIR)
+        practice.check_until_settled(cast(Cluster, SimpleNamespace(limit=float)), REPAIR)
         == answers[calls - 1]
     )
 
 
 def test_hints_come_one_after_another() -> None:
-    shown = [pages.hint(REPAIR, number, "lab", "en") for number in (1, 2, 3)]
+    shown = [pages.format_hint(REPAIR, number, "lab", "en") for number in (1, 2, 3)]
     assert shown[0].startswith("Hint 1 of 2: ")
     assert "--solution" in shown[2]
 
 
 def test_a_lab_that_was_done_with_its_solution_is_not_solved() -> None:
-    practice.record(Practice("no-room", 100.0, solved=160.0, peeked=True))
-    assert practice.solved() == {}
-    assert "with the solution" in next(pages.end(REPAIR, 60, 0, None, "en", peeked=True))
+    practice.record_solved(LabProgress("no-room", 100.0, solved=160.0, peeked=True))
+    assert practice.load_best_times() == {}
+    assert "with the solution" in next(pages.format_solved(REPAIR, 60, 0, None, "en", peeked=True))
 
 
 def test_the_lab_of_an_older_version_opens() -> None:
     file = fault_journals.lab_file("lab")
     file.parent.mkdir(parents=True)
     file.write_text('{"lab": "no-room", "since": 100.0, "hints": 1, "solved": 0.0}')
-    assert practice.current("lab") == Practice("no-room", 100.0, hints=1)
+    assert practice.load_progress("lab") == LabProgress("no-room", 100.0, hints=1)
 
 
 @pytest.mark.parametrize(
@@ -170,10 +172,10 @@ def test_the_lab_of_an_older_version_opens() -> None:
     ],
 )
 def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
-    repair = catalogue.find(lab)
+    repair = catalogue.find_lab(lab)
     said = "".join(
-        pages.advice(
-            repair, [(practice.UNNOTICED if downtime else repair.ask[0], (False, ""))], "en"
+        pages.format_advice(
+            repair, [(practice.NO_DOWNTIME_CHECK if downtime else repair.ask[0], (False, ""))], "en"
         )
     )
     assert advice in said
@@ -185,12 +187,12 @@ def test_the_changes_of_an_edit() -> None:
         "vim a.yaml\n#   spec:\n# +   paused: true\n# ...\n# - port: 80\n# + port: 8080\n"
         "# ...\n# - gone"
     )
-    assert steps.changes(step) == [
+    assert steps.parse_replacements(step) == [
         ("spec:", "spec:\n  paused: true"),
         ("port: 80", "port: 8080"),
         ("gone", ""),
     ]
-    assert steps.changes("kubectl get pods # - all") == []
+    assert steps.parse_replacements("kubectl get pods # - all") == []
 
 
 @pytest.mark.parametrize(
@@ -216,7 +218,10 @@ def test_what_customers_notice(world: World, outcomes: str, noticed: bool) -> No
     world.before = lambda _node, _call: Result(
         0, "".join(f"- stdout F {json.dumps(one)}\n" for one in samples), ""
     )
-    assert bool(shop.missed(world.cluster, "control-plane-1", 100, samples[-1]["end"])) == noticed
+    assert (
+        bool(shop.find_outages(world.cluster, "control-plane-1", 100, samples[-1]["end"]))
+        == noticed
+    )
 
 
 def test_a_tool_is_announced_until_it_is_compiled(
@@ -224,7 +229,7 @@ def test_a_tool_is_announced_until_it_is_compiled(
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     offline = cast(Cluster, SimpleNamespace(pulls=False))
-    labs = [REPAIR, catalogue.find("autoscale")]
+    labs = [REPAIR, catalogue.find_lab("autoscale")]
     assert practice._list_uncompiled_tools(offline, labs) == ["metrics-server"]
     assert practice._list_uncompiled_tools(cast(Cluster, SimpleNamespace(pulls=True)), labs) == []
     components.cached("metrics-server", "any compiler").mkdir(parents=True)

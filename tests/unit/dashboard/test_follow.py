@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from kubedrill.dashboard.follow import Follower
-from kubedrill.dashboard.probes import ProbeTail, letters
+from kubedrill.dashboard.probes import ProbeTail, draw_strip
 from kubedrill.faults.model import Command, Power
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.results import live, run
-from kubedrill.results.live import Live, Present
+from kubedrill.results.live import DrillProgress, Live
 from kubedrill.results.run import Outcome, ProbeInfo, Run, Sample, Step
 from kubedrill.system.locks import Owner
 
@@ -35,7 +35,7 @@ def sampled(begin: float, end: float, outcome: Outcome = "ok") -> list[Sample]:
 
 
 def test_a_strip_shows_the_worst_of_each_half_second_and_what_was_not_asked() -> None:
-    shown = letters(
+    shown = draw_strip(
         [*sampled(58, 59), Sample(58.6, 58.7, "unknown"), Sample(58.7, 58.8, "failed")], 59.9
     )
     assert len(shown) == 120
@@ -48,28 +48,28 @@ def test_an_open_gap_counts_and_a_closed_one_is_only_the_longest() -> None:
     data = lines(*sampled(0, 10), *sampled(10, 13, "failed"))
     # A write may be seen in the middle of a line.
     for piece in (data[:100], data[100:101], data[101:]):
-        tail.take(piece)
-    now = tail.now(13.0)
+        tail.append_bytes(piece)
+    now = tail.compute_state(13.0)
     assert (now.gap, now.longest, now.counts, now.detail) == (3.0, 3.0, (100, 30, 0), "failed")
     assert now.succeeded == 9.9
-    tail.take(lines(*sampled(13, 14)))
-    now = tail.now(14.0)
+    tail.append_bytes(lines(*sampled(13, 14)))
+    now = tail.compute_state(14.0)
     assert (now.gap, now.longest) == (0.0, 3.05)
 
 
 def test_a_gap_is_not_forgotten_while_it_is_open() -> None:
     tail = ProbeTail()
-    tail.take(lines(*sampled(0, 10)))
+    tail.append_bytes(lines(*sampled(0, 10)))
     for second in range(10, 400, 30):
-        tail.take(lines(*sampled(second, second + 30, "failed")))
-        now = tail.now(second + 30.0)
+        tail.append_bytes(lines(*sampled(second, second + 30, "failed")))
+        now = tail.compute_state(second + 30.0)
     assert now.gap == 390.0
 
 
 def test_what_is_sampled_no_more_has_no_gap() -> None:
     tail = ProbeTail()
-    tail.take(lines(*sampled(0, 10), *sampled(10, 11, "failed")))
-    now = tail.now(60.0)
+    tail.append_bytes(lines(*sampled(0, 10), *sampled(10, 11, "failed")))
+    now = tail.compute_state(60.0)
     assert (now.sampled, now.gap, now.longest) == (False, 0.0, 0.0)
 
 
@@ -83,7 +83,7 @@ def follower(tmp_path: Path, journal: Journal) -> Follower:
 
 
 def look(one: Follower, now: float = 1005.0) -> Any:
-    return one.look(now)["run"]
+    return one.read_state(now)["run"]
 
 
 def test_a_drill_is_followed_from_its_first_line_to_its_verdict(
@@ -92,12 +92,12 @@ def test_a_drill_is_followed_from_its_first_line_to_its_verdict(
     folder, one = tmp_path / "20261124-hello", follower(tmp_path, journal)
     folder.mkdir()
     assert look(one) is None
-    present = [Present("assumptions", [], "", [])]
-    with live.going_on(folder, ABOUT, lambda: present[0]) as tell:
+    present = [DrillProgress("assumptions", [], "", [])]
+    with live.publish_progress(folder, ABOUT, lambda: present[0]) as tell:
         tell()
         assert (look(one)["status"], look(one)["lanes"]) == ("running", [])
         steps = [Step(float(n), "baseline", f"line {n}") for n in range(40)]
-        present[0] = Present("baseline", steps, "a pod: not there", [LANE])
+        present[0] = DrillProgress("baseline", steps, "a pod: not there", [LANE])
         tell()
         run.write_samples(sampled(0, 4), folder, "api-read")
         seen = look(one)
@@ -118,8 +118,10 @@ def test_a_drill_is_followed_from_its_first_line_to_its_verdict(
 
 def test_a_drill_of_another_cluster_is_none_of_ours(tmp_path: Path, journal: Journal) -> None:
     (tmp_path / "run").mkdir()
-    with live.going_on(
-        tmp_path / "run", replace(ABOUT, cluster="other"), lambda: Present("fault", [], "", [])
+    with live.publish_progress(
+        tmp_path / "run",
+        replace(ABOUT, cluster="other"),
+        lambda: DrillProgress("fault", [], "", []),
     ) as tell:
         tell()
         assert look(follower(tmp_path, journal)) is None
@@ -143,7 +145,7 @@ def test_what_is_broken_now_is_told_apart_from_what_a_killed_run_left(
     journal.write(journal.entry("aaaaaaaa", "stop the kubelet", "", (), ()))
     dead = Journal(journal.folder, DEAD)
     dead.write(dead.entry("bbbbbbbb", "kill the node", "", (), ()))
-    seen = follower(tmp_path, journal).look(0.0)
+    seen = follower(tmp_path, journal).read_state(0.0)
     assert [one["fault"] for one in seen["broken"]] == ["stop the kubelet"]
     assert seen["left"] == ["kill the node"]
 
@@ -151,7 +153,7 @@ def test_what_is_broken_now_is_told_apart_from_what_a_killed_run_left(
 def test_a_fault_names_the_nodes_that_it_switches_off(tmp_path: Path, journal: Journal) -> None:
     undo = (Power("lab-worker-1", "start"), Command("lab-worker-2", ("true",)))
     journal.write(journal.entry("aaaaaaaa", "kill the node", "", undo, ()))
-    assert follower(tmp_path, journal).look(0.0)["broken"][0]["nodes"] == ["lab-worker-1"]
+    assert follower(tmp_path, journal).read_state(0.0)["broken"][0]["nodes"] == ["lab-worker-1"]
 
 
 def test_a_file_that_cannot_be_read_is_no_drill(tmp_path: Path) -> None:

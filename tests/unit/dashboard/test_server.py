@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from kubedrill.dashboard.hub import Hub
-from kubedrill.dashboard.server import Server, framed
+from kubedrill.dashboard.server import Server, encode_events
 from kubedrill.errors import KubedrillError
 from kubedrill.terminal import program_name
 
@@ -119,9 +119,9 @@ def test_a_stream_ends_with_the_dashboard(server: Server, hub: Hub) -> None:
 
 
 def test_nothing_new_still_shows_that_the_connection_lives() -> None:
-    assert framed({}) == b": nothing new\n\n"
+    assert encode_events({}) == b": nothing new\n\n"
     assert (
-        framed({"pods": '["x"]', "nodes": "[]"})
+        encode_events({"pods": '["x"]', "nodes": "[]"})
         == b'event: pods\ndata: ["x"]\n\nevent: nodes\ndata: []\n\n'
     )
 
@@ -135,9 +135,9 @@ def test_a_port_that_is_taken_is_said_so(server: Server, hub: Hub) -> None:
 
 def test_who_waits_is_woken_by_a_change(hub: Hub) -> None:
     got: list[object] = []
-    waiting = threading.Thread(target=lambda: got.append(hub.since(0, 5)))
+    waiting = threading.Thread(target=lambda: got.append(hub.await_changes(0, 5)))
     waiting.start()
     hub.publish("nodes", [])
     waiting.join(5)
     assert got == [(1, {"nodes": "[]"})]
-    assert hub.since(1, 0) == (1, {})
+    assert hub.await_changes(1, 0) == (1, {})

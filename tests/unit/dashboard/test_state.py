@@ -57,9 +57,11 @@ def lease(namespace: str, name: str, holder: str) -> dict[str, Any]:
 def test_a_list_replaces_and_a_change_touches_one() -> None:
     first = State().listed("pods", [pod("a", "w"), pod("b", "w")])
     then = first.changed("pods", "ADDED", pod("c")).changed("pods", "DELETED", pod("a", "w"))
-    assert [one["name"] for one in state.pods(then)] == ["b", "c"]
-    assert [one["name"] for one in state.pods(first)] == ["a", "b"]
-    assert [one["name"] for one in state.pods(then.listed("pods", [pod("d")]))] == ["d"]
+    assert [one["name"] for one in state.build_pods_section(then)] == ["b", "c"]
+    assert [one["name"] for one in state.build_pods_section(first)] == ["a", "b"]
+    assert [one["name"] for one in state.build_pods_section(then.listed("pods", [pod("d")]))] == [
+        "d"
+    ]
 
 
 def test_an_object_made_anew_under_its_name_is_not_taken_away_by_the_end_of_the_old_one() -> None:
@@ -70,12 +72,14 @@ def test_an_object_made_anew_under_its_name_is_not_taken_away_by_the_end_of_the_
         .changed("pods", "ADDED", new)
         .changed("pods", "DELETED", pod("a"))
     )
-    assert [one["node"] for one in state.pods(seen)] == ["w"]
+    assert [one["node"] for one in state.build_pods_section(seen)] == ["w"]
 
 
 def test_a_watch_that_gets_through_again_is_no_longer_lost() -> None:
-    lost = State().silent("pods", "refused").silent("nodes", "refused")
-    assert state.control(lost.changed("pods", "ADDED", pod("a")))["lost"] == {"nodes": "refused"}
+    lost = State().with_lost_watch("pods", "refused").with_lost_watch("nodes", "refused")
+    assert state.build_control_section(lost.changed("pods", "ADDED", pod("a")))["lost"] == {
+        "nodes": "refused"
+    }
 
 
 @pytest.mark.parametrize(
@@ -112,7 +116,7 @@ def test_a_watch_that_gets_through_again_is_no_longer_lost() -> None:
 def test_pods_are_told_in_kubectls_words(
     item: dict[str, Any], status: str, ready: str, well: bool
 ) -> None:
-    seen = views.pod(item)
+    seen = views.convert_pod(item)
     assert (seen.status, seen.ready, seen.well) == (status, ready, well)
 
 
@@ -125,7 +129,7 @@ def test_nodes_are_computers_with_what_kubernetes_says_and_what_only_it_knows_of
     seen = State(computers=here).listed(
         "nodes", [node("w1", "Unknown", unschedulable=True, taints=[taint]), node("z")]
     )
-    balancer, worker, stray = state.nodes(seen)
+    balancer, worker, stray = state.build_nodes_section(seen)
     assert balancer["node"] is None
     assert (worker["state"], worker["node"]["ready"], worker["node"]["cordoned"]) == (
         "stopped",
@@ -142,7 +146,7 @@ def test_leases_name_the_node_that_leads_and_each_kubelets_word() -> None:
         lease("kube-node-lease", "w1", "w1"),
         lease("kube-system", "apiserver-x", "x_y"),
     ]
-    seen = state.leases(State().listed("leases", items))
+    seen = state.build_leases_section(State().listed("leases", items))
     assert [(one["name"], one["holder"]) for one in seen["leaders"]] == [
         ("kube-scheduler", "lab-control-plane-1")
     ]
@@ -167,7 +171,7 @@ def test_events_come_newest_first_by_when_they_were_last_seen() -> None:
         event("series", series=again),
         event("new", eventTime="2026-11-24T21:07:00.000001Z", lastTimestamp=None),
     ]
-    seen = state.events(State().listed("events", items))
+    seen = state.build_events_section(State().listed("events", items))
     assert [one["reason"] for one in seen] == ["series", "new", "last", "old"]
     assert seen[0]["count"] == 3
 
@@ -175,10 +179,12 @@ def test_events_come_newest_first_by_when_they_were_last_seen() -> None:
 def test_how_long_something_answers_counts_from_when_that_changed() -> None:
     one = (
         State()
-        .asked((True, ""), {"cp": (True, "")}, 10)
-        .asked((True, ""), {"cp": (False, "refused")}, 11)
+        .with_readiness((True, ""), {"cp": (True, "")}, 10)
+        .with_readiness((True, ""), {"cp": (False, "refused")}, 11)
     )
-    seen = state.control(one.asked((True, ""), {"cp": (False, "timed out")}, 12))
+    seen = state.build_control_section(
+        one.with_readiness((True, ""), {"cp": (False, "timed out")}, 12)
+    )
     assert seen["api"] == {"answers": True, "since": 10, "why": ""}
     assert seen["servers"] == [{"node": "cp", "answers": False, "since": 11, "why": "timed out"}]
 
@@ -198,13 +204,13 @@ def test_etcd_members_lead_follow_or_do_not_answer() -> None:
         _status("10.0.0.4", 5, 0),
     ]
     names = {"10.0.0.1": "a", "10.0.0.2": "b", "10.0.0.3": "c", "10.0.0.4": "d"}
-    assert etcd.members(json.dumps(said), names) == (
+    assert etcd.parse_members(json.dumps(said), names) == (
         Member("a", "follows", 4),
         Member("b", "leads", 4, 100),
         Member("c", "no response"),
         Member("d", "no leader", 4),
     )
-    assert etcd.members("Error: no endpoints", names) == ()
+    assert etcd.parse_members("Error: no endpoints", names) == ()
 
 
 def test_etcd_is_asked_where_a_control_plane_runs_and_for_every_one_by_its_address() -> None:
@@ -216,10 +222,10 @@ def test_etcd_is_asked_where_a_control_plane_runs_and_for_every_one_by_its_addre
         for n in (1, 2)
     ]
     made[0].kill()
-    found, why = etcd.ask(made)
+    found, why = etcd.query_members(made)
     assert (found, why) == ((Member("cp-1", "no response"), Member("cp-2", "leads", 4)), "")
     made[1].kill()
-    assert etcd.ask(made) == (
+    assert etcd.query_members(made) == (
         (Member("cp-1", "no response"), Member("cp-2", "no response")),
         "no node with etcd is running",
     )
@@ -229,7 +235,7 @@ def test_that_nobody_could_be_asked_says_nothing_of_the_members() -> None:
     provider = FakeProvider(script=lambda _node, _call: Result(1, "", "context deadline exceeded"))
     provider.create_network("lab", NetworkSpec("10.0.0.0/24", {}))
     made = [provider.create_node("lab", NodeSpec("cp-1", "control-plane", "10.0.0.1", "x"))]
-    assert etcd.ask(made) == ((Member("cp-1", "unknown"),), "no status from any member")
+    assert etcd.query_members(made) == ((Member("cp-1", "unknown"),), "no status from any member")
 
 
 def _planes(*states: str) -> tuple[NodeState, ...]:
@@ -244,15 +250,17 @@ def _healthy() -> State:
     known = (
         State()
         .with_computers(_planes("running", "running"), 100)
-        .asked(up, {"a": up, "b": up}, 100)
+        .with_readiness(up, {"a": up, "b": up}, 100)
     )
     return known.with_etcd((Member("a", "leads", 2), Member("b", "follows", 2)), "", 100)
 
 
 def _shown(known: State) -> tuple[list[str], list[str]]:
     """The state of each node, and the role of its member of etcd."""
-    members = state.control(known)["members"]
-    return [row["state"] for row in state.nodes(known)], [member["role"] for member in members]
+    members = state.build_control_section(known)["members"]
+    return [row["state"] for row in state.build_nodes_section(known)], [
+        member["role"] for member in members
+    ]
 
 
 def test_a_node_that_a_fault_kills_neither_runs_nor_leads_before_the_next_poll() -> None:
@@ -268,16 +276,19 @@ def test_a_node_that_a_fault_kills_neither_runs_nor_leads_before_the_next_poll()
 def test_a_stopped_node_has_no_api_server_and_no_role_before_those_are_polled() -> None:
     stopped = _healthy().with_computers(_planes("stopped", "running"), 101)
     assert _shown(stopped) == (["stopped", "running"], ["no response", "unknown"])
-    assert [server["answers"] for server in state.control(stopped)["servers"]] == [False, True]
+    assert [server["answers"] for server in state.build_control_section(stopped)["servers"]] == [
+        False,
+        True,
+    ]
     polled = stopped.with_etcd((Member("a", "no response"), Member("b", "no leader", 3)), "", 102)
     assert _shown(polled)[1] == ["no response", "no leader"]
 
 
 def test_a_silent_api_server_puts_older_polls_of_its_node_in_doubt() -> None:
     down = (False, "timed out")
-    silent = _healthy().asked(down, {"a": down, "b": (True, "")}, 102)
+    silent = _healthy().with_readiness(down, {"a": down, "b": (True, "")}, 102)
     assert _shown(silent) == (["unknown", "running"], ["unknown", "unknown"])
-    assert state.control(silent)["last_failure"] == 102
+    assert state.build_control_section(silent)["last_failure"] == 102
     assert _shown(silent.with_computers(_planes("running", "running"), 103))[0] == [
         "running",
         "running",

@@ -43,7 +43,7 @@ def drill() -> ModuleType:
 )
 def test_an_answer_is_read(drill: ModuleType, text: str, answer: tuple[int, str, str]) -> None:
     found = drill.parse_response(text)
-    assert (found.status, found.audit, found.message) == answer
+    assert (found.status, found.audit_id, found.message) == answer
 
 
 def test_the_audit_log_is_read(drill: ModuleType) -> None:
@@ -94,7 +94,9 @@ def test_each_way_to_be_refused_is_tried_and_each_client_may_something(drill: Mo
 
 
 def test_only_the_control_binds_all_nodes(drill: ModuleType) -> None:
-    assert "system:nodes" not in json.dumps(drill.reader_and_secrets(("worker-1", "worker-2")))
+    assert "system:nodes" not in json.dumps(
+        drill.build_reader_and_secrets(("worker-1", "worker-2"))
+    )
     assert "system:nodes" in json.dumps(drill.bind_all_nodes_to_secrets())
 
 

@@ -258,10 +258,13 @@ class TestDrill:
             ],
             "certificateAuthorities": [{"name": "ca", "residualTime": 315359999}],
         }
-        assert module().residuals(json.dumps(told)) == {"admin.conf": 31535999, "apiserver": -3}
+        assert module().parse_seconds_left(json.dumps(told)) == {
+            "admin.conf": 31535999,
+            "apiserver": -3,
+        }
 
     def test_a_join_pins_the_ca(self) -> None:
-        text = module().join_file(
+        text = module().render_join_configuration(
             "lab-worker-1", "https://172.28.0.2:6443", "abcdef.0123456789abcdef", "00ff"
         )
         discovery = yaml.safe_load(text)["discovery"]["bootstrapToken"]

@@ -179,7 +179,12 @@ class TestIdentity:
     ) -> None:
         def read() -> Result:
             return shell.run(
-                ["sh", "-c", drill.CERTIFICATES.replace("cd /", f"cd {tmp_path}", 1)], check=False
+                [
+                    "sh",
+                    "-c",
+                    drill.PRINT_CERTIFICATE_CHECKSUMS.replace("cd /", f"cd {tmp_path}", 1),
+                ],
+                check=False,
             )
 
         assert (read().status, read().stdout) == (0, "")

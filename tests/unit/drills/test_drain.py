@@ -38,7 +38,7 @@ class FakeLab(DrillLab):
             nodes=lambda: nodes, items=lambda *_, **__: [] if tolerations is None else [redis]
         )
         self.aimed = aimed
-        self.monitor = SimpleNamespace(own=["shop/till"] if aimed else [])
+        self.monitor = SimpleNamespace(own_services=["shop/till"] if aimed else [])
         self.lines: list[str] = []
         self.notes: list[str] = []
 

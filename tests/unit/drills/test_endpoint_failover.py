@@ -21,7 +21,7 @@ from kubedrill.api import Harm
 def test_a_server_that_gets_requests_loses_its_power(holder: str, killed: list[str]) -> None:
     lab, check = MagicMock(), MagicMock()
     lab.endpoint.layout.is_local = False
-    lab.endpoint.layout.planes = ("control-plane-1",)
+    lab.endpoint.layout.control_planes = ("control-plane-1",)
     lab.node.side_effect = lambda name: type("Node", (), {"name": name})
     check.active_node.return_value, check.active_server.return_value = holder, "control-plane-1"
     loading.drill("endpoint_failover").play_faults(lab, check, [Harm.POWER])

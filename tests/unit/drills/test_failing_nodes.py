@@ -28,7 +28,7 @@ def lab_with(outcomes: str = "", outages: tuple[tuple[float, float], ...] = ()) 
 
 def sum_up_sickness(lab: SimpleNamespace, *, is_routed: bool) -> str:
     drill = loading.drill("sick_node")
-    return drill.sum_up(lab, drill.Aftermath(10, (70, 74), 308, is_routed), 1.25)
+    return drill.format_summary(lab, drill.Aftermath(10, (70, 74), 308, is_routed), 1.25)
 
 
 def test_a_sick_node_is_told_with_its_harm_its_eviction_and_its_cure() -> None:
@@ -55,7 +55,7 @@ def test_a_dead_pod_in_use_that_nobody_noticed_is_no_pass(outcomes: str) -> None
 
 def test_the_outage_of_lost_heartbeats_is_the_one_that_lasted_until_the_thaw() -> None:
     lab = lab_with(outages=((20, 21), (62, 75)))
-    summary = loading.drill("lost_heartbeats").sum_up(lab, (10, 70), 5)
+    summary = loading.drill("lost_heartbeats").format_summary(lab, (10, 70), 5)
     assert summary.startswith(
         "every request failed from 52 s after the kubelets hung until 5 s after they went on"
     )
@@ -64,13 +64,13 @@ def test_the_outage_of_lost_heartbeats_is_the_one_that_lasted_until_the_thaw() -
 
 def test_lost_heartbeats_without_an_outage_are_no_pass() -> None:
     lab = lab_with(outages=((20, 21),))
-    loading.drill("lost_heartbeats").sum_up(lab, (10, 70), 0)
+    loading.drill("lost_heartbeats").format_summary(lab, (10, 70), 0)
     assert lab.doubts
 
 
 @pytest.mark.parametrize(("program", "hit"), [("kubelet", [(["lab-worker-1"],)]), ("chronyd", [])])
 def test_a_frozen_kubelet_hits_the_pods_of_its_node(program: str, hit: list[object]) -> None:
     struck: list[object] = []
-    watched = SimpleNamespace(struck=lambda *arguments: struck.append(arguments))
+    watched = SimpleNamespace(mark_nodes_hit=lambda *arguments: struck.append(arguments))
     fault_effects.record_hits(FreezeProcess("worker-1", program), FakeProvider().lab(1, 1), watched)
     assert struck == hit

@@ -15,6 +15,6 @@ def test_etcds_file_gets_the_blocks_that_it_lacks(tmp_path: Path) -> None:
         opened.write(b"pages")
         opened.truncate(size)
     assert file.stat().st_blocks * 512 < size
-    shell.run(["sh", "-c", loading.drill("full_disk").ALLOCATE, "sh", str(file)])
+    shell.run(["sh", "-c", loading.drill("full_disk").ALLOCATE_ALL_BLOCKS, "sh", str(file)])
     assert file.stat().st_blocks * 512 >= size
     assert file.read_bytes() == b"pages".ljust(size, b"\0")

@@ -130,8 +130,8 @@ def test_the_node_of_a_watched_service_is_the_one_that_dies(
 def test_a_plain_cluster_fits_if_it_is_the_users_and_a_new_one_is_tuned(drill: ModuleType) -> None:
     plain = load(None, {})
     assert drill.node_failure.misfits(plain)
-    assert not drill.node_failure.lenient().misfits(plain)
-    assert drill.node_failure.lenient().misfits(load(None, {"workers": 1})) == [
+    assert not drill.node_failure.without_preferred_settings().misfits(plain)
+    assert drill.node_failure.without_preferred_settings().misfits(load(None, {"workers": 1})) == [
         "workers: 1, at least 2 needed"
     ]
 

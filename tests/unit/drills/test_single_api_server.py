@@ -11,7 +11,7 @@ OLD_ONE_ENDS, KUBELET_NOTICES, NEW_ONE_STARTS = 30, 15, 5
 
 def test_the_limits_allow_for_the_kubelets_longest_pause() -> None:
     limits = [
-        loading.drill("selfhosting").SINGLE_RESTART,
+        loading.drill("selfhosting").SINGLE_RESTART_SECONDS,
         *loading.drill("upgrade").LIMITS_WITH_ONE_PLANE,
     ]
     assert min(limits) > OLD_ONE_ENDS + KUBELET_NOTICES + NEW_ONE_STARTS

@@ -9,7 +9,7 @@ import pytest
 from endpoint_setups import variant
 
 from kubedrill.endpoints import causes, directory, layout
-from kubedrill.endpoints.causes import UNKNOWN, Harm, SlowFailover
+from kubedrill.endpoints.causes import UNKNOWN_CAUSE, Harm, SlowFailover
 
 
 @pytest.mark.parametrize(
@@ -22,8 +22,8 @@ from kubedrill.endpoints.causes import UNKNOWN, Harm, SlowFailover
             32,
             "first/keepalived.conf:10: 10 failed checks, 3 s apart, take 30 s",
         ),
-        ("kubeadm", Harm.PROXY_DIES, 33, 4, UNKNOWN),
-        ("kubeadm", Harm.PROXY_DIES, 60, None, UNKNOWN),
+        ("kubeadm", Harm.PROXY_DIES, 33, 4, UNKNOWN_CAUSE),
+        ("kubeadm", Harm.PROXY_DIES, 60, None, UNKNOWN_CAUSE),
         (
             "kubeadm",
             Harm.POWER,
@@ -45,9 +45,9 @@ from kubedrill.endpoints.causes import UNKNOWN, Harm, SlowFailover
             None,
             "keepalived.conf:8: nothing checks the proxy on port 8443",
         ),
-        ("port-check", Harm.PROXY_DIES, 33, 32, UNKNOWN),
+        ("port-check", Harm.PROXY_DIES, 33, 32, UNKNOWN_CAUSE),
         ("nopreempt", Harm.API_STOPS, 60, None, "with nopreempt, a weight moves no address"),
-        ("kubeadm", Harm.API_STOPS, 60, None, UNKNOWN),
+        ("kubeadm", Harm.API_STOPS, 60, None, UNKNOWN_CAUSE),
         ("nopreempt", Harm.POWER, 17, 17, "3 missed adverts, 5 s apart"),
         (
             "small-weight",
@@ -56,7 +56,7 @@ from kubedrill.endpoints.causes import UNKNOWN, Harm, SlowFailover
             None,
             "-2 cannot close a gap of 50 between priorities; set `weight -60`",
         ),
-        ("large-weight", Harm.PROXY_DIES, 60, None, UNKNOWN),
+        ("large-weight", Harm.PROXY_DIES, 60, None, UNKNOWN_CAUSE),
         ("no-check", Harm.API_STOPS, 60, None, "nothing checks the API server"),
         (
             "owner",
@@ -72,8 +72,8 @@ from kubedrill.endpoints.causes import UNKNOWN, Harm, SlowFailover
             None,
             "in a sync group, keepalived ignores a script with a weight",
         ),
-        ("no-check", Harm.POWER, 60, None, UNKNOWN),
-        ("keepalived", Harm.API_HANGS, 60, None, UNKNOWN),
+        ("no-check", Harm.POWER, 60, None, UNKNOWN_CAUSE),
+        ("keepalived", Harm.API_HANGS, 60, None, UNKNOWN_CAUSE),
         (
             "slow-checks",
             Harm.POWER,
@@ -81,7 +81,7 @@ from kubedrill.endpoints.causes import UNKNOWN, Harm, SlowFailover
             None,
             "2 failed checks, 15 s apart, that wait 10 s each, take up to 50 s",
         ),
-        ("default", Harm.POWER, 43, None, UNKNOWN),
+        ("default", Harm.POWER, 43, None, UNKNOWN_CAUSE),
         ("kubespray", Harm.API_HANGS, 60, None, "nginx checks no server"),
     ],
 )
@@ -124,7 +124,7 @@ def test_no_quicker_check_is_left_to_fail_all_nodes_at_once(tmp_path: Path, name
     for number, advice in enumerate(piece for piece in pieces if "advert" not in piece):
         setup = variant(name, tmp_path / str(number))
         endpoint_advice.follow(advice, setup)
-        risks = causes.explain_stall(layout.arrange(directory.read(setup)))
+        risks = causes.explain_slow_etcd_outage(layout.arrange(directory.read(setup)))
         assert not [risk for risk in risks if risk.startswith(advice.partition(":")[0])]
         assert "shutdown-sessions" not in advice
         assert ("`interval 1`" in advice) <= ("`timeout " in advice)
@@ -135,7 +135,10 @@ def test_no_quicker_check_is_left_to_fail_all_nodes_at_once(tmp_path: Path, name
 )
 def test_which_checks_a_slow_etcd_fails(tmp_path: Path, name: str, risks: int) -> None:
     assert (
-        len(causes.explain_stall(layout.arrange(directory.read(variant(name, tmp_path))))) == risks
+        len(
+            causes.explain_slow_etcd_outage(layout.arrange(directory.read(variant(name, tmp_path))))
+        )
+        == risks
     )
 
 
@@ -162,7 +165,9 @@ def test_a_weight_equal_to_the_gap_is_too_small(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "cause"), [("deaf-peers", "differ in virtual_router_id"), ("kubeadm", UNKNOWN)]
+    ("name", "cause"), [("deaf-peers", "differ in virtual_router_id"), ("kubeadm", UNKNOWN_CAUSE)]
 )
 def test_why_two_nodes_hold_the_address(tmp_path: Path, name: str, cause: str) -> None:
-    assert cause in causes.explain_holders(layout.arrange(directory.read(variant(name, tmp_path))))
+    assert cause in causes.explain_multiple_holders(
+        layout.arrange(directory.read(variant(name, tmp_path)))
+    )

@@ -18,7 +18,7 @@ from kubedrill.api import FailoverCheck, FaultRefused, Harm, Lab, Result, heal, 
 from kubedrill.endpoints import directory, guard, layout, node_files
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.install import SwapEndpoint
-from kubedrill.endpoints.running import ApiEndpoint, parse_holder
+from kubedrill.endpoints.running import ApiEndpoint, parse_holding_periods
 from kubedrill.judge.findings import failovers
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.verdict import Ending, InterruptedWithResults, judge
@@ -26,7 +26,7 @@ from kubedrill.judge.words import sentences
 from kubedrill.report.timeline import timeline
 from kubedrill.results import history
 from kubedrill.results import run as saved
-from kubedrill.results.run import Holder, ProbeInfo, Run, Sample
+from kubedrill.results.run import AddressHolder, ProbeInfo, Run, Sample
 
 make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
 KUBEADM = layout.arrange(directory.read("kubeadm"))
@@ -42,7 +42,7 @@ class FakeEndpoint(ApiEndpoint):
     def list_stopped(self) -> list:
         return []
 
-    def read_holders(self, faults: object) -> list[Holder]:
+    def read_holders(self, faults: object) -> list[AddressHolder]:
         return self.holders
 
 
@@ -57,7 +57,9 @@ def lab(make: lab_world.Make, monkeypatch: pytest.MonkeyPatch) -> Lab:
     monitor.samples_so_far = lambda name: [
         item for item in monitor.samples()[name] if item.end <= lab.now()
     ]
-    monitor.is_calm = lambda _: not any(start < lab.now() < end + 3 for start, end in monitor.gaps)
+    monitor.has_recovered = lambda _: (
+        not any(start < lab.now() < end + 3 for start, end in monitor.gaps)
+    )
     for wait in ("await_apis", "await_members"):
         monkeypatch.setattr(recovery, wait, lambda *_, **__: None)
     return lab
@@ -69,7 +71,10 @@ def play(
     """The proxy dies at 6 s, and the address moves at the end of the first outage."""
     lab.monitor.gaps = tuple(outages)
     moved = outages[0][1]
-    lab.endpoint.holders = [Holder(FIRST, 0, moved + overlap), Holder(SECOND, moved, 100)]
+    lab.endpoint.holders = [
+        AddressHolder(FIRST, 0, moved + overlap),
+        AddressHolder(SECOND, moved, 100),
+    ]
     lab.hold(5)
     check = FailoverCheck(lab, within=10)
     with check.judging():
@@ -95,7 +100,9 @@ def test_a_quick_failover_passes(lab: Lab, tmp_path: Path) -> None:
     assert sentences.headline(run) == "PASSED: the slowest failover took 4.0 s, when the proxy dies"
     assert saved.load(saved.save(run, tmp_path).parent) == run
     assert f"Address held by {SECOND}" in str(timeline(run, {}).figure)
-    assert history.of_run(run).cluster.endswith("endpoint=kubeadm"), "trends keep set-ups apart"
+    assert history.build_run_record(run).cluster.endswith("endpoint=kubeadm"), (
+        "trends keep set-ups apart"
+    )
 
 
 def test_bounds_are_stored_and_a_report_without_them_opens(lab: Lab, tmp_path: Path) -> None:
@@ -113,7 +120,7 @@ def test_bounds_are_stored_and_a_report_without_them_opens(lab: Lab, tmp_path: P
 def test_a_blind_time_after_an_undo_widens_the_bounds() -> None:
     moments = [tenth / 10 for tenth in range(400) if not 100 <= tenth < 300]
     samples = [Sample(moment, moment + 0.01, "ok") for moment in moments]
-    figure = failovers.measure_return(
+    figure = failovers.measure_undo_recovery(
         ProbeInfo("api-read", "", 0.1, "read", "new"), samples, (0, 40)
     )
     assert (figure.value, figure.at_least, round(figure.at_most)) == (0, 0, 20)
@@ -124,16 +131,16 @@ def test_a_slow_one_fails_with_its_cause(lab: Lab) -> None:
     assert sentences.headline(run).startswith(
         "FAILED: API reads kept failing for 32.0 s when the proxy"
     )
-    (cause,) = sentences.details(run)
+    (cause,) = sentences.list_details(run)
     assert "10 failed checks, 3 s apart, take 30 s" in cause
     assert verdicts(run) == ["FAIL", "PASS"]
 
 
 @pytest.mark.parametrize(("limit", "verdict"), [(40, "passed"), (20, "failed")])
 def test_within_replaces_the_limit(lab: Lab, limit: float, verdict: str) -> None:
-    lab.probe_limits.of_user = [("api-read", RECOVERY_TIME, limit), ("api-read", "", 1)]
+    lab.probe_limits.user_limits = [("api-read", RECOVERY_TIME, limit), ("api-read", "", 1)]
     assert play(lab, [(6, 38)]).verdict == verdict
-    assert lab.probe_limits.of_user == [("api-read", "", 1)]
+    assert lab.probe_limits.user_limits == [("api-read", "", 1)]
 
 
 @pytest.mark.parametrize(("end", "verdict"), [(37, "PASS"), (50, "FAIL")])
@@ -153,7 +160,7 @@ def test_an_outage_that_outlasts_the_undo_fails(lab: Lab) -> None:
 def test_a_row_is_printed_at_once_and_survives_ctrl_c(
     lab: Lab, end: float, row: str, verdict: str
 ) -> None:
-    lab.monitor.gaps, lab.endpoint.holders = ((6, end),), [Holder(FIRST, 0, 100)]
+    lab.monitor.gaps, lab.endpoint.holders = ((6, end),), [AddressHolder(FIRST, 0, 100)]
     said: list[str] = []
     lab.say = said.append
     lab.hold(5)
@@ -186,7 +193,7 @@ def test_a_calm_time_behind_a_proxy_without_checks_is_no_recovery(lab: Lab) -> N
 
 
 def test_two_holders_are_excused_only_during_a_cut() -> None:
-    holders = [Holder("a", 0, 30), Holder("b", 12, 40)]
+    holders = [AddressHolder("a", 0, 30), AddressHolder("b", 12, 40)]
     assert failovers.list_conflicts(holders, [(10, 30)]) == []
     assert failovers.list_conflicts(holders, [(10, 25)]) == ["a and b both held it for 5 s"]
 
@@ -198,7 +205,7 @@ def test_a_dead_node_holds_no_address() -> None:
         f"1000 boot\n1001 {other}\n1002 {added}\n1030 boot\n1040 {added}\n1045 Deleted {added}\n"
         f"1047 {added}\n1050\n"
     )
-    found = parse_holder("a", log, "172.28.0.2", 50, hits=[5, 10, 42])
+    found = parse_holding_periods("a", log, "172.28.0.2", 50, fault_times=[5, 10, 42])
     assert [(holder.start, holder.end) for holder in found] == [(2, 10), (40, 45), (47, 50)]
 
 
@@ -253,11 +260,11 @@ def test_a_keepalived_of_the_users_is_left_alone(world: faulty_world.World) -> N
 
 def test_the_guard_outlives_the_programs() -> None:
     undo = node_files.undo_script(KUBEADM, KUBEADM.hosts[0])
-    assert undo.rindex("systemctl stop") < undo.index(guard.TABLE)
+    assert undo.rindex("systemctl stop") < undo.index(guard.ENDPOINT_TABLE)
 
 
 def test_the_guard_drops_whatever_no_rule_accepts() -> None:
-    rules = guard.rules(["172.28.0.3"], "172.28.0.0/24", "10.244.0.0/16")
+    rules = guard.render_endpoint_rules(["172.28.0.3"], "172.28.0.0/24", "10.244.0.0/16")
     assert "hook output priority filter; policy drop;" in rules
 
 

@@ -157,7 +157,7 @@ def test_a_leftover_bootstrap_stays_dead(tmp_path: Path) -> None:
         "backend out\n  s", "backend out\n  server bootstrap 192.0.2.9:6443 check\n  s"
     )
     arranged = arrange(tmp_path, {"haproxy.cfg": text})
-    assert list(arranged.planes) == PLANES
+    assert list(arranged.control_planes) == PLANES
     assert "192.0.2.9 -> 172.28.0.9 (no control plane, so it stays dead)" in arranged.mapping
 
 
@@ -186,7 +186,7 @@ def test_dry_predicts_and_advises() -> None:
 
 def test_a_cluster_without_a_worker_for_the_proxy_does_not_fit(tmp_path: Path) -> None:
     setup = written(tmp_path, {"haproxy.cfg": haproxy(":6443"), "keepalived.conf": keepalived()})
-    drill = endpoint_swap.behind(
+    drill = endpoint_swap.with_endpoint(
         Scenario("a", "", "", print, {"controlPlanes": 3, "workers": 1}), setup
     )
     assert drill.misfits(spec_loader.load(None, {"controlPlanes": 3, "workers": 1})) == [
@@ -207,7 +207,9 @@ def test_a_drill_with_one_fault_is_still_ours_and_plays_only_that(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     (whole,) = [
-        drill for drill in discovery.drills(discovery.own()) if drill.name == "endpoint-failover"
+        drill
+        for drill in discovery.drills(discovery.built_in_directory())
+        if drill.name == "endpoint-failover"
     ]
     check = MagicMock()
     monkeypatch.setitem(whole.body.__globals__, "FailoverCheck", lambda *_, **__: check)
@@ -314,7 +316,10 @@ def test_the_shipped_default_is_tuned_like_a_clusters_own() -> None:
         if "#" not in line and " cp" not in line
     ]
     assert set(lines) <= set(own.splitlines())
-    assert proxies.find(shipped).check == proxies.find({"haproxy.cfg": ConfigSource("", own)}).check
+    assert (
+        proxies.find_api_proxy(shipped).check
+        == proxies.find_api_proxy({"haproxy.cfg": ConfigSource("", own)}).check
+    )
 
 
 @pytest.mark.parametrize(
@@ -339,7 +344,7 @@ def test_passwords_are_hidden(line: str, tmp_path: Path) -> None:
 def test_a_programs_words_name_the_users_file() -> None:
     host = layout.arrange(directory.read("kubeadm")).hosts[0]
     said = f"({node_files.FILES}/keepalived.conf: Line 17) Unknown keyword 'x'"
-    assert install.quote(said, "keepalived", host) == [
+    assert install.clean_output(said, "keepalived", host) == [
         "first/keepalived.conf:17: Unknown keyword 'x'"
     ]
 

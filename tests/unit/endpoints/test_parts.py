@@ -86,7 +86,7 @@ def test_haproxy_loads_its_conf_d(tmp_path: Path) -> None:
     (host,) = arrange(
         tmp_path, {"haproxy/haproxy.cfg": "defaults\n", "haproxy/conf.d/api.cfg": PROXY}
     ).hosts
-    assert node_files.command_of("haproxy", host)[-1] == f"{node_files.FILES}/conf.d/api.cfg"
+    assert node_files.build_command("haproxy", host)[-1] == f"{node_files.FILES}/conf.d/api.cfg"
 
 
 def test_a_wildcard_takes_only_its_own_directory(tmp_path: Path) -> None:

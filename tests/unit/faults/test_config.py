@@ -230,4 +230,4 @@ def test_gates_are_read_from_metrics() -> None:
         'kubernetes_feature_enabled{name="B",stage=""} 1\n'
         'apiserver_x{name="C"} 1\n'
     )
-    assert loading.drill("configuration_change").feature_gates(metrics) == {"A": 0, "B": 1}
+    assert loading.drill("configuration_change").parse_feature_gates(metrics) == {"A": 0, "B": 1}

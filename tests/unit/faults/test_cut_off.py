@@ -191,7 +191,7 @@ class TestEndings:
             )
         world.later()
         world.cluster.node("worker-1").kill()
-        with unread(), endings.heeded(), pytest.raises(KeyboardInterrupt):
+        with unread(), endings.raising_interrupts(), pytest.raises(KeyboardInterrupt):
             heal(world.cluster, world.journal, Console().say)
         assert world.journal.is_empty()
         assert endings.status() == 128 + signal.SIGPIPE
@@ -206,7 +206,7 @@ class TestEndings:
             Console().say("removing pods")
             done.append("removed")
 
-        with unread(), endings.heeded():
+        with unread(), endings.raising_interrupts():
             work()
         assert done == ["removed"]
         assert not world.broken

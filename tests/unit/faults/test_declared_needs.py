@@ -18,7 +18,7 @@ from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.system import paths
 
-DRILLS = {drill.name: drill for drill in discovery.drills(discovery.own())}
+DRILLS = {drill.name: drill for drill in discovery.drills(discovery.built_in_directory())}
 EXAMPLES = {type(fault): fault for fault in FAULTS}
 # Users never run a negative control.
 ONLY_IN_CONTROLS = {"scale": {"Partition"}}
@@ -79,7 +79,7 @@ def list_given(drill: Scenario) -> set[str]:
     """Return the needs that a drill declares, or that follow from its cluster."""
     spec = drill.spec("lab")
     given = set(drill.kernel)
-    if spec.kind.virtual:
+    if spec.kind.is_vm:
         given.add(needs.OWN_MACHINE)
     if any(settings.memory for settings in spec.nodes.values()):
         given.add("memory_size")
@@ -124,9 +124,9 @@ def helper() -> object:
 
 
 def test_each_need_is_of_the_kernel_or_of_the_cluster() -> None:
-    assert needs.TRIALS.keys() == {*needs.OF_KERNEL, needs.OWN_MACHINE, "memory_size"}
+    assert needs.TRIALS.keys() == {*needs.KERNEL_FEATURES_BY_NEED, needs.OWN_MACHINE, "memory_size"}
     manual = Path(paths.repository(), "docs", "faults.md").read_text()
-    for need, features in needs.OF_KERNEL.items():
+    for need, features in needs.KERNEL_FEATURES_BY_NEED.items():
         assert set(features) <= set(FEATURES)
         assert f"`{need}`" in manual
 

@@ -40,9 +40,9 @@ def test_no_fault_is_missing_here() -> None:
 @each
 def test_its_plans(world: World, fault: Fault) -> None:
     plans = fault.plans(world.cluster, "0badcafe")
-    assert [event for event in world.provider.events if text_files.READ not in event[-1]] == [], (
-        "a plan only reads"
-    )
+    assert [
+        event for event in world.provider.events if text_files.READ_SCRIPT not in event[-1]
+    ] == [], "a plan only reads"
     assert fault.subject in str(fault)
     for plan in plans:
         assert plan.before

@@ -12,7 +12,7 @@ from fake_node import Call, FakeNode
 from faulty_world import World
 from upgrade_world import budget, pod
 
-from kubedrill.application.metadata import named
+from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.errors import CommandFailed
 from kubedrill.faults import inject
@@ -55,7 +55,7 @@ class Kubectl:
     def respond(self, _node: FakeNode, call: Call) -> Result | None:
         match call.argv:
             case ("kubectl", "drain", *_, "--dry-run=client"):
-                lines = [f"evicting pod {named(item)} (dry run)\n" for item in self.pods]
+                lines = [f"evicting pod {namespaced_name(item)} (dry run)\n" for item in self.pods]
                 return Result(0, "".join(lines), "")
             case ("kubectl", "drain", *_, timeout):
                 self.timeouts.append(timeout.removeprefix("--timeout="))

@@ -11,7 +11,7 @@ import pytest
 import yaml
 from seeds import seeds
 
-from kubedrill.faults.undo.merge import Overlap, take_back
+from kubedrill.faults.undo.merge import Overlap, revert_change
 
 BEFORE = """\
 # ours
@@ -38,43 +38,46 @@ EDITS = {
 
 @pytest.mark.parametrize(("old", "new"), EDITS.values(), ids=EDITS)
 def test_an_edit_stays(old: str, new: str) -> None:
-    merged = take_back(BEFORE, WRITTEN, WRITTEN.replace(old, new))
+    merged = revert_change(BEFORE, WRITTEN, WRITTEN.replace(old, new))
     assert sorted(merged.splitlines()) == sorted(BEFORE.replace(old, new).splitlines())
-    assert take_back(BEFORE, WRITTEN, merged) == merged, "an undo may run twice"
+    assert revert_change(BEFORE, WRITTEN, merged) == merged, "an undo may run twice"
 
 
 def test_without_edits_the_text_is_as_before() -> None:
-    assert take_back(BEFORE, WRITTEN, WRITTEN) == BEFORE
+    assert revert_change(BEFORE, WRITTEN, WRITTEN) == BEFORE
 
 
 def test_another_tool_has_rewritten_it() -> None:
     data = yaml.safe_load(WRITTEN)
     data["command"][1:] = sorted([*data["command"][1:], "--mine"])
-    merged = json.loads(take_back(BEFORE, WRITTEN, json.dumps(data)))
+    merged = json.loads(revert_change(BEFORE, WRITTEN, json.dumps(data)))
     assert sorted(merged["command"]) == ["--gates=A=true", "--mine", "--v=2", "api"]
     assert merged["volumes"] == [{"name": "certs", "path": "/pki"}]
 
 
 def test_a_value_that_replaced_ours_stays() -> None:
-    merged = take_back(BEFORE, WRITTEN, WRITTEN.replace("--v=9", "--v=4"))
+    merged = revert_change(BEFORE, WRITTEN, WRITTEN.replace("--v=9", "--v=4"))
     assert merged == BEFORE.replace("--v=2", "--v=4")
-    assert take_back("a: 1\nb: 1\n", "a: 2\nb: 2\n", "a: 3\nb: 2\n") == "a: 3\nb: 1\n"
+    assert revert_change("a: 1\nb: 1\n", "a: 2\nb: 2\n", "a: 3\nb: 2\n") == "a: 3\nb: 1\n"
 
 
 def test_keys_that_the_fault_added_or_removed() -> None:
-    assert take_back("a: 1\nb: 1\n", "a: 1\nc: 1\n", "a: 5 # five\nc: 1\n") == "a: 5 # five\nb: 1\n"
+    assert (
+        revert_change("a: 1\nb: 1\n", "a: 1\nc: 1\n", "a: 5 # five\nc: 1\n")
+        == "a: 5 # five\nb: 1\n"
+    )
 
 
 def test_a_text_inside_an_object() -> None:
     before = "data:\n  Corefile: |\n    errors\n    health\n    cache 30\nkind: ConfigMap\n"
     written = before.replace("errors", "terrors")
-    merged = take_back(before, written, written.replace("30", "60"))
+    merged = revert_change(before, written, written.replace("30", "60"))
     assert yaml.safe_load(merged) == yaml.safe_load(before.replace("30", "60"))
 
 
 def test_other_text_goes_by_its_lines() -> None:
-    assert take_back("a\nb\nc\n", "a\nX\nc\n", "top\na\nX\nC\n") == "top\na\nb\nC\n"
-    assert take_back("a\nb\nc\nd\n", "a\nX\nc\nd\n", "a\nb\nc\nD\n") == "a\nb\nc\nD\n"
+    assert revert_change("a\nb\nc\n", "a\nX\nc\n", "top\na\nX\nC\n") == "top\na\nb\nC\n"
+    assert revert_change("a\nb\nc\nd\n", "a\nX\nc\nd\n", "a\nb\nc\nD\n") == "a\nb\nc\nD\n"
 
 
 @pytest.mark.parametrize(
@@ -89,14 +92,14 @@ def test_other_text_goes_by_its_lines() -> None:
 )
 def test_edits_that_cannot_be_told_apart(before: str, written: str, current: str) -> None:
     with pytest.raises(Overlap):
-        take_back(before, written, current)
+        revert_change(before, written, current)
 
 
 def test_a_volume_of_the_faults_goes_whole_although_it_was_edited() -> None:
     edited = WRITTEN.replace(
         "{name: log, path: /x}", "{name: log, path: /x, type: DirectoryOrCreate}"
     )
-    assert take_back(BEFORE, WRITTEN, edited) == BEFORE
+    assert revert_change(BEFORE, WRITTEN, edited) == BEFORE
 
 
 def edit_pod(pod: dict[str, Any], dice: random.Random) -> None:
@@ -142,4 +145,4 @@ def test_no_undo_leaves_a_pod_that_a_kubelet_rejects(seed: int) -> None:
         assert_valid(pod)
         versions.append(json.dumps(pod))
     with contextlib.suppress(Overlap):  # then the undo restores the first version
-        assert_valid(yaml.safe_load(take_back(*versions)))
+        assert_valid(yaml.safe_load(revert_change(*versions)))

@@ -15,7 +15,7 @@ from etcd_node import ALONE, Node, peers
 from kubeadm_manifests import TEXTS
 
 from kubedrill import api
-from kubedrill.course.practice import Unnamed
+from kubedrill.course.practice import HiddenFault
 from kubedrill.faults.control_plane import config, selfhosting
 from kubedrill.faults.control_plane.api_server import ApiServerFlags
 from kubedrill.faults.model import Action, Command, Fault, Plan
@@ -173,7 +173,7 @@ def test_a_file_of_the_fault_that_was_edited_is_kept(node: Node) -> None:
 
 
 def test_a_lab_undoes_a_wrong_fix_too_and_keeps_it(node: Node) -> None:
-    undo = inject(node, Unnamed(CHANGES["sed"], "api-refuses"))
+    undo = inject(node, HiddenFault(CHANGES["sed"], "api-refuses"))
     edited = node.put(FILE, node.text(FILE).replace("secure-port=1", "secure-port=2")).read_text()
     undo()
     assert (node.text(FILE), node.text(KEPT)) == (USERS, edited)
@@ -344,7 +344,7 @@ def test_an_older_entry_gets_a_check_that_can_hold_and_keeps_the_edited_file(nod
     saved = "/etc/kubernetes/kubedrill-watches/kube-apiserver.yaml"
     back = f"if test -e {saved}; then old=$(crictl ps --quiet); mv {saved} {PATH}; true; fi"
     by_lines = f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {PATH} | sort); exit 1"
-    undo = older_entries.renew_undo(
+    undo = older_entries.update_undo(
         node, [Command.shell("a", back), Command.shell("a", by_lines)], MARK
     )
     assert [type(action) for action in undo] == [KeepEdits, Command, RunsAsWritten]
@@ -353,4 +353,4 @@ def test_an_older_entry_gets_a_check_that_can_hold_and_keeps_the_edited_file(nod
     assert node.do(*undo[:2]) == [0, 0]
     assert (node.text(FILE), node.text(KEPT)) == (TEXTS[API], USERS)
     current = plan_of(node, AUDIT).undo
-    assert older_entries.renew_undo(node, current, MARK) == list(current)
+    assert older_entries.update_undo(node, current, MARK) == list(current)

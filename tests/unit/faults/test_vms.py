@@ -74,7 +74,7 @@ def test_a_disk_is_filled_to_the_last_piece(tmp_path: Path) -> None:
     total = 1073741824 + 67108864 + 8192
     tool.write_text(f'#!/bin/sh\n[ $(($2 + $4)) -le {total} ] && echo "$2 $4" >>{tmp_path}/given\n')
     tool.chmod(0o755)
-    script = vms._FILL.format(file="/nowhere/x")
+    script = vms._FILL_DISK.format(file="/nowhere/x")
     done = shell.run(["sh", "-c", script], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=False)
     assert done.status == 0
     given = [

@@ -27,9 +27,9 @@ def test_a_sleep_and_a_step_are_noticed() -> None:
     computer.wall -= 90
     assert run.now() == 3625
     assert [tuple(jump) for jump in run.jumps()] == [(3620, 3600, 0), (3625, 0, -90)]
-    assert run.of_wall(computer.wall - 2) == pytest.approx(3623)
+    assert run.convert_wall_time(computer.wall - 2) == pytest.approx(3623)
     assert run.zero() == computer.wall - run.now()
-    assert run.of_wall(1_800_000_010) == pytest.approx(10)
+    assert run.convert_wall_time(1_800_000_010) == pytest.approx(10)
 
 
 def test_a_busy_computer_is_no_jump() -> None:
@@ -65,4 +65,4 @@ def test_times_of_other_processes_become_those_of_the_run(step: float, asleep: f
                 told.append((process, process.write(), run.now()))
         computer.work(1)
     for process, at, expected in told:
-        assert run.of_process(process.lines)(at) == pytest.approx(expected, abs=0.01)
+        assert run.build_process_converter(process.lines)(at) == pytest.approx(expected, abs=0.01)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.host import cpu
-from kubedrill.host.cpu import CpuLog, CpuTime, Stopwatch, Taken
+from kubedrill.host.cpu import CpuLog, CpuTime, Stopwatch, TimeAndLoad
 from kubedrill.probes.cpu import CpuProbe
 
 
@@ -18,27 +18,29 @@ def test_the_first_line_of_stat(tmp_path: Path) -> None:
 
 def test_without_a_proc(tmp_path: Path) -> None:
     assert cpu.read(proc=tmp_path) is None
-    assert cpu.between(None, CpuTime(1, 0, 0)) == ""
+    assert cpu.describe_load(None, CpuTime(1, 0, 0)) == ""
 
 
 def test_what_passed_between_two_moments() -> None:
     assert (
-        cpu.between(CpuTime(100, 50, 0), CpuTime(300, 100, 20))
+        cpu.describe_load(CpuTime(100, 50, 0), CpuTime(300, 100, 20))
         == "75% busy, 10% taken by the hypervisor"
     )
-    assert cpu.between(CpuTime(100, 50, 0), CpuTime(100, 50, 0)) == ""
+    assert cpu.describe_load(CpuTime(100, 50, 0), CpuTime(100, 50, 0)) == ""
 
 
 def test_full_cores_are_told_with_their_figures() -> None:
-    assert "was 92% busy: too busy" in cpu.saturated(CpuTime(100, 50, 0), CpuTime(300, 65, 0))
-    assert cpu.saturated(CpuTime(100, 50, 0), CpuTime(300, 65, 8)) == (
+    assert "was 92% busy: too busy" in cpu.excuse_if_saturated(
+        CpuTime(100, 50, 0), CpuTime(300, 65, 0)
+    )
+    assert cpu.excuse_if_saturated(CpuTime(100, 50, 0), CpuTime(300, 65, 8)) == (
         "the host's CPU was 92% busy, 4% taken by the hypervisor: too busy for a verdict on this"
     )
 
 
 def test_cores_with_time_to_spare_excuse_nothing() -> None:
-    assert cpu.saturated(CpuTime(100, 50, 0), CpuTime(300, 82, 0)) == ""
-    assert cpu.saturated(None, CpuTime(300, 82, 0)) == ""
+    assert cpu.excuse_if_saturated(CpuTime(100, 50, 0), CpuTime(300, 82, 0)) == ""
+    assert cpu.excuse_if_saturated(None, CpuTime(300, 82, 0)) == ""
 
 
 @pytest.mark.parametrize(
@@ -58,20 +60,20 @@ def test_cores_with_time_to_spare_excuse_nothing() -> None:
 def test_cores_are_at_rest_where_there_is_room_or_where_they_get_no_calmer(
     busy: list[float], over: bool, idle: float
 ) -> None:
-    assert cpu.rest(busy) == (over, pytest.approx(idle, abs=0.001))
+    assert cpu.assess_settling(busy) == (over, pytest.approx(idle, abs=0.001))
 
 
 class TestStopwatch:
     def test_seconds_and_shares_of_what_passed(self) -> None:
         times, cores = iter([7.0, 20.5]), iter([CpuTime(100, 50, 0), CpuTime(300, 100, 20)])
         taken = Stopwatch(lambda: next(times), lambda: next(cores)).taken()
-        assert taken == Taken(13.5, 0.75, 0.1)
+        assert taken == TimeAndLoad(13.5, 0.75, 0.1)
         assert taken.words == "75% busy, 10% taken by the hypervisor"
 
     def test_without_a_proc_seconds_are_known_all_the_same(self) -> None:
         times = iter([7.0, 20.5])
         taken = Stopwatch(lambda: next(times), lambda: None).taken()
-        assert taken == Taken(13.5)
+        assert taken == TimeAndLoad(13.5)
         assert taken.words == ""
 
 

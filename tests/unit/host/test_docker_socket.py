@@ -45,15 +45,15 @@ def served(path: Path, answer: Callable[[socket.socket], None]) -> Iterator[None
 )
 def test_asking_a_socket(tmp_path: Path, line: bytes, expected: str) -> None:
     path = tmp_path / "s"
-    assert docker_socket.ask(path) == "silent"
-    assert docker_socket.peer(path) is None
+    assert docker_socket.ping(path) == "silent"
+    assert docker_socket.find_listener_pid(path) is None
 
     def answer(client: socket.socket) -> None:
         client.recv(1000)
         client.sendall(line)
 
     with served(path, answer):
-        assert docker_socket.ask(path) == expected
+        assert docker_socket.ping(path) == expected
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,9 @@ def test_asking_a_socket(tmp_path: Path, line: bytes, expected: str) -> None:
 )
 def test_taking_a_connection_over(tmp_path: Path, head: bytes, taken: bool) -> None:
     path = tmp_path / "s"
-    assert docker_socket.take_over(path, "/exec/1/start", "{}", 5) is None, "nobody is there"
+    assert docker_socket.hijack_connection(path, "/exec/1/start", "{}", 5) is None, (
+        "nobody is there"
+    )
     got: list[bytes] = []
 
     def answer(client: socket.socket) -> None:
@@ -78,7 +80,7 @@ def test_taking_a_connection_over(tmp_path: Path, head: bytes, taken: bool) -> N
             got.append(client.recv(1000))
 
     with served(path, answer):
-        stream = docker_socket.take_over(path, "/exec/1/start", "{}", 5)
+        stream = docker_socket.hijack_connection(path, "/exec/1/start", "{}", 5)
         assert (stream is not None) == taken
         if stream is not None:
             with stream:

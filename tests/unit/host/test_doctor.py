@@ -210,7 +210,7 @@ def test_where_the_engine_is_silent_the_table_says_so(
 ) -> None:
     """The first thing that somebody runs whose machine has nothing yet."""
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/nobody.sock")
-    monkeypatch.setattr(doctor.go_toolchain, "installed", lambda: ())
+    monkeypatch.setattr(doctor.go_toolchain, "find_installed", lambda: ())
     monkeypatch.setattr(official_packages, "unreachable", lambda: ())
     assert machine_commands.doctor(Console(), None, None, None, as_json=False) == 1
     assert "run: invoke setup" in capsys.readouterr().out
@@ -226,7 +226,7 @@ def test_an_engine_elsewhere_is_started_there(
         monkeypatch.setattr(official_packages, "unreachable", lambda: ())
         assert machine_commands.doctor(Console(), None, None, None, as_json=True) == 1
     (row,) = (one for one in json.loads(capsys.readouterr().out) if one["verdict"] == "fail")
-    assert (row["name"], row["follows"]) == ("engine", docker_check.ELSEWHERE)
+    assert (row["name"], row["follows"]) == ("engine", docker_check.START_DOCKER_HOST_HINT)
 
 
 def test_what_is_added_needs_room_for_itself_alone(tmp_path: Path) -> None:
@@ -252,6 +252,6 @@ def test_what_is_added_needs_room_for_itself_alone(tmp_path: Path) -> None:
 
 
 def test_hollow_nodes_take_memory_too() -> None:
-    small, large = (capacity.needs(spec(hollow=count))[0] for count in (0, 2000))
+    small, large = (capacity.estimate_needs(spec(hollow=count))[0] for count in (0, 2000))
     assert large - small == 1000
     assert capacity.describe(spec(hollow=2000)) == "a cluster of 1+2 nodes and 2000 hollow nodes"

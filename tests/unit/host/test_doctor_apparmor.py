@@ -19,11 +19,11 @@ MYSQL = "/usr/sbin/mysqld"
 @pytest.fixture(autouse=True)
 def loaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return the directory of loaded profiles. The list that only root can read is missing."""
-    monkeypatch.setattr(apparmor, "LOADED", tmp_path / "policy" / "profiles")
+    monkeypatch.setattr(apparmor, "PROFILES_DIRECTORY", tmp_path / "policy" / "profiles")
     monkeypatch.setattr(vm_drivers, "kvm", lambda: facts.Kvm(True, "it ran"))
     monkeypatch.setattr(kernel, "kernel_features", tuple)
-    monkeypatch.setattr(setup_vms, "unavailable", str)
-    return apparmor.LOADED
+    monkeypatch.setattr(setup_vms, "why_unavailable", str)
+    return apparmor.PROFILES_DIRECTORY
 
 
 def load(loaded: Path, name: str, mode: str = "enforce") -> Path:
@@ -87,6 +87,6 @@ def test_nodes_in_vms_get_no_warning(loaded: Path) -> None:
 
 def test_remote_docker_gets_no_warning(loaded: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     load(loaded, MYSQL)
-    monkeypatch.setattr(DockerHost, "is_this_one", False)
+    monkeypatch.setattr(DockerHost, "is_local", False)
     monkeypatch.setattr(DockerHost, "free_disk", lambda _: facts.free_disk)
     assert rows() == []

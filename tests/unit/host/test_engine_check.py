@@ -156,7 +156,7 @@ def test_an_engine_without_networks_is_taken_for_this_computers() -> None:
 def test_an_engine_whose_ports_are_out_of_reach_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", "unix:///var/run/docker.sock")
     monkeypatch.setattr(docker_check.facts, "default_route", lambda: None)
-    monkeypatch.setattr(docker_check, "_is_contained", lambda: True)
+    monkeypatch.setattr(docker_check, "_is_in_container", lambda: True)
     with pytest.raises(MissingPrerequisite, match="could not be reached") as caught:
         docker_check.require_usable({}, ["192.0.2.1"])
     assert any("--network host" in hint for hint in caught.value.todo)

@@ -106,7 +106,7 @@ def test_much_at_once_in_both_directions_and_an_answer_after_the_end(
 
         threading.Thread(target=echo, daemon=True).start()
         address = f"tcp://localhost:{listening.getsockname()[1]}"
-        way = relay.opened(address, certificates if encrypted else None)
+        way = relay.open_relay(address, certificates if encrypted else None)
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(str(way))
 
@@ -145,7 +145,7 @@ def test_nobody_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
 )
 def test_other_kinds_of_address(address: str) -> None:
     with pytest.raises(DaemonUnavailable) as raised:
-        relay.opened(address)
+        relay.open_relay(address)
     assert address in raised.value.evidence[0]
 
 
@@ -165,12 +165,12 @@ def test_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, works: bool) -> No
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     address = f"ssh://me@far{'' if works else '2'}:2222"
     if works:
-        assert relay.opened(address).exists()
+        assert relay.open_relay(address).exists()
         assert (tmp_path / "given").read_text().split()[-2:] == ["far", "cat"]
         assert "-l me -p 2222 -L" in (tmp_path / "given").read_text()
     else:
         with pytest.raises(DaemonUnavailable) as raised:
-            relay.opened(address)
+            relay.open_relay(address)
         assert raised.value.evidence == ("no route",)
 
 
@@ -188,7 +188,7 @@ def test_ssh_with_the_path_of_a_socket(
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     with pytest.raises(DaemonUnavailable) as raised:
-        relay.opened(f"ssh://far{path}")
+        relay.open_relay(f"ssh://far{path}")
     assert raised.value.evidence == (f"forward {forwarded}",)
     with pytest.raises(DaemonUnavailable, match="colon"):
-        relay.opened("ssh://far/run:22")
+        relay.open_relay("ssh://far/run:22")

@@ -46,7 +46,7 @@ def channel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Channel:
     monkeypatch.setattr(go_release.shell, "run", made.run)
     monkeypatch.setattr(go_release.platform, "system", lambda: "Darwin")
     monkeypatch.setattr(go_release.facts, "architecture", lambda: "arm64")
-    monkeypatch.setattr(go_toolchain, "installed", lambda: ())
+    monkeypatch.setattr(go_toolchain, "find_installed", lambda: ())
     return made
 
 

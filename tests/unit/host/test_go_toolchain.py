@@ -84,17 +84,20 @@ def test_a_go_command_is_asked_once_and_again_where_it_became_another(tmp_path: 
 
     install_go("1.25.1")
     for _ in range(2):
-        assert go_toolchain.answer(str(program)) == "go version go1.25.1 linux/amd64"
-    found = go_toolchain.installed([str(program)])
+        assert go_toolchain.read_version_line(str(program)) == "go version go1.25.1 linux/amd64"
+    found = go_toolchain.find_installed([str(program)])
     assert Toolchain(str(program), (1, 25, 1)) in found
     assert asked.read_text() == "local /\n"
-    assert go_toolchain.answer(str(program), "go1.26.6+auto") == "go version go1.25.1 linux/amd64"
+    assert (
+        go_toolchain.read_version_line(str(program), "go1.26.6+auto")
+        == "go version go1.25.1 linux/amd64"
+    )
     assert asked.read_text() == "local /\ngo1.26.6+auto /\n"
     install_go("1.26.8")
-    assert go_toolchain.answer(str(program)) == "go version go1.26.8 linux/amd64"
+    assert go_toolchain.read_version_line(str(program)) == "go version go1.26.8 linux/amd64"
     program.unlink()
     assert all(
-        toolchain.path != str(program) for toolchain in go_toolchain.installed([str(program)])
+        toolchain.path != str(program) for toolchain in go_toolchain.find_installed([str(program)])
     )
 
 

@@ -37,13 +37,13 @@ def test_each_source_of_nodes_has_one(tmp_path: Path, folder: str) -> None:
     build("components/kubernetes-1.36-0b", age=9)
     newest = build(folder)
     assert kubectl.program() == str(newest)
-    kubectl.offer(tmp_path)
+    kubectl.link_into_virtualenv(tmp_path)
     assert (tmp_path / "bin" / "kubectl").resolve() == newest
 
 
 def test_a_build_for_another_architecture_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(kubectl.facts, "architecture", lambda: "amd64")
-    monkeypatch.setattr(kubectl.processor, "is_the_same", lambda: True)
+    monkeypatch.setattr(kubectl.processor, "can_run_node_binaries", lambda: True)
     own = build("packages/conda-forge-1", age=9)
     build("components/kubernetes-1.37-0b").write_bytes(b"\x7fELF".ljust(18, b"\0") + b"\xb7\0")
     assert kubectl.program() == str(own)
@@ -52,19 +52,19 @@ def test_a_build_for_another_architecture_is_passed_over(monkeypatch: pytest.Mon
 def test_a_link_to_a_build_that_is_gone_is_replaced(tmp_path: Path) -> None:
     (tmp_path / "bin" / "kubectl").symlink_to(tmp_path / "gone")
     newest = build("packages/conda-forge-1")
-    kubectl.offer(tmp_path)
+    kubectl.link_into_virtualenv(tmp_path)
     assert (tmp_path / "bin" / "kubectl").resolve() == newest
 
 
 def test_the_computers_own_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "kubectl").touch(mode=0o755)
     build("packages/conda-forge-1")
-    kubectl.offer(tmp_path)
+    kubectl.link_into_virtualenv(tmp_path)
     assert not (tmp_path / "bin" / "kubectl").exists()
 
 
 def test_without_any_there_is_no_link(tmp_path: Path) -> None:
-    kubectl.offer(tmp_path)
+    kubectl.link_into_virtualenv(tmp_path)
     assert not (tmp_path / "bin" / "kubectl").is_symlink()
     with pytest.raises(MissingPrerequisite):
         kubectl.program()

@@ -79,7 +79,7 @@ def test_is_local(monkeypatch: pytest.MonkeyPatch, url: str, local: bool) -> Non
 def test_the_engines_proxy_counts_where_the_environment_names_none(
     monkeypatch: pytest.MonkeyPatch, info: dict[str, str], told: dict[str, str]
 ) -> None:
-    engine = proxy.of_docker(info)
+    engine = proxy.read_docker_proxies(info)
     found = proxy.variables(["172.28.0.0/24"], engine)
     assert {name: value for name, value in found.items() if name.islower()} == told
     monkeypatch.setenv("https_proxy", "http://mine:1")
@@ -87,4 +87,4 @@ def test_the_engines_proxy_counts_where_the_environment_names_none(
 
 
 def test_an_engines_proxy_on_loopback() -> None:
-    assert proxy.is_local(proxy.of_docker({"HttpProxy": "http://127.0.0.1:3128"}))
+    assert proxy.is_local(proxy.read_docker_proxies({"HttpProxy": "http://127.0.0.1:3128"}))

@@ -94,7 +94,7 @@ def test_lacking(
     files: bool,
     expected: tuple[str, ...],
 ) -> None:
-    found = setup.lacking(
+    found = setup.find_missing_packages(
         engine=engine,
         unprivileged=unprivileged,
         which=lambda _: programs == "all",
@@ -106,7 +106,7 @@ def test_lacking(
 
 @pytest.mark.parametrize("offered", [True, False])
 def test_docker_s_client_is_a_package_of_its_own_on_debian_13_alone(offered: bool) -> None:
-    found = setup.lacking(
+    found = setup.find_missing_packages(
         engine="silent",
         unprivileged=False,
         which=lambda _: None,
@@ -214,8 +214,8 @@ def test_nothing_but_an_engine_is_asked_for(
     monkeypatch.setattr(facts, "is_root", lambda: root)
     monkeypatch.setattr(facts, "distribution", lambda: found)
     monkeypatch.setattr(prerequisites, "program_path", lambda _: None)
-    monkeypatch.setattr(setup, "lacking", lambda **_: ("mmdebstrap", "curl"))
-    machine = setup.look(lambda: True)
+    monkeypatch.setattr(setup, "find_missing_packages", lambda **_: ("mmdebstrap", "curl"))
+    machine = setup.inspect_machine(lambda: True)
     assert machine.packages == ()
     assert setup.setup(lambda: True, look=lambda _: replace(machine, load_bridge_filter=False))[
         0
@@ -452,7 +452,7 @@ class TestContext:
     ) -> None:
         docker_socket._prefer_local_daemon.cache_clear()
         monkeypatch.setattr(docker_socket.sys, "platform", system)
-        monkeypatch.setattr(docker_socket, "ask", lambda _: own_engine)
+        monkeypatch.setattr(docker_socket, "ping", lambda _: own_engine)
         assert docker_socket.address({"HOME": str(home)}) == (
             wanted or "unix:///var/run/docker.sock"
         )
@@ -476,10 +476,10 @@ def test_root_gets_mmdebstrap_even_if_a_base_image_is_available(
     """That image may fail, and mmdebstrap is the last base."""
     from kubedrill.host.docker import base_images
 
-    monkeypatch.setattr(base_images, "usable", lambda: base_images.UBUNTU)
+    monkeypatch.setattr(base_images, "find_usable_base", lambda: base_images.UBUNTU)
     monkeypatch.setattr(facts, "is_root", lambda: True)
     monkeypatch.setattr(facts, "distribution", lambda: facts.Distribution("debian", (), "bookworm"))
     monkeypatch.setattr(
         prerequisites.Prerequisite, "installed", lambda self, *_: self.package != "mmdebstrap"
     )
-    assert setup.look(lambda: True).packages == ("mmdebstrap",)
+    assert setup.inspect_machine(lambda: True).packages == ("mmdebstrap",)

@@ -47,10 +47,15 @@ class Machine:
 
 
 def test_what_is_lacking_is_told_by_programs_and_files() -> None:
-    assert setup_vms.lacking(lambda _: "/usr/bin/x", lambda _: True) == ()
-    names = [item.package for item in setup_vms.lacking(lambda _: "/usr/bin/x", lambda _: False)]
+    assert setup_vms.find_missing_packages(lambda _: "/usr/bin/x", lambda _: True) == ()
+    names = [
+        item.package
+        for item in setup_vms.find_missing_packages(lambda _: "/usr/bin/x", lambda _: False)
+    ]
     assert names == ["vagrant-libvirt", "grub-pc-bin"]
-    assert len(setup_vms.lacking(lambda _: None, lambda _: False)) == len(setup_vms.PREREQUISITES)
+    assert len(setup_vms.find_missing_packages(lambda _: None, lambda _: False)) == len(
+        setup_vms.PREREQUISITES
+    )
 
 
 class TestUnavailable:
@@ -64,7 +69,7 @@ class TestUnavailable:
             self.POLICY.format(name, candidate) for name, candidate in found.items() if candidate
         )
         wanted = tuple(item for item in setup_vms.PREREQUISITES if item.package in found)
-        return setup_vms.unavailable(
+        return setup_vms.why_unavailable(
             missing=lambda: wanted, run=lambda *_, **__: Result(0, text, ""), has_apt=apt
         )
 
@@ -89,7 +94,7 @@ class TestUnavailable:
         assert self.told(vagrant=vagrant, libvirt=libvirt, apt=apt) == ""
 
     def test_nothing_is_asked_where_nothing_is_lacking(self) -> None:
-        assert setup_vms.unavailable(missing=lambda: (), has_apt=True) == ""
+        assert setup_vms.why_unavailable(missing=lambda: (), has_apt=True) == ""
 
 
 def test_it_is_installed_and_started() -> None:
@@ -134,7 +139,10 @@ class TestNoPackage:
         mine = pattern.replace(str(setup_vms.VAGRANT_HOME), str(tmp_path))
         assert prerequisites.path_exists(mine)
         there = (pattern, "/usr/lib/grub/i386-pc/boot.img")
-        assert setup_vms.lacking(lambda _: "/usr/bin/x", lambda file: file in there) == ()
+        assert (
+            setup_vms.find_missing_packages(lambda _: "/usr/bin/x", lambda file: file in there)
+            == ()
+        )
 
 
 def test_nothing_is_installed_twice() -> None:
@@ -284,10 +292,10 @@ class TestStoreDisk:
 def test_vms_need_the_memory_that_they_are_given() -> None:
     from kubedrill.host import capacity
 
-    small = capacity.needs(ClusterSpec(provider="vagrant", workers=1), built=True)
-    large = capacity.needs(
+    small = capacity.estimate_needs(ClusterSpec(provider="vagrant", workers=1), built=True)
+    large = capacity.estimate_needs(
         ClusterSpec(provider="vagrant", workers=1, vm={"workerMemory": 4096}), built=True
     )
     assert small[0] == 3072 + 1536 + 2 * capacity.VM_MIB + capacity.HOST_MIB
     assert large[0] - small[0] == 4096 - 1536
-    assert small[0] > capacity.needs(ClusterSpec(workers=1), built=True)[0]
+    assert small[0] > capacity.estimate_needs(ClusterSpec(workers=1), built=True)[0]

@@ -69,7 +69,7 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(module, name, stricter(getattr(module, name)))
     for name in ("https_proxy", "HTTPS_PROXY", "DOCKER_HOST", "DOCKER_CONTEXT"):
         monkeypatch.delenv(name, raising=False)
-    monkeypatch.setattr(relay, "_failure", type(relay._failure)(maxlen=1))
+    monkeypatch.setattr(relay, "_last_failure", type(relay._last_failure)(maxlen=1))
 
 
 @pytest.fixture
@@ -173,12 +173,12 @@ def test_a_cluster_that_others_made(
 def test_a_watched_url(address: str, trusted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SSL_CERT_FILE", str(trusted))
     monkeypatch.setattr(own_service, "_FIRST_RESPONSE_WITHIN", 0.1)
-    service = own_service.of_url(f"https://{address}/")
+    service = own_service.parse_url_flag(f"https://{address}/")
     if trusted.name == "ca.pem":
-        own_service.require_good(service)
+        own_service.require_good_response(service)
     else:
         with pytest.raises(KubedrillError, match="certificate"):
-            own_service.require_good(service)
+            own_service.require_good_response(service)
 
 
 def test_a_company_s_mirror(address: str, trusted: Path, monkeypatch: pytest.MonkeyPatch) -> None:

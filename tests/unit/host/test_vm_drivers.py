@@ -58,7 +58,7 @@ def host(monkeypatch: pytest.MonkeyPatch) -> Host:
 
     monkeypatch.setattr(prerequisites, "program_path", lambda name: name in made.programs)
     monkeypatch.setattr(prerequisites.Prerequisite, "installed", is_installed)
-    monkeypatch.setattr(libvirtd, "answers", lambda *_: made.libvirt_responds)
+    monkeypatch.setattr(libvirtd, "responds", lambda *_: made.libvirt_responds)
     monkeypatch.setattr(facts, "is_root", lambda: True)
     return made
 
@@ -69,7 +69,7 @@ def with_driver(driver: str) -> ClusterSpec:
 
 def told_by_up(spec: ClusterSpec) -> str:
     lines: list[str] = []
-    surroundings.tell_vm_driver(spec, Mock(say=lines.append))
+    surroundings.report_vm_driver(spec, Mock(say=lines.append))
     return "\n".join(lines)
 
 
@@ -77,7 +77,7 @@ class TestSetup:
     def test_virtualbox_gets_the_tools_of_the_box_and_no_libvirt(self, host: Host) -> None:
         assert "vm.driver auto takes it" in host.set_up()[-1]
         assert host.commands[-1].endswith(f"--no-install-recommends {BOX_TOOLS}")
-        assert setup_vms.unavailable(run=host.run, has_apt=True) == ""
+        assert setup_vms.why_unavailable(run=host.run, has_apt=True) == ""
 
     def test_virtualbox_without_vagrant_is_not_sent_to_the_plugin(self, host: Host) -> None:
         host.packages.clear()
@@ -106,9 +106,9 @@ class TestUp:
 
     def test_auto_prefers_a_libvirt_that_vagrant_can_use(self, host: Host) -> None:
         host.install_libvirt(responds=True)
-        assert vm_drivers.choose("auto") == "auto"
+        assert vm_drivers.resolve_driver("auto") == "auto"
         host.packages.remove("vagrant-libvirt")
-        assert vm_drivers.choose("auto") == "virtualbox"
+        assert vm_drivers.resolve_driver("auto") == "virtualbox"
 
     def test_a_cluster_in_libvirt_stays_there(self, host: Host, world: vm_world.World) -> None:
         provider = world.cluster(**{"vm-driver": "auto"})

@@ -96,8 +96,8 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     (made.etc / "apt/sources.list.d/debian.sources").write_text(MIRROR_LIST)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(docker_socket, "call", made.call)
-    monkeypatch.setattr(processor, "of_nodes", lambda: "arm64")
-    monkeypatch.setattr(processor, "is_the_same", lambda: True)
+    monkeypatch.setattr(processor, "node_architecture", lambda: "arm64")
+    monkeypatch.setattr(processor, "can_run_node_binaries", lambda: True)
     monkeypatch.setattr(
         base_images, "archive_responds", lambda base: base.distribution in made.archives
     )
@@ -109,9 +109,9 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     monkeypatch.setattr(rootfs, "UBUNTU_KEYRINGS", ())
     for module in (workshop, rootfs):
         monkeypatch.setattr(module, "Docker", lambda: made)
-    base_images.published.cache_clear()
+    base_images.find_registry_digest.cache_clear()
     yield made
-    base_images.published.cache_clear()
+    base_images.find_registry_digest.cache_clear()
 
 
 def online(world: World) -> World:
@@ -183,7 +183,7 @@ def test_what_is_built_stays_and_no_registry_is_asked(
 def test_vms_get_mmdebstrap(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     of_vms = rootfs.choose(etc=online(world).etc, extra=lambda _: ["openssh-server"])
     assert (of_vms.image, of_vms.sources) == ("", MIRROR_LIST)
-    monkeypatch.setattr(rootfs, "of_mmdebstrap", lambda **_: of_vms)
+    monkeypatch.setattr(rootfs, "choose_for_mmdebstrap", lambda **_: of_vms)
     assert vagrant_box.key(world.choose(), "go", "x86_64") == vagrant_box.key(
         of_vms, "go", "x86_64"
     )
@@ -209,7 +209,7 @@ def test_the_pull_moves_no_tag_and_the_digest_is_recorded(
 def test_an_image_of_another_processor_is_neither_used_nor_replaced(world: World) -> None:
     world.images = {DEBIAN.image: "amd64"}
     with pytest.raises(BuildFailed, match="only for amd64"):
-        workshop.image(world, print)
+        workshop.ensure_image(world, print)
     assert not world.pulled
 
 
@@ -218,7 +218,7 @@ def test_each_failure_is_one_of_the_base(world: World) -> None:
     with pytest.raises(rootfs.BaseFailed, match="no such host"):
         rootfs.build(world.choose(), print)
     with pytest.raises(rootfs.BaseFailed, match="needs mmdebstrap"):
-        rootfs.build(rootfs.of_mmdebstrap(etc=world.etc), print)
+        rootfs.build(rootfs.choose_for_mmdebstrap(etc=world.etc), print)
     world.images, world.status = {DEBIAN.image: "arm64"}, 100
     with pytest.raises(rootfs.BaseFailed, match="Unable to locate package nmap"):
         rootfs.build(world.choose(), print)
@@ -268,7 +268,7 @@ def test_the_archive_is_asked_through_the_proxy_of_apt(monkeypatch: pytest.Monke
         base = replace(UBUNTU, archive="http://archive.test", ports="http://ports.test")
         found = {}
         for name in ("arm64", "amd64"):
-            monkeypatch.setattr(processor, "of_nodes", lambda name=name: name)
+            monkeypatch.setattr(processor, "node_architecture", lambda name=name: name)
             found[name] = RESPONDS(base)
         server.shutdown()
     assert found == {"arm64": True, "amd64": False}
@@ -279,9 +279,9 @@ def test_every_base_has_a_turn_down_to_that_of_the_tests(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     own = rootfs.Suite("ubuntu", "plucky", "deb x", "its own")
-    monkeypatch.setattr(rootfs, "of_mmdebstrap", lambda **_: own)
+    monkeypatch.setattr(rootfs, "choose_for_mmdebstrap", lambda **_: own)
     online(world)
-    titles = [bases.title(suite) for suite in bases.in_order()]
+    titles = [bases.describe(suite) for suite in bases.list_best_first()]
     assert titles == [
         UBUNTU.image,
         DEBIAN.image,
@@ -289,4 +289,4 @@ def test_every_base_has_a_turn_down_to_that_of_the_tests(
         "debian bookworm by mmdebstrap",
     ]
     world.mmdebstrap, world.archives = False, {"ubuntu"}
-    assert [bases.title(suite) for suite in bases.in_order()] == [UBUNTU.image]
+    assert [bases.describe(suite) for suite in bases.list_best_first()] == [UBUNTU.image]

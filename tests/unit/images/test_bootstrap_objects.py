@@ -34,16 +34,18 @@ LINES = "".join(
 
 class TestList:
     def test_each_object_is_a_request_of_its_own(self) -> None:
-        first, second = bootstrap_objects.requests(LINES).split("next\n")
+        first, second = bootstrap_objects.format_curl_config(LINES).split("next\n")
         assert 'url = "https://127.0.0.1:6443/apis/rbac/clusterroles"\n' in first
         assert 'url = "https://127.0.0.1:6443/apis/scheduling/priorityclasses"\n' in second
         for each in (first, second):
-            assert f'cert = "{bootstrap_objects.RIGHTS}"\n' in each
+            assert f'cert = "{bootstrap_objects.CREDENTIALS_FILE}"\n' in each
             assert 'cacert = "/etc/kubernetes/pki/ca.crt"\n' in each
 
     def test_data_is_the_object(self) -> None:
         [line] = [
-            line for line in bootstrap_objects.requests(LINES).splitlines() if "system:a" in line
+            line
+            for line in bootstrap_objects.format_curl_config(LINES).splitlines()
+            if "system:a" in line
         ]
         assert json.loads(json.loads(line.partition(" = ")[2])) == ROLE
 
@@ -51,7 +53,9 @@ class TestList:
         program = tmp_path / bootstrap_objects.PROGRAM
         program.write_text(f"#!/bin/sh\ncat <<'EOF'\n{LINES}EOF\n")
         program.chmod(0o755)
-        assert bootstrap_objects.print_objects(tmp_path) == bootstrap_objects.requests(LINES)
+        assert bootstrap_objects.print_objects(tmp_path) == bootstrap_objects.format_curl_config(
+            LINES
+        )
 
 
 @pytest.mark.parametrize("minor", versions.kubernetes_minors())
@@ -113,7 +117,7 @@ class TestScript:
         text = (
             paths.repository() / "images/files/usr/local/sbin/kubedrill-bootstrap-objects"
         ).read_text()
-        assert f"\nrights={bootstrap_objects.RIGHTS}\n" in text
+        assert f"\nrights={bootstrap_objects.CREDENTIALS_FILE}\n" in text
 
     def test_what_follows_runs_once_all_are_there(self, node: Path) -> None:
         result = self.run(node, "201\\n409\\n201\\n")
@@ -139,5 +143,8 @@ class TestScript:
     def test_a_store_without_a_list(self, node: Path) -> None:
         (node / "store/bootstrap-objects").unlink()
         result = self.run(node, "201\\n")
-        assert (result.status, (node / "went on").exists()) == (init_phases.NO_LIST, False)
+        assert (result.status, (node / "went on").exists()) == (
+            init_phases.UNSUPPORTED_STATUS,
+            False,
+        )
         assert "store/bootstrap-objects" in result.stdout

@@ -35,8 +35,8 @@ def script(tmp_path: Path) -> Run:
     """Starts it, in a node that is a folder; its kubelet repeats its arguments."""
     text = (paths.repository() / "images/files/usr/local/sbin/kubedrill-certificate").read_text()
     for path in (
-        join_phases.CERTIFICATE_FIRST,
-        join_phases.HELD,
+        join_phases.EARLY_CERTIFICATE_MARKER,
+        join_phases.HOLD_KUBELET_MARKER,
         "/etc/kubernetes/kubelet.conf",
         "/usr/bin/kubelet",
         "/run/kubedrill-turn",
@@ -68,19 +68,19 @@ def test_it_does_nothing_where_it_is_not_asked_to(script: Run) -> None:
 
 
 def test_it_fetches_the_certificate(script: Run, tmp_path: Path) -> None:
-    put(tmp_path, join_phases.CERTIFICATE_FIRST)
+    put(tmp_path, join_phases.EARLY_CERTIFICATE_MARKER)
     assert script().stdout == FETCHES
 
 
 def test_a_kubelet_that_has_its_kubeconfig_starts_as_ever(script: Run, tmp_path: Path) -> None:
-    put(tmp_path, join_phases.CERTIFICATE_FIRST)
+    put(tmp_path, join_phases.EARLY_CERTIFICATE_MARKER)
     put(tmp_path, "/etc/kubernetes/kubelet.conf")
     assert script().stdout == ""
 
 
 def test_it_waits_where_it_is_held(script: Run, tmp_path: Path) -> None:
-    put(tmp_path, join_phases.CERTIFICATE_FIRST)
-    put(tmp_path, join_phases.HELD)
+    put(tmp_path, join_phases.EARLY_CERTIFICATE_MARKER)
+    put(tmp_path, join_phases.HOLD_KUBELET_MARKER)
     turn = tmp_path / "run/kubedrill-turn"
 
     with ThreadPoolExecutor(1) as pool:
@@ -96,12 +96,12 @@ def test_it_waits_where_it_is_held(script: Run, tmp_path: Path) -> None:
         word(tmp_path)
         assert running.result(timeout=10).stdout == FETCHES
     assert not turn.exists()
-    assert not (tmp_path / join_phases.HELD.lstrip("/")).exists()
+    assert not (tmp_path / join_phases.HOLD_KUBELET_MARKER.lstrip("/")).exists()
 
 
 def test_a_word_that_comes_before_is_heard_too(script: Run, tmp_path: Path) -> None:
-    put(tmp_path, join_phases.CERTIFICATE_FIRST)
-    put(tmp_path, join_phases.HELD)
+    put(tmp_path, join_phases.EARLY_CERTIFICATE_MARKER)
+    put(tmp_path, join_phases.HOLD_KUBELET_MARKER)
     word(tmp_path)
     assert script().stdout == FETCHES
 

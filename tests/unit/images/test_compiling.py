@@ -14,7 +14,7 @@ from kubedrill.system import shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Passing
 
-WORK = compiling.parts("a 0\nb 0\n\nc 600\n")
+WORK = compiling.weigh_packages("a 0\nb 0\n\nc 600\n")
 
 
 def test_packages_that_need_many_others_are_more_work() -> None:
@@ -33,19 +33,21 @@ def test_packages_that_need_many_others_are_more_work() -> None:
     ],
 )
 def test_the_time_left_is_said_after_a_minute(begun: list[str], seconds: float, line: str) -> None:
-    assert compiling.progress("it", WORK, begun, seconds) == line
+    assert compiling.describe_progress("it", WORK, begun, seconds) == line
 
 
 def test_thousands_can_be_read() -> None:
     work = {str(number): 1 for number in range(2669)}
-    line = compiling.progress("Kubernetes 1.37", work, [str(number) for number in range(1240)], 300)
+    line = compiling.describe_progress(
+        "Kubernetes 1.37", work, [str(number) for number in range(1240)], 300
+    )
     assert line == "building Kubernetes 1.37: 1,240 of 2,669 packages, about 6 min left"
 
 
 def test_what_go_has_written_is_said_while_it_runs_and_taken_away(tmp_path: Path) -> None:
     log, said = tmp_path / "build.log", list[str]()
     log.write_text("a\nb\nc\n")  # of a build before
-    with compiling.shown("it", WORK, log, said.append):
+    with compiling.show_progress("it", WORK, log, said.append):
         log.write_text("a\n")
         until(
             lambda: "".join(said),
@@ -60,7 +62,7 @@ def test_what_go_has_written_is_said_while_it_runs_and_taken_away(tmp_path: Path
 
 def test_nothing_to_compile_is_nothing_to_say(tmp_path: Path) -> None:
     said = list[str]()
-    with compiling.shown("it", {}, tmp_path / "build.log", said.append):
+    with compiling.show_progress("it", {}, tmp_path / "build.log", said.append):
         pass
     assert said == []
 
@@ -79,7 +81,7 @@ def test_garbage_is_kept_where_there_is_room(
 ) -> None:
     monkeypatch.setattr(facts, "memory", lambda: facts.Memory(2 * available, available))
     monkeypatch.setattr(facts, "cores", lambda: cores)
-    assert compiling.memory_for_speed() == settings
+    assert compiling.choose_memory_variables() == settings
 
 
 class TestChanges:
@@ -119,7 +121,7 @@ class TestChanges:
         place = tmp_path / "place"
         place.mkdir()
         changed = {"example.test/big": ["clients", "used/heavy.go"]}
-        folder = compiling.with_changes(
+        folder = compiling.patch_dependencies(
             component, changed, place, ["go"], {"GOFLAGS": "", "GOWORK": "off"}
         )
         copy = place / "example.test" / "big"
@@ -129,10 +131,13 @@ class TestChanges:
         assert (component / "go.mod").read_text() == "module x\n"
 
     def test_without_changes_nothing_is_copied(self, component: Path, tmp_path: Path) -> None:
-        assert compiling.with_changes(component, {}, tmp_path / "missing", ["go"], {}) == component
+        assert (
+            compiling.patch_dependencies(component, {}, tmp_path / "missing", ["go"], {})
+            == component
+        )
 
     def test_a_file_that_the_module_no_longer_has(self, component: Path, tmp_path: Path) -> None:
         with pytest.raises(CommandFailed, match=r"gone\.go"):
-            compiling.with_changes(
+            compiling.patch_dependencies(
                 component, {"example.test/big": ["gone.go"]}, tmp_path / "place", ["go"], {}
             )

@@ -63,16 +63,16 @@ CHANGES: dict[str, Callable[[Path], object]] = {
 
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_tree_that_differs(folder: Path, change: str) -> None:
-    before = digest.of_tree(folder)
+    before = digest.hash_tree(folder)
     CHANGES[change](folder)
-    assert digest.of_tree(folder) != before
+    assert digest.hash_tree(folder) != before
 
 
 def test_what_does_not_matter(folder: Path, tmp_path: Path) -> None:
     """Where it is, when it was made, and who else may read it: all that a checkout changes."""
-    before = digest.of_tree(folder)
+    before = digest.hash_tree(folder)
     (folder / "one").chmod(0o600)
     os.utime(folder / "one", (1, 1))
     copy = tmp_path / "elsewhere" / "copy"
     shutil.copytree(folder, copy)
-    assert digest.of_tree(copy) == before
+    assert digest.hash_tree(copy) == before

@@ -59,7 +59,7 @@ def test_a_binary_is_available_once_this_compiler_has_built_it(
     monkeypatch.setattr(go_toolchain, "compiler", lambda: pytest.fail("Go may download itself"))
     assert not loaded.is_available("kwok")
     with dry_run.enabled(), pytest.raises(dry_run.Stopped, match="compile kwok"):
-        loaded.program("kwok", print)
+        loaded.ensure_binaries("kwok", print)
 
     monkeypatch.setattr(components, "go_version", lambda: GO)
     components.cached("kwok", "another Go").mkdir(parents=True)

@@ -137,7 +137,7 @@ def up(
     own = unproven_builds.describe_settings(asked)
     built = machine.ensure(asked.wanted_kubernetes(), source, sites=True, settings=own)
     try:
-        with unproven_builds.on_trial(built, asked, keep=keep):
+        with unproven_builds.record_outcome(built, asked, keep=keep):
             if error:
                 raise StepFailed("step 'kubeadm init' failed") from error
     except StepFailed as failure:

@@ -8,7 +8,7 @@ import pytest
 
 from kubedrill.errors import BuildFailed
 from kubedrill.images.nodes import store
-from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.system.shell import Result
 
 STORE = store.Store(
@@ -35,7 +35,7 @@ class OldEngine(Docker):
         return []
 
     def containers(self, label: str = "") -> list[dict[str, Any]]:
-        assert label == BUILDER
+        assert label == TEMPORARY_LABEL
         return [
             {"Id": name, "Mounts": [{"Type": "bind"}, {"Type": "volume", "Name": volume}]}
             for name, volume in self.there.items()

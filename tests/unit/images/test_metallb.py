@@ -18,7 +18,7 @@ def test_one_archive_has_both_programs(tmp_path: Path, monkeypatch: pytest.Monke
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(components, "go_version", lambda: "go")
     monkeypatch.setattr(components, "build", lambda *_: tmp_path)
-    with metallb.built(lambda _: None) as archive, tarfile.open(archive) as image:
+    with metallb.build_archive(lambda _: None) as archive, tarfile.open(archive) as image:
         (listed,) = json.load(image.extractfile("index.json"))["manifests"]  # type: ignore[arg-type]
         manifest = _blob(image, listed["digest"])
         (layer,) = json.loads(manifest)["layers"]

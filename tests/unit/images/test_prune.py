@@ -208,11 +208,11 @@ class TestShelves:
     def test_a_working_folder_goes_as_soon_as_its_process_is_killed(self, tmp_path: Path) -> None:
         script = (
             "import os, pathlib; from kubedrill.host import cache\n"
-            "with cache.workplace(pathlib.Path()): os.kill(os.getpid(), 9)"
+            "with cache.locked_temporary_directory(pathlib.Path()): os.kill(os.getpid(), 9)"
         )
         shell.run([sys.executable, "-c", script], cwd=tmp_path, check=False)
         [left] = tmp_path.iterdir()
-        with cache.workplace(tmp_path) as in_use:
+        with cache.locked_temporary_directory(tmp_path) as in_use:
             gone, _ = prune.prune([prune.Unfinished(tmp_path, "left")], (), dry=False)
             assert [one.name for one in gone] == [left.name]
             assert list(tmp_path.iterdir()) == [in_use]
@@ -311,7 +311,7 @@ class TestWanted:
             for name in building.wanted(real(engine), GO)
             if name.startswith("kubedrill-store-")
         )
-        kind = host.image.name(stored, SUITE, GO)
+        kind = host.image.compute_node_image_name(stored, SUITE, GO)
         engine.tags = [[current], [f"kubedrill/node:{OLD}"], [kind]]
         assert host.prune(Console(), dry=False) == 0
         assert engine.removed == [f"kubedrill/node:{OLD}"]

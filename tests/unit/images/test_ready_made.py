@@ -65,7 +65,7 @@ class TestChannel:
         and one that is too old.
         """
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-        monkeypatch.setattr(conda_forge.processor, "of_nodes", lambda: "amd64")
+        monkeypatch.setattr(conda_forge.processor, "node_architecture", lambda: "amd64")
         listed = [
             package(name, "1.34.3", build) for build in (0, 1) for name in conda_forge.PACKAGES
         ]
@@ -88,19 +88,19 @@ class TestChannel:
         fake_shell.answer(monkeypatch, {PYTHON: Result(1, "", "no route")})
         assert conda_forge.releases() == {}
         assert conda_forge.known() == before
-        assert releases.of_conda_forge("1.34") == "1.34.3"
+        assert releases.find_conda_forge_version("1.34") == "1.34.3"
         with pytest.raises(BuildFailed, match=r"has no Kubernetes 1\.33\.2, or does not respond"):
             conda_forge.programs("1.33.2", print)
 
     def test_arm64_has_no_kubernetes_and_the_channel_is_not_asked(
         self, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(conda_forge.processor, "of_nodes", lambda: "arm64")
+        monkeypatch.setattr(conda_forge.processor, "node_architecture", lambda: "arm64")
         monkeypatch.setattr(
             conda_forge, "_client", lambda *_, **__: pytest.fail("asked the channel")
         )
-        assert releases.ready_made() == []
-        assert releases.of_conda_forge(DEFAULT) is None
+        assert releases.list_conda_forge_versions() == []
+        assert releases.find_conda_forge_version(DEFAULT) is None
 
 
 @pytest.fixture

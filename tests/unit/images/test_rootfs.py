@@ -83,7 +83,7 @@ class TestChoiceForMmdebstrap:
     ) -> None:
         keyring(True)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
-        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: True)
+        suite = rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=lambda: True)
         assert (suite.distribution, suite.codename) == ("ubuntu", "noble")
         lines = suite.sources.splitlines()
         assert [line.split()[3] for line in lines] == ["noble", "noble-updates", "noble-security"]
@@ -105,8 +105,8 @@ class TestChoiceForMmdebstrap:
         archive: str,
     ) -> None:
         keyring(True)
-        monkeypatch.setattr(rootfs.processor, "of_nodes", lambda: processor)
-        suite = rootfs.of_mmdebstrap(
+        monkeypatch.setattr(rootfs.processor, "node_architecture", lambda: processor)
+        suite = rootfs.choose_for_mmdebstrap(
             etc=etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE}), ubuntu_answers=lambda: True
         )
         assert {line.split()[2] for line in suite.sources.splitlines()} == {archive}
@@ -116,7 +116,7 @@ class TestChoiceForMmdebstrap:
     ) -> None:
         keyring(True)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822})
-        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
+        suite = rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
         assert (suite.distribution, suite.codename) == ("debian", "bookworm")
         assert "does not respond" in suite.why
         assert "http://debian.test/debian" in suite.sources
@@ -126,7 +126,7 @@ class TestChoiceForMmdebstrap:
     ) -> None:
         keyring(False)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
-        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
+        suite = rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
         assert suite.distribution == "debian"
         assert "no keyring" in suite.why
 
@@ -142,13 +142,13 @@ class TestChoiceForMmdebstrap:
         keyring(True)
         monkeypatch.setattr(rootfs.paths, "cache", lambda: tmp_path)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
-        first = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: built == "ubuntu")
+        first = rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=lambda: built == "ubuntu")
         file = (
             tmp_path / "rootfs" / f"{first.distribution}-{first.codename}-{rootfs.key(first)}.tar"
         )
         file.parent.mkdir()
         file.touch()
-        assert rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: answers) == first
+        assert rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=lambda: answers) == first
 
     def test_on_ubuntu_its_own_release(
         self, tmp_path: Path, keyring: Callable[[bool], None]
@@ -159,7 +159,7 @@ class TestChoiceForMmdebstrap:
             UBUNTU,
             {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"},
         )
-        suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
+        suite = rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
         assert (suite.distribution, suite.codename) == ("ubuntu", "noble")
         assert suite.sources == "deb http://ubuntu.test/ubuntu noble main universe\n"
 
@@ -169,8 +169,11 @@ class TestChoiceForMmdebstrap:
     ) -> None:
         etc = etc_of(tmp_path, release, {})
         keyring(True)
-        assert rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: True).distribution == "ubuntu"
-        found = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
+        assert (
+            rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=lambda: True).distribution
+            == "ubuntu"
+        )
+        found = rootfs.choose_for_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
         assert (found.distribution, found.codename) == ("debian", "bookworm")
         assert found.sources == "", "mmdebstrap knows Debian's"
 
@@ -178,13 +181,13 @@ class TestChoiceForMmdebstrap:
         self, tmp_path: Path, keyring: Callable[[bool], None], monkeypatch: pytest.MonkeyPatch
     ) -> None:
         keyring(False)
-        monkeypatch.setattr(rootfs.processor, "of_nodes", lambda: "another")
+        monkeypatch.setattr(rootfs.processor, "node_architecture", lambda: "another")
         etc = etc_of(
             tmp_path,
             UBUNTU,
             {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"},
         )
-        assert rootfs.of_mmdebstrap(etc=etc).distribution == "debian"
+        assert rootfs.choose_for_mmdebstrap(etc=etc).distribution == "debian"
 
     def test_only_other_processors_are_in_the_address(
         self, monkeypatch: pytest.MonkeyPatch
@@ -192,10 +195,10 @@ class TestChoiceForMmdebstrap:
         suite = rootfs.Suite("debian", "bookworm", "", "")
         keys = {}
         for name in ("amd64", "arm64"):
-            monkeypatch.setattr(rootfs.processor, "of_nodes", lambda name=name: name)
+            monkeypatch.setattr(rootfs.processor, "node_architecture", lambda name=name: name)
             keys[name] = rootfs.key(suite)
         assert keys["amd64"] != keys["arm64"]
-        packages = rootfs.packages(rootfs.recipe().read_text())
+        packages = rootfs.packages(rootfs.package_list_file().read_text())
         assert keys["amd64"] == digest.content_address("debian", "bookworm", *packages), (
             "older builds stay in use"
         )
@@ -204,7 +207,7 @@ class TestChoiceForMmdebstrap:
 class TestSources:
     def test_deb822(self, tmp_path: Path) -> None:
         etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822})
-        first, second = rootfs.own_sources(etc, "bookworm").split("\n\n")
+        first, second = rootfs.read_host_apt_sources(etc, "bookworm").split("\n\n")
         assert "Suites: bookworm bookworm-updates\nComponents: main\n" in first, (
             "a comment must not end a stanza"
         )
@@ -213,7 +216,7 @@ class TestSources:
 
     def test_one_line(self, tmp_path: Path) -> None:
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
-        assert rootfs.own_sources(etc, "bookworm").splitlines() == [
+        assert rootfs.read_host_apt_sources(etc, "bookworm").splitlines() == [
             "deb http://debian.test/debian bookworm main",
             (
                 "deb [arch=amd64 signed-by=/k/debian-archive-keyring.gpg] "
@@ -226,13 +229,13 @@ class TestSources:
         etc = etc_of(
             tmp_path, DEBIAN, {"sources.list.d/own.list": ONE_LINE, "sources.list": "# moved\n"}
         )
-        assert len(rootfs.own_sources(etc, "bookworm").splitlines()) == 2
+        assert len(rootfs.read_host_apt_sources(etc, "bookworm").splitlines()) == 2
 
     def test_never_both_forms(self, tmp_path: Path) -> None:
         etc = etc_of(
             tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822, "sources.list": ONE_LINE}
         )
-        found = rootfs.own_sources(etc, "bookworm")
+        found = rootfs.read_host_apt_sources(etc, "bookworm")
         assert "Types: deb" in found
         assert "\ndeb " not in found
 
@@ -250,13 +253,13 @@ class TestSources:
         self, tmp_path: Path, own: str, name: str, text: str
     ) -> None:
         ours = DEB822 if own.endswith(".sources") else ONE_LINE
-        alone = rootfs.own_sources(
+        alone = rootfs.read_host_apt_sources(
             etc_of(tmp_path / "alone", DEBIAN, {f"sources.list.d/{own}": ours}), "bookworm"
         )
         etc = etc_of(
             tmp_path, DEBIAN, {f"sources.list.d/{own}": ours, f"sources.list.d/{name}": text}
         )
-        assert rootfs.own_sources(etc, "bookworm") == alone
+        assert rootfs.read_host_apt_sources(etc, "bookworm") == alone
 
     @pytest.mark.parametrize(
         ("name", "text"),
@@ -288,7 +291,7 @@ class TestSources:
             UBUNTU,
             {f"sources.list.d/a-{name}": own[name], f"sources.list.d/{name}": text},
         )
-        assert rootfs.own_sources(etc, "noble") == own[name]
+        assert rootfs.read_host_apt_sources(etc, "noble") == own[name]
 
     def test_universe_on_lines_of_its_own_is_kept(self, tmp_path: Path) -> None:
         """The form of Ubuntu 22.04. nmap is in universe."""
@@ -297,7 +300,7 @@ class TestSources:
         ]
         text = "\n".join([*kept, "deb http://u.test/ubuntu jammy multiverse"])
         assert (
-            rootfs.own_sources(
+            rootfs.read_host_apt_sources(
                 etc_of(tmp_path, UBUNTU, {"sources.list": text}), "jammy"
             ).splitlines()
             == kept
@@ -309,7 +312,10 @@ class TestSources:
             "bookworm main\n"
         )
         assert (
-            rootfs.own_sources(etc_of(tmp_path, DEBIAN, {"sources.list": line}), "bookworm") == line
+            rootfs.read_host_apt_sources(
+                etc_of(tmp_path, DEBIAN, {"sources.list": line}), "bookworm"
+            )
+            == line
         )
 
     @pytest.mark.parametrize(
@@ -317,7 +323,7 @@ class TestSources:
     )
     def test_none(self, tmp_path: Path, sources: dict[str, str]) -> None:
         with pytest.raises(MissingPrerequisite) as caught:
-            rootfs.own_sources(etc_of(tmp_path, DEBIAN, sources), "bookworm")
+            rootfs.read_host_apt_sources(etc_of(tmp_path, DEBIAN, sources), "bookworm")
         assert "bookworm" in str(caught.value)
         assert str(tmp_path) in str(caught.value)
 
@@ -330,7 +336,7 @@ class TestRecipe:
         ]
 
     def test_the_real_list(self) -> None:
-        found = rootfs.packages(rootfs.recipe().read_text())
+        found = rootfs.packages(rootfs.package_list_file().read_text())
         assert len(set(found)) == len(found)
         assert {"systemd", "iptables", "conntrack", "haproxy", "runc"} <= set(found)
         assert all(name == name.strip().lower() and " " not in name for name in found)
@@ -346,8 +352,8 @@ class TestRecipe:
         assert rootfs.key(rootfs.Suite("debian", "trixie", "here", "why")) != before
         assert rootfs.key(rootfs.Suite("ubuntu", "bookworm", "here", "why")) != before
         other = tmp_path / "packages.txt"
-        other.write_text(f"# a comment changes nothing\n{rootfs.recipe().read_text()}")
-        monkeypatch.setattr(rootfs, "recipe", lambda: other)
+        other.write_text(f"# a comment changes nothing\n{rootfs.package_list_file().read_text()}")
+        monkeypatch.setattr(rootfs, "package_list_file", lambda: other)
         assert rootfs.key(debian) == before
         other.write_text(other.read_text() + "cowsay\n")
         assert rootfs.key(debian) != before
@@ -382,6 +388,6 @@ class TestRecipe:
             (tmp_path / "usr/share" / file).parent.mkdir(parents=True)
             (tmp_path / "usr/share" / file).touch()
         (tmp_path / "etc/dpkg/dpkg.cfg.d").mkdir(parents=True)
-        shell.run(["sh", "-c", rootfs.NO_MANUALS, "sh", str(tmp_path)])
+        shell.run(["sh", "-c", rootfs.REMOVE_MANUALS_HOOK, "sh", str(tmp_path)])
         files = {str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*") if path.is_file()}
         assert files == {"usr/share/zoneinfo/UTC", "etc/dpkg/dpkg.cfg.d/99mmdebstrap"}

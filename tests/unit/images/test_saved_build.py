@@ -37,7 +37,7 @@ NO_DOCKER: Any = None
 @pytest.fixture(autouse=True)
 def _own_places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(processor, "of_nodes", lambda: "amd64")
+    monkeypatch.setattr(processor, "node_architecture", lambda: "amd64")
     monkeypatch.chdir(tmp_path)
 
 
@@ -108,7 +108,7 @@ class TestLocations:
         self, kubernetes: str, prefix: str
     ) -> None:
         found = saved_location.parse_origin("oci://r.example/builds", kubernetes)
-        assert str(found) == f"oci://r.example/builds:{prefix}{saved_build.recipes()}-amd64"
+        assert str(found) == f"oci://r.example/builds:{prefix}{saved_build.hash_recipes()}-amd64"
 
 
 class TestRefusals:
@@ -183,11 +183,11 @@ def test_only_real_changes_make_another_version(
 ) -> None:
     monkeypatch.setattr(paths, "repository", lambda: tmp_path)
     Path("images/files").mkdir(parents=True)
-    before = saved_build.recipes()
+    before = saved_build.hash_recipes()
     Path("images/files/.DS_Store").touch()
-    assert saved_build.recipes() == before
+    assert saved_build.hash_recipes() == before
     Path("images/files/script").touch()
-    assert saved_build.recipes() != before
+    assert saved_build.hash_recipes() != before
 
 
 @pytest.mark.parametrize(
@@ -212,9 +212,9 @@ def test_a_loaded_node_image_gets_all_settings_of_the_dockerfile() -> None:
     lines = (paths.repository() / "images" / "Dockerfile").read_text().splitlines()
     words = {line.split()[0] for line in lines if line[:1].isupper()}
     assert words <= {"ARG", "FROM", "COPY", "RUN", "ENV", "STOPSIGNAL", "ENTRYPOINT"}, (
-        "see loading.configuration"
+        "see loading.read_image_config"
     )
-    assert "container=docker" in loading.configuration()["Env"]
+    assert "container=docker" in loading.read_image_config()["Env"]
 
 
 def test_each_import_of_a_node_image_gives_the_same_image() -> None:
@@ -255,7 +255,7 @@ class TestLoaded:
     def test_prune_all_keeps_it_for_a_cluster(self) -> None:
         used = self.add(f"store-{'1' * 16}")
         self.add(f"store-{'2' * 16}", "v1.33.4")
-        assert loaded.needed_by({"1" * 16, "3" * 16}) == [used.name]
+        assert loaded.list_directories_in_use({"1" * 16, "3" * 16}) == [used.name]
 
     def test_versions_and_sources(self) -> None:
         self.add("a", "v1.34.1")
@@ -280,13 +280,15 @@ class TestLoaded:
     def test_one_that_does_not_fit_is_left_out(self, fields: dict[str, Any]) -> None:
         self.add("a", programs=("kwok",), **fields)
         assert self.found(versions.DEFAULT) is None
-        assert loaded.programs_of("kwok") is None
+        assert loaded.find_binaries("kwok") is None
 
     def test_an_outdated_build_is_named_before_another_is_made(
         self, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         self.add("a", recipes="0123")
-        monkeypatch.setattr(build.Attempts, "make", lambda *_: saved_builds.built("own", "own"))
+        monkeypatch.setattr(
+            build.Attempts, "try_builders", lambda *_: saved_builds.built("own", "own")
+        )
         for wanted, count in (("1.34", 1), ("1.33", 0)):
             said: list[str] = []
             build.ensure(NO_DOCKER, wanted, frozenset(), said.append)
@@ -298,7 +300,9 @@ class TestLoaded:
     ) -> None:
         self.add("a")
         monkeypatch.setattr(build.AvailableSources, "built", lambda *_: own_is_built)
-        monkeypatch.setattr(build.Attempts, "make", lambda *_: saved_builds.built("own", "own"))
+        monkeypatch.setattr(
+            build.Attempts, "try_builders", lambda *_: saved_builds.built("own", "own")
+        )
         assert (
             build.ensure(NO_DOCKER, "1.34.3", frozenset(), print, prefer="packages").node_image
             == taken
@@ -311,11 +315,11 @@ class TestLoaded:
         official: Any = SimpleNamespace(pulls=True)
         monkeypatch.setattr(upstream, "official_downloads", None)
         assert not upstream.metallb_manifest(official, never)
-        assert not upstream.binary(official, "kwok", never)
+        assert not upstream.fetch_binary(official, "kwok", never)
 
     def test_setup_installs_nothing_for_a_build(self, monkeypatch: pytest.MonkeyPatch) -> None:
         machine = make_dataclass("Machine", ["packages"])(("mmdebstrap", "uidmap", "curl"))
-        monkeypatch.setattr(host.install, "look", lambda _: machine)
+        monkeypatch.setattr(host.install, "inspect_machine", lambda _: machine)
         monkeypatch.setattr(
             host.install, "setup", lambda look=host.install.look: list(look(never).packages)
         )
@@ -327,12 +331,12 @@ class TestLoaded:
         directory = self.add("a", programs=("metallb", "registry"))
         (directory / "metallb").mkdir()
         (directory / "metallb" / metallb.MANIFEST).write_text("kind: Namespace")
-        monkeypatch.setattr(processor, "is_the_same", lambda: False)
+        monkeypatch.setattr(processor, "can_run_node_binaries", lambda: False)
         assert metallb.published_manifest() == "kind: Namespace"
         assert push.program("registry", print) == directory / "registry" / "registry"
         for compiled in (
             lambda: push.program("crane", print),
-            lambda: loaded.program("kwok", print),
+            lambda: loaded.ensure_binaries("kwok", print),
         ):
             with pytest.raises(AssertionError, match="must not be needed"):
                 compiled()

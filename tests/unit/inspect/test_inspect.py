@@ -53,7 +53,8 @@ def components(
         one.name: one
         for kind in KINDS
         for one in (
-            describe.component(found, node, facts) for found in find.on_node(kind, node, facts)
+            describe.component(found, node, facts)
+            for found in find.find_instances(kind, node, facts)
         )
     }
 
@@ -332,12 +333,12 @@ def test_an_endpoint_that_refuses_is_told_with_its_reason() -> None:
     ],
 )
 def test_secrets_are_not_told_and_paths_are(name: str, text: str, shown: str) -> None:
-    assert redaction.value(name, text) == shown
+    assert redaction.redact_value(name, text) == shown
 
 
 def test_private_keys_in_any_text_are_hidden() -> None:
     key = "-----BEGIN EC PRIVATE KEY-----\nMHcCAQ==\n-----END EC PRIVATE KEY-----"
-    assert redaction.tree({"a": [f"before\n{key}\nafter"]}) == {
+    assert redaction.redact_tree({"a": [f"before\n{key}\nafter"]}) == {
         "a": [f"before\n{redaction.HIDDEN}\nafter"]
     }
 

@@ -56,7 +56,7 @@ def samples(*rows: tuple[float, float, str]) -> list[Sample]:
     ],
 )
 def test_bounds(rows: list[tuple[float, float, str]], gaps: list[Gap]) -> None:
-    found = outages.gaps(samples(*rows), 0.1, 2.2)
+    found = outages.list_gaps(samples(*rows), 0.1, 2.2)
     assert [tuple(vars(gap).values()) for gap in found] == [
         pytest.approx(tuple(vars(gap).values())) for gap in gaps
     ]
@@ -64,10 +64,10 @@ def test_bounds(rows: list[tuple[float, float, str]], gaps: list[Gap]) -> None:
 
 def test_a_lane_that_begins_after_the_first_fault_has_not_seen_its_beginning() -> None:
     found = samples((9, 9.01, "ok"), (9.1, 9.11, "ok"))
-    assert outages.figures(LANE, found, [(10, 11)], 9.2).gaps == ()
-    (gap,) = outages.figures(LANE, found, [(5, 6)], 9.2).gaps
+    assert outages.compute_figures(LANE, found, [(10, 11)], 9.2).gaps == ()
+    (gap,) = outages.compute_figures(LANE, found, [(5, 6)], 9.2).gaps
     assert (gap.since, gap.end, gap.bad) == (5, 9.01, 0)
-    (gap,) = outages.figures(
+    (gap,) = outages.compute_figures(
         LANE, samples((9, 9.01, "failed"), (9.1, 9.11, "ok")), [(5, 6)], 9.2
     ).gaps
     assert (gap.since, gap.start, gap.end, gap.bad) == (5, 9, 9.11, 1)
@@ -105,7 +105,7 @@ def test_a_late_sampler_gives_no_false_verdict(seed: int, way: str) -> None:
     gone = dice.uniform(5, 20)
     back = gone + dice.uniform(1.1, 8)
     history = sampled(dice, interval, gone, back, way)
-    found = outages.figures(replace(LANE, interval=interval), history, [(gone, back)], 30)
+    found = outages.compute_figures(replace(LANE, interval=interval), history, [(gone, back)], 30)
     for limit in (1, 2, 3, 5, 8):
         state = rules.gap("API", found, limit, None).state
         assert state != ("met" if back - gone > limit else "not met"), (
@@ -121,6 +121,6 @@ def test_a_sampler_in_time_leaves_nothing_undecided(length: float) -> None:
         sample(n / 10, n / 10 + 0.004, "failed" if 50 <= n < 50 + 10 * length else "ok")
         for n in range(200)
     ]
-    found = outages.figures(LANE, history, [(5, 5 + length)], 20)
+    found = outages.compute_figures(LANE, history, [(5, 5 + length)], 20)
     states = [rules.gap("API", found, limit, None).state for limit in (1, 2, 3, 5, 8)]
     assert states == ["met" if length < limit else "not met" for limit in (1, 2, 3, 5, 8)]

@@ -20,7 +20,7 @@ from kubedrill.judge import (
     requirements,
     timelines,
 )
-from kubedrill.judge.timelines import Look
+from kubedrill.judge.timelines import Poll
 from kubedrill.judge.verdict import Ending, Inconclusive, RunDoubt, judge
 from kubedrill.judge.words import requirement_sentences
 from kubedrill.judge.writes import WritesCheck
@@ -109,7 +109,9 @@ def test_a_pod_is_blamed_only_on_the_node_that_it_was_on() -> None:
 def test_a_quorum_that_nobody_saw_is_no_pass() -> None:
     history = observe(Truth([], {PLANES[0]: [(100, 120)]}), random.Random(1))
     assert quorum.require_kept(history).state == "met"
-    unseen = timelines.from_windows(up=[(0, 90), (130, SECONDS)], down=[], until=SECONDS)
+    unseen = timelines.build_spans_from_windows(
+        up=[(0, 90), (130, SECONDS)], down=[], until=SECONDS
+    )
     assert (
         quorum.require_kept(replace(history, members={**history.members, PLANES[1]: unseen})).state
         == "undecided"
@@ -119,13 +121,16 @@ def test_a_quorum_that_nobody_saw_is_no_pass() -> None:
 
 def test_what_no_look_covers_is_unknown() -> None:
     looks = [
-        Look(1, 2, True, "7"),
-        Look(60, 61, True, "7"),
-        Look(62, 63, True, "8"),
-        Look(70, 70, True, "8"),
+        Poll(1, 2, True, "7"),
+        Poll(60, 61, True, "7"),
+        Poll(62, 63, True, "8"),
+        Poll(70, 70, True, "8"),
     ]
-    looks += [Look(time, time, False) for time in (71, 72, 90, 91)]
-    assert [(item.start, item.end, item.state) for item in timelines.from_looks(looks, 95, 5)] == [
+    looks += [Poll(time, time, False) for time in (71, 72, 90, 91)]
+    assert [
+        (item.start, item.end, item.state)
+        for item in timelines.build_spans_from_polls(looks, 95, 5)
+    ] == [
         (0, 2, "unknown"),
         (2, 60, "up"),
         (60, 63, "unknown"),
@@ -191,7 +196,7 @@ def describe_recovery(outcomes: str) -> str:
         for n, mark in enumerate(outcomes)
     ]
     end = len(samples) * EVERY
-    figures = outages.figures(CART, samples, [(0, end)], end)
+    figures = outages.compute_figures(CART, samples, [(0, end)], end)
     periods = [recoveries.Period(0, end, 0)]
     return requirement_sentences.describe_recovery(
         recoveries.add_to_figures(figures, CART, samples, periods)
@@ -205,7 +210,7 @@ def test_never_means_that_requests_still_failed(seed: int) -> None:
     last_good = chance.choice([0, 1, 5, 25])
     outcomes = "".join(f"xx{'.' * pause}" for pause in pauses) + "xx" + "." * last_good
     if describe_recovery(outcomes) == "never":
-        assert last_good == 0 or last_good <= max(pauses) < recoveries.CALM
+        assert last_good == 0 or last_good <= max(pauses) < recoveries.SUCCESSES_NEEDED
 
 
 def test_a_recovery_that_sampling_cut_short_is_not_called_never() -> None:
@@ -220,4 +225,4 @@ def test_sampling_may_end_only_when_a_recovery_could_be_seen(outcomes: str, is_c
     samples = [
         Sample(time, time, "ok" if mark == "." else "failed") for time, mark in enumerate(outcomes)
     ]
-    assert recoveries.ends_clearly(samples) == is_clear
+    assert recoveries.has_clear_ending(samples) == is_clear

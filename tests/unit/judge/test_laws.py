@@ -106,7 +106,7 @@ def test_a_busy_host_gives_no_pass_and_excuses_only_timeouts(
 
 def states(text: str, samples: list[Sample]) -> tuple[str, str]:
     """Return the state of a limit of `--within` in a drill, and in a rehearsal."""
-    given = Limit.within(f"api {text}")
+    given = Limit.parse_within(f"api {text}")
     in_drill = require(
         LANE, RequestLimit(given.kind or DOWNTIME, given.seconds, WINDOW, 10), samples, until=60
     )

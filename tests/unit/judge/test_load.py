@@ -223,5 +223,7 @@ def test_load_excuses_a_refusal_of_a_pod_that_is_known_to_linger(
     failure: str, load: HostLoad, linger: float, state: str
 ) -> None:
     samples = requests(range(255, 259), failure=failure)
-    requirement = require(SERVICE, RequestLimit(DOWNTIME, 0), samples, load=load, linger=linger)
+    requirement = require(
+        SERVICE, RequestLimit(DOWNTIME, 0), samples, load=load, shutdown_seconds=linger
+    )
     assert (requirement.state, requirement.rule.get("linger", 0)) == (state, linger)

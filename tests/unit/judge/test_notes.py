@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.cli.drill_summary import Line, summary
+from kubedrill.cli.drill_summary import Line, format_summary
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.report import figures
@@ -48,15 +48,15 @@ def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> 
     ],
 )
 def test_which_lanes_are_named(run: Run, note: str) -> None:
-    noted = notes.noted(run)
-    assert (noted.reason, notes.bare(noted)) == (f"1 requirement met{note}", run.reason)
+    noted = notes.note_failed_requests(run)
+    assert (noted.reason, notes.read_bare_reason(noted)) == (f"1 requirement met{note}", run.reason)
 
 
 def test_the_figures_and_the_list_of_drills_have_them() -> None:
-    run = notes.noted(passed("own-shop-cart"))
+    run = notes.note_failed_requests(passed("own-shop-cart"))
     assert dict(zip(figures.COLUMNS, figures.table(run)[0].cells, strict=True))["failed"] == "17"
     assert (
-        summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1]
+        format_summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1]
         == f"    {run.notes[0]}"
     )
 
@@ -70,13 +70,13 @@ def missed_limit(ending: Ending) -> Run:
 
 
 def test_a_lane_that_the_reason_names_gets_no_note() -> None:
-    run = notes.noted(missed_limit(Ending()))
+    run = notes.note_failed_requests(missed_limit(Ending()))
     assert (run.reason, run.notes) == ("not met: never down: 2.50 s", ())
-    assert (notes.bare(run), run.bare_reason) == (run.reason, "")
+    assert (notes.read_bare_reason(run), run.bare_reason) == (run.reason, "")
 
 
 def test_an_error_that_quotes_a_limit_does_not_hide_failed_requests() -> None:
-    run = notes.noted(missed_limit(Ending("timed out: etcd is never down")))
+    run = notes.note_failed_requests(missed_limit(Ending("timed out: etcd is never down")))
     assert run.notes == (f"failed requests in the whole run: service ({TOLD})",)
 
 
@@ -86,7 +86,7 @@ def test_only_lanes_with_failed_requests_are_named() -> None:
         ProbeFigures("refused", 60, 3, 0, 1, 1, ()),
         ProbeFigures("own-untitled", 60, 2, 2, 3, 2, ()),
     )
-    run = notes.noted(replace(passed("service", "measure"), figures=lanes))
+    run = notes.note_failed_requests(replace(passed("service", "measure"), figures=lanes))
     refused = "refused (3 of 60, longest outage 1.00 s)"
     untitled = "own-untitled (4 of 60, longest outage 2.00 s)"
     assert run.notes == (f"failed requests in the whole run: {refused}, {untitled}",)
@@ -96,11 +96,11 @@ def test_the_note_is_replaced_whatever_its_words_and_other_notes_stay() -> None:
     of_the_drill = "failed requests in the whole run: are expected"
     run = replace(passed("own-cart"), notes=("lost: 3", of_the_drill), failed_requests="lost: 3")
     new_note = f"failed requests in the whole run: The title ({TOLD})"
-    assert notes.noted(run).notes == (of_the_drill, new_note)
+    assert notes.note_failed_requests(run).notes == (of_the_drill, new_note)
 
 
 def test_the_note_on_failed_requests_can_be_dropped() -> None:
-    run = notes.add_notes(notes.noted(passed("own-cart")), ["first", "second"])
+    run = notes.add_notes(notes.note_failed_requests(passed("own-cart")), ["first", "second"])
     assert run.reason == f"1 requirement met; {run.failed_requests}; first; second"
     expected = notes.add_notes(passed("own-cart"), ["first", "second"])
     assert notes.drop_failed_requests(run) == expected
@@ -109,7 +109,7 @@ def test_the_note_on_failed_requests_can_be_dropped() -> None:
 @pytest.mark.parametrize("more", [[], ["no pod was hit; none at all"]])
 @pytest.mark.parametrize("run", [passed("own-cart"), passed("pod-dns"), missed_limit(Ending())])
 def test_an_older_report_gets_the_same_values(run: Run, more: list[str], tmp_path: Path) -> None:
-    run = notes.add_notes(notes.noted(run), more)
+    run = notes.add_notes(notes.note_failed_requests(run), more)
     file = save(run, tmp_path)
     assert load(tmp_path) == run
 

@@ -21,7 +21,7 @@ from kubedrill.judge.words import sentences
 from kubedrill.report import figures as key_figures
 from kubedrill.report import junit
 from kubedrill.report.summary import compose
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import history
 from kubedrill.results import run as saved
 from kubedrill.results.run import (
@@ -77,7 +77,7 @@ def run_of(
     run = replace(
         run,
         lanes=(lane,),
-        figures=(outages.figures(lane, samples, [(10, 56)], 60),),
+        figures=(outages.compute_figures(lane, samples, [(10, 56)], 60),),
         faults=(FaultSpan("kill node", "worker-1", "", 10, 56),),
         phases=(Phase("fault", 10, 55), Phase("heal", 55, 56)),
         requirements=required,
@@ -210,7 +210,7 @@ def test_faults_that_are_undone_together_have_one_period_and_their_undo_another(
     ]
     steps = [Step(time, "fault", "kill", "fault") for time in (11, 31, 32)]
     phases = [Phase("heal", 20, 22), Phase("heal", 40, 43)]
-    assert recoveries.list_sampled(recoveries.list_periods(spans, steps, phases), 60) == [
+    assert recoveries.clip_periods(recoveries.list_periods(spans, steps, phases), 60) == [
         Period(10, 20, 11, "fault", 1),
         Period(20, 30, 20, "undo", 1),
         Period(30, 40, 31, "fault", 2),
@@ -288,15 +288,18 @@ def test_the_table_and_the_page(
 def test_an_outage_without_an_end_does_not_read_as_finished() -> None:
     run = run_of(requests(range(100, 600)), Requirement("it runs", "yes", True))
     assert "shop/web was still down at the end, after 50.0 s" in sentences.headline(run)
-    assert set(history.of_run(run).figures) == {"took"}
+    assert set(history.build_run_record(run).figures) == {"took"}
 
 
 def test_junit_the_history_the_first_figure_and_the_report_have_it(tmp_path: Path) -> None:
     samples = requests(EVERY_THIRD)
     run = run_of(samples, limit(samples, 5))
     assert b'name="own-shop-web.recovery.fault.1" value="40.010"' in junit.xml(run)
-    assert history.of_run(run).figures["recovery from fault 1: shop/web:80/ from pods"] == 40.01
-    (row,) = compose.summarize(run, Surroundings()).rows
+    assert (
+        history.build_run_record(run).figures["recovery from fault 1: shop/web:80/ from pods"]
+        == 40.01
+    )
+    (row,) = compose.summarize(run, RunContext()).rows
     assert (row.mark, row.name, row.measured, row.allowed) == (
         "FAIL",
         "shop/web: time to recover",

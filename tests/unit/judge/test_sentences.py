@@ -25,7 +25,7 @@ BUSY = "the host's CPU was 94% busy: too busy for a verdict on this"
 
 
 def gap(lane: ProbeInfo, samples: Sequence[Sample], limit: float, *part: Any) -> Requirement:
-    figures = outages.figures(lane, samples, [(10, 50)], 60)
+    figures = outages.compute_figures(lane, samples, [(10, 50)], 60)
     return rules.gap(lane.title, figures, limit, *(part or [None]))
 
 
@@ -36,10 +36,12 @@ def run_of(
     ending = ending or Ending()
     judged = run_verdict.judge(ending, required, [])
     figures = tuple(
-        outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
+        outages.compute_figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
     )
     run = Run("drain", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ending.error)
-    return notes.noted(replace(run, lanes=tuple(samples), figures=figures, requirements=required))
+    return notes.note_failed_requests(
+        replace(run, lanes=tuple(samples), figures=figures, requirements=required)
+    )
 
 
 @pytest.mark.parametrize(
@@ -124,13 +126,13 @@ def test_each_kind_of_requirement(
     samples: list[Sample], required: Requirement, headline: str
 ) -> None:
     run = run_of({WEB: samples}, required)
-    assert (sentences.headline(run), sentences.details(run)) == (headline, [])
+    assert (sentences.headline(run), sentences.list_details(run)) == (headline, [])
 
 
 def test_the_users_service_comes_first_and_no_missed_limit_is_lost() -> None:
     run = run_of({WRITES: DOWN, WEB: DOWN}, gap(WRITES, DOWN, 1), gap(WEB, DOWN, 2))
-    assert sentences.verdict(run).startswith("default/web was down")
-    assert sentences.details(run) == [
+    assert sentences.describe_verdict(run).startswith("default/web was down")
+    assert sentences.list_details(run) == [
         "also: API writes were down for 4.5 s (allowed: 1 s); 45 of 600 requests failed"
     ]
 
@@ -147,7 +149,9 @@ def test_a_pass_names_the_outage_that_had_a_limit_and_not_one_on_purpose() -> No
 
 def test_two_paths_of_one_service_keep_their_paths() -> None:
     cart = replace(WEB, name=f"{WEB.name}-cart", title="default/web:8080/cart from pods")
-    assert sentences.subject(run_of({WEB: DOWN, cart: DOWN}), cart.name) == "default/web:8080/cart"
+    assert (
+        sentences.name_target(run_of({WEB: DOWN, cart: DOWN}), cart.name) == "default/web:8080/cart"
+    )
 
 
 def test_an_awaited_state_does_not_read_as_a_fact() -> None:
@@ -160,7 +164,7 @@ def test_an_awaited_state_does_not_read_as_a_fact() -> None:
     run = run_of({}, ending=Ending(reason))
     gave_up = "gave up after 60 s of waiting for the API to respond"
     assert sentences.headline(run) == f"FAILED: {gave_up}; last seen: the API does not respond"
-    assert sentences.details(run) == ["    connection reset"]
+    assert sentences.list_details(run) == ["    connection reset"]
 
 
 def test_a_precondition_does_not_read_as_a_fact() -> None:
@@ -189,5 +193,5 @@ def test_a_rollback_that_inherits_an_outage_says_so() -> None:
 def test_the_verdict_names_a_substitute_for_the_users_version(wanted: str, ending: str) -> None:
     plain = replace(run_of({}), kubernetes="v1.34.3")
     run = replace(plain, cluster={"imported": {"kubernetes": wanted}})
-    added = sentences.verdict(run).removeprefix(sentences.verdict(plain))
+    added = sentences.describe_verdict(run).removeprefix(sentences.describe_verdict(plain))
     assert added == (ending and f" (on Kubernetes 1.34.3, since your {ending}")

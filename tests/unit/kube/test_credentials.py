@@ -150,7 +150,7 @@ def test_a_plugin_is_asked_once_and_again_after_a_refusal(
     assert not login.renew(first), (
         "an API that refuses each login must not start a plugin for each request"
     )
-    monkeypatch.setattr(credentials, "_PAUSE", 0)
+    monkeypatch.setattr(credentials, "_SECONDS_BETWEEN_LOGINS", 0)
     assert login.renew(first)
     assert login.renew(first), "another thread has renewed it"
     assert bearer(login) == "Bearer t2"
@@ -196,7 +196,7 @@ def test_a_file_with_a_token_is_read_again(tmp_path: Path, monkeypatch: pytest.M
     login = Credentials(kubeconfig({"tokenFile": str(file), "token": "other"}))
     assert bearer(login) == "Bearer one"
     file.write_text("two\n")
-    monkeypatch.setattr(credentials, "_PAUSE", 0)
+    monkeypatch.setattr(credentials, "_SECONDS_BETWEEN_LOGINS", 0)
     assert login.renew(login.headers())
     assert bearer(login) == "Bearer two"
 

@@ -25,7 +25,7 @@ def test_the_context_from_before_is_current_again(seed: int) -> None:
                 f"current-context: {read(text)['current-context']}", f"current-context: {name}"
             )
         elif there and rng.random() < 0.7:
-            text = kubeconfig.without(text, name.removeprefix("kubedrill-"))
+            text = kubeconfig.remove_entries(text, name.removeprefix("kubedrill-"))
             name = before.pop()
         else:
             text = kubeconfig.merge(text, name.removeprefix("kubedrill-"), ADMIN, SERVER)
@@ -36,7 +36,7 @@ def test_the_context_from_before_is_current_again(seed: int) -> None:
 def test_a_context_that_the_user_removed_does_not_come_back() -> None:
     merged = kubeconfig.merge(FOREIGN, "lab", ADMIN, SERVER)
     renamed = merged.replace("name: zed@prod", "name: renamed")
-    assert read(kubeconfig.without(renamed, "lab"))["current-context"] == ""
+    assert read(kubeconfig.remove_entries(renamed, "lab"))["current-context"] == ""
 
 
 def test_an_entry_without_memory_leaves_no_context() -> None:
@@ -45,13 +45,13 @@ def test_an_entry_without_memory_leaves_no_context() -> None:
     merged = kubeconfig.merge("", "lab", ADMIN, SERVER).replace(
         "contexts:\n", "contexts:\n- name: work\n"
     )
-    assert read(kubeconfig.without(merged, "lab"))["current-context"] == ""
+    assert read(kubeconfig.remove_entries(merged, "lab"))["current-context"] == ""
 
 
 def test_removed_clusters_are_not_remembered_for_ever() -> None:
     text = FOREIGN
     for number in range(5):
         text = kubeconfig.merge(text, f"c{number}", ADMIN, SERVER)
-        text = kubeconfig.without(text, f"c{number - 1}")
+        text = kubeconfig.remove_entries(text, f"c{number - 1}")
     extension = {"name": "kubedrill", "extension": {"previous": ["kubedrill-c3", "zed@prod"]}}
     assert read(text)["contexts"][-1]["context"]["extensions"] == [extension]

@@ -38,7 +38,7 @@ def test_a_broken_kubeconfig_is_refused_and_left_byte_for_byte(text: str, config
     for attempt in (
         lambda: kubeconfig.merge_into(config, "lab", ADMIN, SERVER),
         lambda: kubeconfig.remove_from(config, "lab"),
-        lambda: kubeconfig.entries(config),
+        lambda: kubeconfig.list_clusters(config),
     ):
         with pytest.raises(BrokenKubeconfig) as caught:
             attempt()
@@ -127,7 +127,7 @@ def test_a_missing_file_is_made_private(tmp_path: Path) -> None:
     assert mode(config) == 0o600
     assert mode(config.parent) == 0o700
     assert files(config.parent) == ["config"]
-    assert kubeconfig.entries(config) == ["lab"]
+    assert kubeconfig.list_clusters(config) == ["lab"]
 
 
 def test_an_existing_file_becomes_private_and_its_folder_stays(config: Path) -> None:
@@ -163,7 +163,7 @@ def test_a_linked_kubeconfig_stays_a_link(
     assert mode(target) == 0o600
     kubeconfig.remove_from(config, "lab")
     assert config.is_symlink()
-    assert kubeconfig.entries(config) == []
+    assert kubeconfig.list_clusters(config) == []
     assert files(config.parent) == ["config"]
     assert files(target.parent) == ["kubeconfig"]
 
@@ -194,7 +194,7 @@ def test_a_linked_folder_or_a_relative_path_is_the_same_lock(
     kubeconfig.merge_into(tmp_path / "linked" / "config", "a", ADMIN, SERVER)
     monkeypatch.chdir(config.parent)
     kubeconfig.merge_into(Path("config"), "b", ADMIN, SERVER)
-    assert kubeconfig.entries(config) == ["a", "b"]
+    assert kubeconfig.list_clusters(config) == ["a", "b"]
     assert files(config.parent) == ["config"]
 
 
@@ -217,25 +217,25 @@ def test_remove_from_does_not_touch_a_file_without_ours(config: Path) -> None:
 
 
 def test_entries_are_those_of_kubedrill(config: Path) -> None:
-    assert kubeconfig.entries(config) == []
+    assert kubeconfig.list_clusters(config) == []
     config.write_text(FOREIGN)
-    assert kubeconfig.entries(config) == []
+    assert kubeconfig.list_clusters(config) == []
     kubeconfig.merge_into(config, "b", ADMIN, SERVER)
     kubeconfig.merge_into(config, "a", ADMIN, SERVER)
-    assert kubeconfig.entries(config) == ["b", "a"]
+    assert kubeconfig.list_clusters(config) == ["b", "a"]
     kubeconfig.remove_from(config, "b")
-    assert kubeconfig.entries(config) == ["a"]
+    assert kubeconfig.list_clusters(config) == ["a"]
     config.write_text("users:\n- name: kubedrill-left\n")
-    assert kubeconfig.entries(config) == ["left"]
+    assert kubeconfig.list_clusters(config) == ["left"]
 
 
 def test_the_server_of_a_cluster_is_that_of_its_own_entry(config: Path) -> None:
     config.write_text(FOREIGN)
-    assert kubeconfig.server(config, "lab") == ""
+    assert kubeconfig.read_server_url(config, "lab") == ""
     kubeconfig.merge_into(config, "lab", ADMIN, SERVER)
-    assert kubeconfig.server(config, "lab") == SERVER
-    assert kubeconfig.server(config, "la") == ""
-    assert kubeconfig.server(config.parent / "none", "lab") == ""
+    assert kubeconfig.read_server_url(config, "lab") == SERVER
+    assert kubeconfig.read_server_url(config, "la") == ""
+    assert kubeconfig.read_server_url(config.parent / "none", "lab") == ""
 
 
 def test_a_folder_instead_of_a_file_is_refused(config: Path) -> None:

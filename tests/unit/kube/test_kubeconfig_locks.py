@@ -53,7 +53,7 @@ def test_eight_processes_at_once_lose_nothing(config: Path) -> None:
         8, lambda number: kubeconfig.merge_into(config, f"c{number}", ADMIN, SERVER)
     )
     assert statuses == [0] * 8
-    assert sorted(kubeconfig.entries(config)) == [f"c{number}" for number in range(8)]
+    assert sorted(kubeconfig.list_clusters(config)) == [f"c{number}" for number in range(8)]
     for key in ("clusters", "contexts", "users"):
         found = names(config.read_text(), key)
         assert found[: len(read(FOREIGN)[key])] == names(FOREIGN, key)
@@ -72,7 +72,7 @@ def test_eight_threads_at_once_lose_nothing(config: Path) -> None:
 
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(work, range(8)))
-    assert sorted(kubeconfig.entries(config)) == ["c0", "c2", "c4", "c6"]
+    assert sorted(kubeconfig.list_clusters(config)) == ["c0", "c2", "c4", "c6"]
     assert files(config.parent) == ["config"]
 
 
@@ -152,13 +152,13 @@ def test_a_lock_that_is_let_go_in_time_is_no_error(config: Path) -> None:
         assert not config.exists()
         lock.unlink()
         merging.result(timeout=10)
-    assert kubeconfig.entries(config) == ["lab"]
+    assert kubeconfig.list_clusters(config) == ["lab"]
 
 
 @pytest.mark.usefixtures("impatient")
 def test_another_kubedrill_that_takes_too_long_is_named(config: Path) -> None:
     with (
-        kubeconfig_lock.held(config),
+        kubeconfig_lock.hold_lock(config),
         ThreadPoolExecutor(1) as pool,
         pytest.raises(Busy, match=f"process {os.getpid()} holds it"),
     ):
@@ -168,7 +168,7 @@ def test_another_kubedrill_that_takes_too_long_is_named(config: Path) -> None:
 
 
 def test_kubectl_is_refused_while_the_lock_is_held(config: Path) -> None:
-    with kubeconfig_lock.held(config):
+    with kubeconfig_lock.hold_lock(config):
         assert files(config.parent) == ["config.lock"]
         assert not kubectl_set_context(config, "refused")
     assert files(config.parent) == []
@@ -176,7 +176,7 @@ def test_kubectl_is_refused_while_the_lock_is_held(config: Path) -> None:
 
 def test_a_lock_that_became_anothers_is_not_removed(config: Path) -> None:
     lock = config.with_name("config.lock")
-    with kubeconfig_lock.held(config):
+    with kubeconfig_lock.hold_lock(config):
         lock.unlink()
         lock.touch()
     assert lock.exists()
@@ -195,7 +195,7 @@ def test_a_lock_that_cannot_be_made_is_one_clear_error(
 
 
 def die_with_the_lock(config: Path) -> None:
-    with kubeconfig_lock.held(config):
+    with kubeconfig_lock.hold_lock(config):
         os.kill(os.getpid(), signal.SIGKILL)
 
 

@@ -101,7 +101,7 @@ def test_a_merge_changes_its_own_entries_alone(seed: int) -> None:
 @seeds(50)
 def test_a_removal_takes_its_own_entries_alone(seed: int) -> None:
     text = random_config(random.Random(seed), OURS)
-    before, after = Config(text), Config(kubeconfig.without(text, "lab"))
+    before, after = Config(text), Config(kubeconfig.remove_entries(text, "lab"))
     assert (after.others, after.rest) == (before.others, before.rest)
     assert not any(OURS in found for found in after.names.values())
     assert after.current == ("" if before.current == OURS else before.current)
@@ -110,12 +110,12 @@ def test_a_removal_takes_its_own_entries_alone(seed: int) -> None:
 @seeds(50)
 def test_a_removal_after_a_merge_gives_the_file_back(seed: int) -> None:
     text = random_config(random.Random(seed))
-    assert kubeconfig.without(text, "lab") == text, "no byte changes where nothing is ours"
+    assert kubeconfig.remove_entries(text, "lab") == text, "no byte changes where nothing is ours"
     merged = kubeconfig.merge(text, "lab", ADMIN, SERVER)
     assert all(odd in merged for odd in ODD if odd in text and odd[0] not in "*!"), (
         "as it was spelled"
     )
-    assert Config(kubeconfig.without(merged, "lab")) == Config(text)
+    assert Config(kubeconfig.remove_entries(merged, "lab")) == Config(text)
 
 
 def test_the_namespace_that_the_user_chose_stays() -> None:
@@ -167,7 +167,7 @@ class TestAuthority:
             "kind: Config\nclusters:\n"
             "- {name: x, cluster: {certificate-authority-data: Q0EK, server: 'https://x'}}\n"
         )
-        assert kubeconfig.authority("lab", text) == "CA\n"
+        assert kubeconfig.read_ca_certificate("lab", text) == "CA\n"
 
     @pytest.mark.parametrize(
         "text",
@@ -182,4 +182,4 @@ class TestAuthority:
     def test_a_kubeconfig_without_one_is_refused(self, text: str) -> None:
         """An empty CA would let a node join whoever answers."""
         with pytest.raises(KubedrillError, match=r"the admin.conf for lab cannot be used"):
-            kubeconfig.authority("lab", text)
+            kubeconfig.read_ca_certificate("lab", text)

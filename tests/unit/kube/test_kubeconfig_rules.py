@@ -35,8 +35,11 @@ def test_a_tilde_that_no_shell_expanded_is_the_home(
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KUBECONFIG", f"~/a b::~/c:{tmp_path}/d:~/c")
     home = tmp_path / "home"
-    assert kubeconfig_files.listed() == [home / "a b", home / "c", tmp_path / "d"]
-    assert kubeconfig_files.export() == f"export KUBECONFIG='{home}/a b:{home}/c:{tmp_path}/d'"
+    assert kubeconfig_files.list_paths() == [home / "a b", home / "c", tmp_path / "d"]
+    assert (
+        kubeconfig_files.build_export_command()
+        == f"export KUBECONFIG='{home}/a b:{home}/c:{tmp_path}/d'"
+    )
 
 
 def test_a_folder_of_that_name_is_the_one_that_kubectl_reads(
@@ -47,13 +50,13 @@ def test_a_folder_of_that_name_is_the_one_that_kubectl_reads(
     Path("~").mkdir()
     Path("~/config").touch()
     assert kubeconfig.path() == Path("~/config")
-    assert kubeconfig_files.export() == ""
+    assert kubeconfig_files.build_export_command() == ""
 
 
 @pytest.mark.parametrize("value", ["", ":", "/a:/b", "/a~/b"])
 def test_other_values_need_no_other_one(value: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBECONFIG", value)
-    assert kubeconfig_files.export() == ""
+    assert kubeconfig_files.build_export_command() == ""
 
 
 def test_the_first_file_that_names_a_current_context_wins(tmp_path: Path) -> None:
@@ -171,7 +174,7 @@ def test_what_is_no_regular_file_stays_what_it_is(
             attempt()
         assert str(path) in caught.value.what
         assert "export KUBECONFIG=" in caught.value.todo[0]
-    assert kubeconfig.entries(path) == []
+    assert kubeconfig.list_clusters(path) == []
     assert kubeconfig.remove_from(path, "lab") is False
     assert (path.stat().st_ino, path.stat().st_mode) == (before.st_ino, before.st_mode)
     assert stat.S_IFMT(before.st_mode) != stat.S_IFREG
@@ -219,7 +222,7 @@ def test_a_file_that_may_not_be_read_is_one_clear_error(
     config.write_text(FOREIGN)
     monkeypatch.setattr(Path, "read_bytes", refused)
     for attempt in (
-        lambda: kubeconfig.entries(config),
+        lambda: kubeconfig.list_clusters(config),
         lambda: kubeconfig.remove_from(config, "lab"),
         lambda: kubeconfig.merge_into(config, "lab", ADMIN, SERVER),
     ):

@@ -162,7 +162,7 @@ def test_half_a_text_replaces_no_file(tmp_path: Path) -> None:
     (tmp_path / "kubernetes/manifests/etcd.yaml").chmod(0o640)
     assert (
         node.run(
-            ["sh", "-c", text_files.write_script(path, "whole")], stdin="who", check=False
+            ["sh", "-c", text_files.build_write_script(path, "whole")], stdin="who", check=False
         ).status
         != 0
     )

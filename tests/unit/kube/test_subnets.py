@@ -27,7 +27,7 @@ def networks(*texts: str) -> list[IPv4Network]:
 )
 def test_the_usual_subnets_stay_where_nobody_uses_them(routes: tuple[str, ...]) -> None:
     """A VPN that takes all traffic counts as a default route."""
-    assert subnets.changes(spec(), networks(*routes), ["192.168.1.1"]) == []
+    assert subnets.find_clashes(spec(), networks(*routes), ["192.168.1.1"]) == []
 
 
 @pytest.mark.parametrize(
@@ -42,8 +42,8 @@ def test_the_usual_subnets_stay_where_nobody_uses_them(routes: tuple[str, ...]) 
 def test_what_the_company_uses_is_left_to_it(
     routes: tuple[str, ...], servers: tuple[str, ...]
 ) -> None:
-    found = subnets.changes(spec(), networks(*routes), servers)
-    settled = subnets.settled(spec(), found)
+    found = subnets.find_clashes(spec(), networks(*routes), servers)
+    settled = subnets.apply_replacements(spec(), found)
     pods, services = networks(settled.pod_subnet, settled.service_subnet)
     assert not pods.overlaps(services)
     assert not any(
@@ -56,15 +56,17 @@ def test_what_the_company_uses_is_left_to_it(
 
 def test_many_hollow_nodes_keep_their_room() -> None:
     many = spec(hollow=2000)
-    settled = subnets.settled(many, subnets.changes(many, networks("10.240.0.0/16"), []))
+    settled = subnets.apply_replacements(
+        many, subnets.find_clashes(many, networks("10.240.0.0/16"), [])
+    )
     assert IPv4Network(settled.pod_subnet).prefixlen == 12
     assert settled.pod_subnet != many.pod_subnet
 
 
 def test_a_subnet_that_the_user_chose_is_kept_and_the_consequence_told() -> None:
     chosen = spec(podSubnet="10.244.0.0/16")
-    (change,) = subnets.changes(chosen, networks("10.244.7.0/24"), [])
-    assert subnets.settled(chosen, [change]) == chosen
+    (change,) = subnets.find_clashes(chosen, networks("10.244.7.0/24"), [])
+    assert subnets.apply_replacements(chosen, [change]) == chosen
     assert "pods cannot reach all hosts" in str(change)
     assert "10.244.7.0/24" in str(change)
 
@@ -72,12 +74,12 @@ def test_a_subnet_that_the_user_chose_is_kept_and_the_consequence_told() -> None
 def test_a_name_server_in_a_chosen_subnet_is_refused() -> None:
     chosen = spec(podSubnet="10.244.0.0/16")
     with pytest.raises(InvalidSpec, match="name server") as caught:
-        subnets.settled(chosen, subnets.changes(chosen, [], ["10.244.0.53"]))
+        subnets.apply_replacements(chosen, subnets.find_clashes(chosen, [], ["10.244.0.53"]))
     assert "10.244.0.53" in caught.value.evidence[0]
 
 
 def test_a_cluster_whose_subnets_were_chosen_for_it_is_the_one_asked_for() -> None:
-    there = subnets.settled(spec(), subnets.changes(spec(), networks(*COMPANY), []))
+    there = subnets.apply_replacements(spec(), subnets.find_clashes(spec(), networks(*COMPANY), []))
     again = ClusterSpec.from_json(there.to_json())
     assert spec().differences(again) == []
     assert spec(podSubnet="10.244.0.0/16").differences(again) == [

@@ -111,7 +111,7 @@ def api() -> Iterator[Api]:
 
 @pytest.fixture
 def heard(api: Api, monkeypatch: pytest.MonkeyPatch) -> Iterator[Heard]:
-    monkeypatch.setattr(watch, "_PAUSE", 0.01)
+    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
     sink = Heard()
     watches = Watches(api.kubeconfig, sink)
     watches.start()
@@ -162,7 +162,7 @@ def test_a_status_is_told_or_what_it_says_is_done(
     """403: an API server that starts does not know yet who may do what. 410:
     the version is forgotten.
     """
-    monkeypatch.setattr(watch, "_PAUSE", 0.01)
+    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
     api.statuses.put(status)
     sink = Heard()
     watches = Watches(api.kubeconfig, sink)
@@ -177,7 +177,7 @@ def test_a_broken_handshake_is_told_and_tried_again(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """So an API server answers that starts, or a port that somebody else has meanwhile."""
-    monkeypatch.setattr(watch, "_PAUSE", 0.01)
+    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
     sink = Heard()
     watches = Watches(api.kubeconfig.replace("http:", "https:"), sink)
     watches.start()
@@ -188,7 +188,7 @@ def test_a_broken_handshake_is_told_and_tried_again(
 def test_silent_streams_end_and_all_begins_anew_on_reconnect(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watch, "_PAUSE", 0.01)
+    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
     watches = Watches(api.kubeconfig, Heard())
     watches.start()
     assert said(api.asked, 2) == ["list", "watch from 10"]

@@ -15,4 +15,4 @@ def no_history(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     and what can be installed on it is no matter.
     """
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    monkeypatch.setattr(matrix.setup_vms, "unavailable", lambda: "")
+    monkeypatch.setattr(matrix.setup_vms, "why_unavailable", lambda: "")

@@ -31,7 +31,7 @@ RUN = Record(
 
 @functools.cache
 def jobs() -> tuple[plan.Job, ...]:
-    return plan.plan(config.load(drills=DRILLS), list(DRILLS.values())).jobs
+    return plan.build_plan(config.load(drills=DRILLS), list(DRILLS.values())).jobs
 
 
 def test_each_run_of_the_matrix_is_found_in_its_own_place() -> None:
@@ -45,7 +45,7 @@ def test_each_run_of_the_matrix_is_found_in_its_own_place() -> None:
                     name=name,
                     kubernetes=versions.kubernetes_version(job.cell["kubernetes"]),
                     cluster=history.kind_of_cluster(spec, ["packages", "parts=0a1b2c3d"]),
-                    machine=plan.name_of(job.cell),
+                    machine=plan.name_cell(job.cell),
                 )
                 records.append(record)
     found = last_runs.find(jobs(), records)
@@ -53,7 +53,7 @@ def test_each_run_of_the_matrix_is_found_in_its_own_place() -> None:
     for combination in found:
         assert combination.last
         assert combination.last.name == combination.drill
-        assert combination.last.machine == plan.name_of(combination.cluster)
+        assert combination.last.machine == plan.name_cell(combination.cluster)
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_a_run_outside_the_matrix_counts_nowhere(record: Record) -> None:
 
 def test_the_published_page(monkeypatch: pytest.MonkeyPatch) -> None:
     """It has the newest verdict, and VMs also if the host that writes it has no Vagrant."""
-    monkeypatch.setattr(matrix.setup_vms, "unavailable", lambda: "no package vagrant")
+    monkeypatch.setattr(matrix.setup_vms, "why_unavailable", lambda: "no package vagrant")
     history.append(replace(RUN, at="2026-11-22T02:30:00+00:00", verdict="failed"))
     history.append(RUN)
     history.append(

@@ -14,8 +14,8 @@ from kubedrill.cli import tasks
 from kubedrill.cli.commands import matrix, matrix_jobs
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import config, plan
-from kubedrill.matrix.night import Night, Rota
-from kubedrill.matrix.plan import Job, Measured
+from kubedrill.matrix.night import Night, Rotation
+from kubedrill.matrix.plan import DurationLookup, Job
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -27,18 +27,18 @@ MISSION = {"drain", "ha-failover", "node-failure", "selfhosting"}
 
 
 @functools.cache
-def ours() -> Rota:
-    return Rota(TABLE, DRILLS)
+def ours() -> Rotation:
+    return Rotation(TABLE, DRILLS)
 
 
 def contents(night: Night) -> list[str]:
     found = [f"slice {number}" for number in night.slices]
     for job in night.jobs:
-        found += [f"{drill} on {plan.name_of(job.cell)}" for drill in job.drills]
+        found += [f"{drill} on {plan.name_cell(job.cell)}" for drill in job.drills]
     return found
 
 
-def slower(times: float) -> Measured:
+def slower(times: float) -> DurationLookup:
     """Return measured times that are so many times the estimates."""
 
     def measured(drill: str, cell: config.Cell) -> float:
@@ -51,7 +51,7 @@ def slower(times: float) -> Measured:
 def count_minutes(night: Night) -> float:
     """Count what the workflow starts, without the night's own sums."""
     minutes, setup = TABLE.night.minutes, TABLE.minutes.setup
-    builds = matrix.as_data(night.jobs, (), "", TABLE.builds)["builds"]
+    builds = matrix.plan_as_data(night.jobs, (), "", TABLE.builds)["builds"]
     others = len(builds) * (setup + minutes.build) + len(night.slices) * (setup + minutes.slice)
     others += minutes.box + minutes.page
     return others * TABLE.minutes.margin + sum(math.ceil(job.minutes) for job in night.jobs)
@@ -60,7 +60,7 @@ def count_minutes(night: Night) -> float:
 class TestOurs:
     @pytest.fixture(autouse=True)
     def no_hashing(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(matrix, "build_key", lambda minor, _compiler: minor)
+        monkeypatch.setattr(matrix, "compute_cache_key", lambda minor, _compiler: minor)
 
     @pytest.mark.parametrize("times", [0.3, 1, 1.1, 2])
     def test_each_night_fits_and_has_the_mission_and_a_vm(self, times: float) -> None:
@@ -86,7 +86,7 @@ class TestOurs:
 
     def test_everything_is_the_whole_matrix(self) -> None:
         everything = ours().everything()
-        assert everything.jobs == plan.plan(TABLE, DRILLS).jobs
+        assert everything.jobs == plan.build_plan(TABLE, DRILLS).jobs
         assert everything.slices == tuple(range(TABLE.night.slices))
         assert sorted(contents(ours().everything(slower(9)))) == sorted(contents(everything))
 
@@ -126,8 +126,8 @@ up = { 1 = 1 }
 HELLO = Scenario("hello", "", "", lambda _lab: None, {"controlPlanes": 1, "workers": 1})
 
 
-def small(night: str) -> Rota:
-    return Rota(config.load(SMALL + night, drills=["hello"]), [HELLO])
+def small(night: str) -> Rotation:
+    return Rotation(config.load(SMALL + night, drills=["hello"]), [HELLO])
 
 
 class TestRules:
@@ -158,7 +158,7 @@ class TestRules:
 class TestCommand:
     @pytest.fixture(autouse=True)
     def planned_once(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(matrix, "Rota", lambda *_: ours())
+        monkeypatch.setattr(matrix, "Rotation", lambda *_: ours())
 
     def test_it_prints_the_hours(self, capsys: Capture) -> None:
         matrix.show(Console(), shard="", job="", as_json=False)
@@ -171,7 +171,7 @@ class TestCommand:
         capsys: Capture,
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
-        monkeypatch.setattr(matrix.durations, "measured", lambda *_: slower(2))
+        monkeypatch.setattr(matrix.durations, "build_duration_lookup", lambda *_: slower(2))
         matrix.show(Console(), shard="", job="", as_json=False, night="3")
         assert "postponed, because drills take longer" in capsys.readouterr().out
 
@@ -180,7 +180,7 @@ class TestCommand:
         capsys: Capture,
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
-        monkeypatch.setattr(matrix.setup_vms, "unavailable", lambda: "no package vagrant")
+        monkeypatch.setattr(matrix.setup_vms, "why_unavailable", lambda: "no package vagrant")
         matrix.show(Console(), shard="", job="", as_json=True, night="3")
         data = json.loads(capsys.readouterr().out)
         assert {job["provider"] for job in data["jobs"]} == {"docker", "vagrant"}

@@ -32,7 +32,7 @@ DRILLS = tuple(discovery.drills(paths.repository() / "scenarios"))
 @functools.cache
 def ours() -> plan.MatrixPlan:
     """Planned once, which takes half a second."""
-    return plan.plan(config.load(drills=[one.name for one in DRILLS]), DRILLS)
+    return plan.build_plan(config.load(drills=[one.name for one in DRILLS]), DRILLS)
 
 
 class TestOurs:
@@ -45,7 +45,7 @@ class TestOurs:
     @pytest.fixture
     def planned(self, plan: plan.MatrixPlan, monkeypatch: pytest.MonkeyPatch) -> None:
         """The command does not plan anew."""
-        monkeypatch.setattr(matrix.planning, "plan", lambda *_: plan)
+        monkeypatch.setattr(matrix.planning, "build_plan", lambda *_: plan)
 
     def test_every_kubernetes_that_can_be_the_default(self) -> None:
         read = config.load(drills=[one.name for one in DRILLS])
@@ -142,7 +142,9 @@ class TestOurs:
         ran: list[Job] = []
         monkeypatch.setattr(matrix_jobs, "run_jobs", lambda _, jobs, __: ran.extend(jobs))
         # Planned anew it would be another: all drills are fast now.
-        monkeypatch.setattr(matrix.durations, "measured", lambda *_: lambda _drill, _cell: 0.1)
+        monkeypatch.setattr(
+            matrix.durations, "build_duration_lookup", lambda *_: lambda _drill, _cell: 0.1
+        )
         for job in plan.jobs:
             matrix.run(Console(), shard="", job=job.name, plan=str(file))
         assert [(job.name, job.groups, job.minutes) for job in ran] == [
@@ -187,7 +189,7 @@ class TestOurs:
     def test_without_a_package_of_vagrant_there_are_no_vms(
         self, capsys: Capture, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(matrix.setup_vms, "unavailable", lambda: "no package vagrant")
+        monkeypatch.setattr(matrix.setup_vms, "why_unavailable", lambda: "no package vagrant")
         matrix.show(Console(), shard="", job="", as_json=True)
         data = json.loads(capsys.readouterr().out)
         assert {one["provider"] for one in data["jobs"]} == {"docker"}
@@ -254,8 +256,8 @@ class TestBuildKey:
         ],
     )
     def test_what_it_depends_on(self, images: Path, changed: str, changes: bool) -> None:
-        before = matrix.build_key("1.37", "go1.26.8")
-        assert matrix.build_key("1.37", "go1.26.8") == before
-        assert matrix.build_key("1.37", "go1.26.9") != before
+        before = matrix.compute_cache_key("1.37", "go1.26.8")
+        assert matrix.compute_cache_key("1.37", "go1.26.8") == before
+        assert matrix.compute_cache_key("1.37", "go1.26.9") != before
         (images / changed).write_text("new")
-        assert (matrix.build_key("1.37", "go1.26.8") != before) is changes
+        assert (matrix.compute_cache_key("1.37", "go1.26.8") != before) is changes

@@ -23,7 +23,7 @@ def drill(name: str, **needs: Any) -> Scenario:
 
 
 def planned(drills: Sequence[Scenario], more: str = "", **arguments: Any) -> plan.MatrixPlan:
-    return plan.plan(
+    return plan.build_plan(
         config.load(AXES + MINUTES + more, drills=[one.name for one in drills]), drills, **arguments
     )
 
@@ -117,7 +117,7 @@ why = "said elsewhere"
         read = config.load(text, drills=["hello", "other", "cut"])
         reasons = {
             (one.drill, one.cell["provider"], one.cell["controlPlanes"]): one.why
-            for one in plan.plan(read, drills).skipped
+            for one in plan.build_plan(read, drills).skipped
         }
         assert reasons["other", "vagrant", 1] == "VMs are slow"
         assert reasons["hello", "docker", 3] == reasons["hello", "vagrant", 3] == "said elsewhere"
@@ -176,7 +176,7 @@ why = "said elsewhere"
             + "[minutes.drills]\nlong = 48"
         )
         drills = [drill("a", hollow=1000), drill("b"), drill("long", hollow=1000)]
-        made = plan.plan(config.load(text, drills=["a", "b", "long"]), drills)
+        made = plan.build_plan(config.load(text, drills=["a", "b", "long"]), drills)
         assert [job.minutes for job in made.jobs] == [
             5 + 1 + 10 + 1 + 7 + 10,
             5 + 2 + 10 + 2 + 7 + 10,
@@ -202,7 +202,7 @@ why = "said elsewhere"
         read = config.load(
             text + "[[slower]]\nwhere = { controlPlanes = 3 }\ntimes = 2", drills=["a"]
         )
-        jobs = plan.plan(read, [drill("a")]).jobs
+        jobs = plan.build_plan(read, [drill("a")]).jobs
         assert [job.minutes for job in jobs] == [(5 + 1 + 10) * 1.5, 5 * 1.5 + (2 + 10) * 3]
 
 

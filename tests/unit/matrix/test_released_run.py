@@ -46,16 +46,18 @@ class TestShards:
 
     @pytest.mark.parametrize("of", [1, 2, 3, 5, 7])
     def test_every_job_is_in_one(self, of: int) -> None:
-        parts = [plan.shard(self.JOBS, part, of) for part in range(1, of + 1)]
+        parts = [plan.select_shard(self.JOBS, part, of) for part in range(1, of + 1)]
         assert sorted(job.name for part in parts for job in part) == ["j0", "j1", "j2", "j3", "j4"]
 
     def test_they_take_about_equally_long(self) -> None:
-        sums = [sum(job.minutes for job in plan.shard(self.JOBS, part, 2)) for part in (1, 2)]
+        sums = [
+            sum(job.minutes for job in plan.select_shard(self.JOBS, part, 2)) for part in (1, 2)
+        ]
         assert sorted(sums) == [70, 80]
 
     @pytest.mark.parametrize("typed", ["0/2", "3/2", "1", "1/0", "a/b", "1/2/3", "-1/2"])
     def test_mistyped(self, typed: str, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(plan, "plan", lambda *_: plan.MatrixPlan(self.JOBS, ()))
+        monkeypatch.setattr(plan, "build_plan", lambda *_: plan.MatrixPlan(self.JOBS, ()))
         with pytest.raises(InvalidSpec, match="not a part of the matrix"):
             matrix.show(Console(), shard=typed, job="", as_json=False)
 

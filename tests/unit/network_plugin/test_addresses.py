@@ -24,7 +24,9 @@ def make(production: dict[str, str] | None = None) -> AddressTranslator:
     settings = spec_loader.load(
         None, {"controlPlanes": 3, "imported": {"addresses": production or {}}}
     )
-    return AddressTranslator.of(settings, Addresses(ipaddress.IPv4Network("172.28.0.0/24")))
+    return AddressTranslator.for_cluster(
+        settings, Addresses(ipaddress.IPv4Network("172.28.0.0/24"))
+    )
 
 
 def test_placeholders_are_filled_and_other_variables_stay() -> None:

@@ -41,7 +41,7 @@ def pool(monkeypatch: pytest.MonkeyPatch) -> Pool:
     users_cluster.spec = spec_loader.load(None, {"network": "none"})
     monkeypatch.setattr(cluster, "local_platform", lambda _: platform)
     monkeypatch.setattr(cluster, "attach", lambda *_: users_cluster)
-    monkeypatch.setattr(support, "lacks_of_cluster", lambda *_: [])
+    monkeypatch.setattr(support, "list_missing_on_nodes", lambda *_: [])
     monkeypatch.setattr(up, "up", Mock())
     return Pool(fresh=True)
 

@@ -79,7 +79,7 @@ def test_a_crashing_pod_is_quoted(restarts: int, is_hopeless: bool) -> None:
         }
     ]
     api.log.return_value = "starting\nunable to contact the API\n"
-    reason = FailingPlugin(api).why()
+    reason = FailingPlugin(api).find_reason()
     assert isinstance(reason, Hopeless) == is_hopeless
     assert reason.what.startswith(
         "the plugin's pod cilium-x fails: its container config has ended with status 1"
@@ -108,7 +108,7 @@ def test_a_crashing_pod_is_quoted(restarts: int, is_hopeless: bool) -> None:
 def test_a_fault_that_the_plugin_bypasses_has_a_reason(
     fault: Any, devices: list[str], is_bypassed: bool
 ) -> None:
-    assert bool(bypass.find_reason(fault, devices)) == is_bypassed
+    assert bool(bypass.explain_bypass(fault, devices)) == is_bypassed
 
 
 @pytest.mark.parametrize(("file_system", "is_protected"), [("rw", False), ("ro", True)])

@@ -18,7 +18,7 @@ from kubedrill.judge.verdict import Ending, Unmet, judge
 from kubedrill.judge.words import sentences
 from kubedrill.kube.plugins import Plugin, PluginWorkload
 from kubedrill.report.summary import compose
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import ProbeInfo, Requirement, Run, Step
 from kubedrill.scenario.checks.agents_check import AgentsCheck
 
@@ -111,7 +111,8 @@ def make_run(*required: Requirement, ended: str = "", down: range = range(200, 4
     judged = judge(Ending(ended), required, [])
     run = Run("ha-failover", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ended)
     figures = tuple(
-        outages.figures(probe, of_probe, [(10, 50)], 60) for probe, of_probe in samples.items()
+        outages.compute_figures(probe, of_probe, [(10, 50)], 60)
+        for probe, of_probe in samples.items()
     )
     steps = (Step(50, "fault", "gave up", "fail"),) if ended else ()
     return replace(
@@ -127,16 +128,16 @@ def make_run(*required: Requirement, ended: str = "", down: range = range(200, 4
 def test_a_drill_that_gives_up_begins_with_the_worst_that_clients_saw() -> None:
     wait = "gave up after 62 s of waiting until a new pod is scheduled and runs"
     assert (
-        sentences.verdict(make_run(ended=GAVE_UP))
+        sentences.describe_verdict(make_run(ended=GAVE_UP))
         == f"the drill's Service was down for 20.0 s; {wait}"
     )
-    assert sentences.verdict(make_run(ended=GAVE_UP, down=range(0))) == wait
+    assert sentences.describe_verdict(make_run(ended=GAVE_UP, down=range(0))) == wait
 
 
 @pytest.mark.parametrize("ended", ["", GAVE_UP])
 def test_lost_agents_follow_and_bring_the_cure(ended: str) -> None:
     missed = lost_agents.require_none("Cilium", "cp-2", ["worker"], 1, "k8sServiceHost")
-    summary = compose.summarize(make_run(missed, ended=ended), Surroundings())
+    summary = compose.summarize(make_run(missed, ended=ended), RunContext())
     assert summary.sentence == (
         "the drill's Service was down for 20.0 s; "
         "Cilium's agents lost the API with cp-2, the only address in k8sServiceHost"
@@ -149,7 +150,7 @@ def test_a_proven_loss_still_comes_first() -> None:
     lost = Requirement("no write is lost", "3 lost", ok=False, proven=True)
     missed = lost_agents.require_none("Cilium", "cp-2", ["worker"], 1, "")
     assert (
-        sentences.verdict(make_run(missed, lost, ended=GAVE_UP))
+        sentences.describe_verdict(make_run(missed, lost, ended=GAVE_UP))
         == "expected: no write is lost; saw: 3 lost"
     )
 
@@ -157,4 +158,4 @@ def test_a_proven_loss_still_comes_first() -> None:
 def test_a_verdict_on_flannel_names_the_plugin_that_the_twin_lacks() -> None:
     run = make_run(Requirement("it works", "", ok=True))
     twin = replace(run, cluster={"imported": {"missingPlugin": "Calico"}})
-    assert sentences.verdict(twin) == "it works (with flannel instead of your Calico)"
+    assert sentences.describe_verdict(twin) == "it works (with flannel instead of your Calico)"

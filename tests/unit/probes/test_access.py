@@ -51,7 +51,7 @@ def only(token: str) -> Callable[[Handler], bool]:
 @pytest.fixture
 def rotating(tmp_path: Path, keys: Path, server: Server, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A file with the first token, which the server takes."""
-    monkeypatch.setattr(credentials, "_PAUSE", 0)
+    monkeypatch.setattr(credentials, "_SECONDS_BETWEEN_LOGINS", 0)
     file = tmp_path / "token"
     file.write_text("one")
     server.before = only("one")
@@ -82,7 +82,7 @@ def test_a_login_that_the_api_refuses_for_good_is_an_outage(
         access(changed(kubeconfig(keys, server.port), {"tokenFile": str(rotating)})).endpoint(),
     )
     server.before = only("another")
-    monkeypatch.setattr(credentials, "_PAUSE", PLENTY)
+    monkeypatch.setattr(credentials, "_SECONDS_BETWEEN_LOGINS", PLENTY)
     outcome, detail = probe.ask(PLENTY)
     assert (outcome, "returned 401" in detail) == ("failed", True)
 

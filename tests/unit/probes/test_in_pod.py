@@ -12,7 +12,7 @@ import yaml
 
 from kubedrill.judge import outages
 from kubedrill.probes import in_pod
-from kubedrill.probes.manifest import NAMESPACE, READ, manifest
+from kubedrill.probes.manifest import NAMESPACE, READ_CONFIG_MAP, manifest
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario import requirement_rules as rules
 
@@ -32,7 +32,7 @@ def line(lane: str, start: float, outcome: str = "ok", detail: str = "") -> str:
 def test_the_manifests_have_what_the_probes_ask_for() -> None:
     namespace, config_map = yaml.safe_load_all(manifest())
     assert namespace["metadata"]["name"] == config_map["metadata"]["namespace"] == NAMESPACE
-    assert config_map["metadata"]["name"] == READ
+    assert config_map["metadata"]["name"] == READ_CONFIG_MAP
     pod = yaml.safe_load(in_pod.pod_manifest("asker", "lab-worker-1", [HTTP, DNS], timeout=0.5))
     assert pod["spec"]["nodeName"] == "lab-worker-1"
     assert pod["spec"]["containers"][0]["command"][1:] == [
@@ -58,7 +58,7 @@ def test_the_manifests_have_what_the_probes_ask_for() -> None:
     ],
 )
 def test_the_log_format_is_taken_off(lines: list[str], expected: list[tuple[str, str]]) -> None:
-    assert in_pod.unwrap(lines) == expected
+    assert in_pod.unwrap_cri_lines(lines) == expected
 
 
 def test_samples_are_read_from_a_log() -> None:
@@ -112,7 +112,7 @@ def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
     """
     asked = tuple(Sample(at, at + 0.01, "ok", "") for at in (0.0, 0.1, 1.0, 5.0, 5.1))
     assert in_pod.while_off(asked, 0.1, [(1.2, 4.0)], 5.2) == asked
-    found = outages.figures(HTTP.lane, asked, [(1.2, 4.0)], 5.2)
+    found = outages.compute_figures(HTTP.lane, asked, [(1.2, 4.0)], 5.2)
     assert (found.failed, found.downtime) == (0, 0)
     assert found.at_most == pytest.approx(4.01)
     assert [

@@ -40,7 +40,10 @@ class TestHistory:
         assert [reader.ask(PLENTY) for _ in range(4)] == [("ok", "")] * 4
         writer.read_back()
         found = [one for one in record.all() if one.key == "probe-r-01"]
-        one, two = linearizability.value((1,)), linearizability.value((1, 5))
+        one, two = (
+            linearizability.summarize_numbers((1,)),
+            linearizability.summarize_numbers((1, 5)),
+        )
         assert [
             (op.client, op.kind, op.before, op.after, op.seen, op.revision) for op in found
         ] == [
@@ -117,7 +120,9 @@ class TestHistory:
         )
         judged = porcupine.check(record.all(), None, tmp_path, lambda _: None)
         assert judged.result == "not linearizable"
-        assert f"a read that saw '{linearizability.value((4,))}' (read," in judged.measured
+        assert (
+            f"a read that saw '{linearizability.summarize_numbers((4,))}' (read," in judged.measured
+        )
 
     @pytest.mark.parametrize(
         "said",

@@ -15,7 +15,13 @@ from probe_server import SHORT, lane
 
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.probes import own_service
-from kubedrill.probes.own_service import OwnUrl, located, of_service, of_url, require_good
+from kubedrill.probes.own_service import (
+    UserUrlProbe,
+    add_service_url,
+    parse_service_flag,
+    parse_url_flag,
+    require_good_response,
+)
 
 keys = probe_server.keys  # a fixture
 
@@ -78,13 +84,13 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     ],
 )
 def test_a_url(shop: str, path: str, more: dict[str, Any], outcome: str, why: str) -> None:
-    service = of_url(shop + path, **more)
-    assert OwnUrl(lane(), service).ask(5)[0] == outcome
+    service = parse_url_flag(shop + path, **more)
+    assert UserUrlProbe(lane(), service).ask(5)[0] == outcome
     if not why:
-        require_good(service)
+        require_good_response(service)
         return
     with pytest.raises(KubedrillError, match=why) as caught:
-        require_good(service)
+        require_good_response(service)
     assert "--good" in caught.value.todo[-1]
 
 
@@ -92,20 +98,20 @@ def test_a_certificate_of_a_company(keys: Path, monkeypatch: pytest.MonkeyPatch)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(keys / "server.crt", keys / "server.key")
     server = served(tls)
-    service = of_url(f"https://127.0.0.1:{server.server_address[1]}")
+    service = parse_url_flag(f"https://127.0.0.1:{server.server_address[1]}")
     with pytest.raises(KubedrillError, match="certificate") as caught:
-        require_good(service)
+        require_good_response(service)
     assert "SSL_CERT_FILE" in caught.value.todo[0]
     monkeypatch.setenv("SSL_CERT_FILE", str(keys / "ca.crt"))
-    require_good(service)
+    require_good_response(service)
     server.shutdown()
     server.server_close()
 
 
 def test_nobody_there(shop: str) -> None:
     with pytest.raises(KubedrillError, match="does not respond: connecting: connection refused"):
-        require_good(of_url("http://127.0.0.1:1"))
-    assert OwnUrl(lane(), of_url("http://127.0.0.1:1")).ask(SHORT)[0] == "failed"
+        require_good_response(parse_url_flag("http://127.0.0.1:1"))
+    assert UserUrlProbe(lane(), parse_url_flag("http://127.0.0.1:1")).ask(SHORT)[0] == "failed"
 
 
 @pytest.mark.parametrize(
@@ -124,17 +130,17 @@ def test_a_service_of_the_cluster(text: str, port: dict[str, Any] | None, url: s
     Who may not read the Service names the port, or means 80.
     """
     found = {"spec": {"ports": [port]}} if port else None
-    assert located(of_service(text), found).url == url
+    assert add_service_url(parse_service_flag(text), found).url == url
 
 
 def test_the_name_of_a_headless_service_leads_to_its_pods() -> None:
     found = {"spec": {"clusterIP": "None", "ports": [{"port": 80, "targetPort": 8080}]}}
-    assert located(of_service("shop/cart/"), found).url == "http://cart.shop:8080/"
+    assert add_service_url(parse_service_flag("shop/cart/"), found).url == "http://cart.shop:8080/"
 
 
 def test_a_port_that_is_not_there() -> None:
     with pytest.raises(InvalidSpec, match="shop/cart has no port 81"):
-        located(of_service("shop/cart:81"), {"spec": {"ports": [{"port": 80}]}})
+        add_service_url(parse_service_flag("shop/cart:81"), {"spec": {"ports": [{"port": 80}]}})
 
 
 @pytest.mark.parametrize(
@@ -142,7 +148,7 @@ def test_a_port_that_is_not_there() -> None:
 )
 def test_no_service(text: str) -> None:
     with pytest.raises(InvalidSpec):
-        of_service(text)
+        parse_service_flag(text)
 
 
 @pytest.mark.parametrize(
@@ -151,7 +157,7 @@ def test_no_service(text: str) -> None:
 )
 def test_no_url(text: str) -> None:
     with pytest.raises(InvalidSpec) as caught:
-        of_url(text)
+        parse_url_flag(text)
     assert "u:p" not in str(caught.value)
 
 
@@ -167,12 +173,12 @@ def test_no_url(text: str) -> None:
 )
 def test_no_manner(more: dict[str, Any]) -> None:
     with pytest.raises(InvalidSpec):
-        of_url("https://shop.example", **more)
+        parse_url_flag("https://shop.example", **more)
 
 
 def test_names_of_lanes_are_names_of_files() -> None:
-    assert of_service("shop/cart:8080/ready").lane == "own-shop-cart-8080-ready"
-    long = [of_url(f"https://{'x' * 60}.{'y' * 60}.{end}").lane for end in "ab"]
+    assert parse_service_flag("shop/cart:8080/ready").lane == "own-shop-cart-8080-ready"
+    long = [parse_url_flag(f"https://{'x' * 60}.{'y' * 60}.{end}").lane for end in "ab"]
     assert long[0] != long[1]
     assert all(len(one) < 80 for one in long)
 
@@ -188,4 +194,4 @@ def test_names_of_lanes_are_names_of_files() -> None:
     ],
 )
 def test_what_a_user_may_call_a_service(name: str, means: bool) -> None:
-    assert of_service("shop/cart:8080/ready").is_called(name) == means
+    assert parse_service_flag("shop/cart:8080/ready").is_called(name) == means

@@ -31,9 +31,9 @@ from probe_server import (
 
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.probes.access import Access, access
-from kubedrill.probes.base import Answered
+from kubedrill.probes.base import ProbeResult
 from kubedrill.probes.http import SocketAddress
-from kubedrill.probes.manifest import READ
+from kubedrill.probes.manifest import READ_CONFIG_MAP
 from kubedrill.probes.read import ApiRead, HttpService
 from kubedrill.probes.write import ApiWrite
 from kubedrill.results.run import Outcome
@@ -103,7 +103,7 @@ def test_a_question_waits_for_the_kept_connection_and_its_time_runs(
         return release.wait(PLENTY)
 
     server.before = hold
-    first: list[Answered] = []
+    first: list[ProbeResult] = []
     thread = threading.Thread(target=lambda: first.append(probe.ask(PLENTY)))
     thread.start()
     assert entered.wait(PLENTY)
@@ -229,7 +229,7 @@ def test_a_host_that_takes_no_connection_is_failed_after_the_timeout() -> None:
 
 
 def test_a_probe_reaches_what_until_waits_for(server: Server, way: Access) -> None:
-    probe = ApiRead(lane(), way.endpoint(f"https://127.0.0.1:{server.port}"), (READ,))
+    probe = ApiRead(lane(), way.endpoint(f"https://127.0.0.1:{server.port}"), (READ_CONFIG_MAP,))
     assert until(
         lambda: probe.ask(PLENTY),
         lambda answer: (answer[0] == "ok", answer[1]),

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import KubedrillError
-from kubedrill.probes.base import Answered
+from kubedrill.probes.base import ProbeResult
 from kubedrill.probes.sampler import RunPace, Sampler, next_number, stop_all
 from kubedrill.results import run
 from kubedrill.results.run import ProbeInfo, Sample
@@ -74,11 +74,11 @@ class Never(Inline):
 class FakeProbe:
     """Answers by a script."""
 
-    answer: Callable[[], Answered] = lambda: ("ok", "")
+    answer: Callable[[], ProbeResult] = lambda: ("ok", "")
     probe_info: ProbeInfo = LANE
     closed: bool = False
 
-    def ask(self, timeout: float) -> Answered:
+    def ask(self, timeout: float) -> ProbeResult:
         return self.answer()
 
     def own_cpu(self) -> float:
@@ -137,7 +137,7 @@ def test_a_tick_without_a_free_worker_is_passed_over() -> None:
 
 
 def test_what_a_probe_raises_is_on_record() -> None:
-    def answer() -> Answered:
+    def answer() -> ProbeResult:
         raise KubedrillError("no such thing")
 
     probe = FakeProbe(answer)
@@ -190,7 +190,7 @@ def test_slow_answers_do_not_stop_those_after_them() -> None:
     first, others, release = threading.Event(), threading.Event(), threading.Event()
     count = iter(range(10_000))
 
-    def answer() -> Answered:
+    def answer() -> ProbeResult:
         number = next(count)
         if number == 0:
             first.set()

@@ -28,7 +28,7 @@ from probe_server import (
 from kubedrill.errors import KubedrillError
 from kubedrill.probes import write
 from kubedrill.probes.access import Access
-from kubedrill.probes.operations import numbers_of
+from kubedrill.probes.operations import read_numbers
 from kubedrill.probes.write import ApiWrite, ledger
 from kubedrill.results import availability
 from kubedrill.results.run import Outcome, Sample
@@ -56,7 +56,7 @@ def test_writes_are_classified(
     assert (outcome, why in detail, detail[:2]) == (expected, True, "#5"), detail
     server.before = late
     assert probe.ask(PLENTY)[0] == "ok"
-    assert set(numbers_of(server.maps["probe-r-02"])) | {6} >= {2, 6}
+    assert set(read_numbers(server.maps["probe-r-02"])) | {6} >= {2, 6}
     assert 5 not in {n for numbers in probe.read_back().values() for n in numbers}
 
 

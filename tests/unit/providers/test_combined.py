@@ -47,7 +47,7 @@ class TestSettings:
 
     @pytest.fixture
     def places(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AllProviders:
-        monkeypatch.setattr(HostCluster, "entrance", lambda _: "http://192.0.2.7:31234")
+        monkeypatch.setattr(HostCluster, "choose_proxy_url", lambda _: "http://192.0.2.7:31234")
         monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: True)
         monkeypatch.setattr(vm_drivers, "can_use_libvirt", lambda: True)
         pods = KubernetesProvider(
@@ -59,7 +59,7 @@ class TestSettings:
         stored = json.loads((repository() / "tests/data/stored-clusters.json").read_text())
         for which, image in (("VMs", ""), ("pods", "registry.example/node:x"), ("1+2", "")):
             before = stored[f"f72cc32: {which}"]
-            settings = places.settings(ClusterSpec.of_metadata(before), image)
+            settings = places.settings(ClusterSpec.from_metadata(before), image)
             ours = ("provider", "vm-driver", "host-cluster", "api-proxy")
             assert settings == {key: before[key] for key in ours if key in before}
 
@@ -68,7 +68,7 @@ class TestSettings:
         self, places: AllProviders, monkeypatch: pytest.MonkeyPatch, driver: str, asked: int
     ) -> None:
         checks: list[str] = []
-        monkeypatch.setattr(libvirtd, "answers", lambda: checks.append("libvirt") is None)
+        monkeypatch.setattr(libvirtd, "responds", lambda: checks.append("libvirt") is None)
         places.check_for(load(None, {"provider": "vagrant", "vm": {"driver": driver}}))
         places.check_for(ClusterSpec())
         assert len(checks) == asked

@@ -69,7 +69,7 @@ def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Docker:
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
     made = Docker()
-    made._connected = SimpleNamespace(api=api)  # type: ignore[assignment]
+    made._connected_client = SimpleNamespace(api=api)  # type: ignore[assignment]
     return made
 
 

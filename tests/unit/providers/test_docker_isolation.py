@@ -54,6 +54,6 @@ def test_defaults_of_the_engine_that_do_not_suit_nodes(
     info: dict[str, object], runtime: str | None
 ) -> None:
     """Containers whose log driver is 'none' cannot tell how a build ended."""
-    found = isolation.overrides(info)
+    found = isolation.override_daemon_defaults(info)
     assert found["log_config"]["type"] == "json-file"
     assert found.get("runtime") == runtime

@@ -101,7 +101,7 @@ def test_docker_gets_mounts_that_create_nothing_and_no_tmpfs_at_tmp(
         "lab", NodeSpec("lab-worker-1", "worker", "", "i", mounts=given)
     )
     host = engine.create_container.call_args.kwargs["host"]
-    assert mounts.of_container({"Mounts": host["Mounts"], "Binds": host["binds"]}) == given
+    assert mounts.read_user_mounts({"Mounts": host["Mounts"], "Binds": host["binds"]}) == given
     assert not [bind for bind in host["binds"] if "/lib/modules" in bind]
     assert list(host["tmpfs"]) == ["/run"]
 
@@ -117,7 +117,7 @@ def test_an_older_node_does_not_start_without_its_mount(engine: Mock, tmp_path: 
 def test_nothing_is_written_into_a_mount(engine: Mock, tmp_path: Path) -> None:
     host_config = {
         "Binds": ["/srv/old:/run/old:rw"],
-        "Mounts": mounts.for_docker([("/srv/logs", "/var/log", False)]),
+        "Mounts": mounts.to_docker_format([("/srv/logs", "/var/log", False)]),
     }
     engine.inspect_container.return_value = {"HostConfig": host_config}
     node = DockerNode(

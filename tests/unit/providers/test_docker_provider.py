@@ -58,11 +58,11 @@ def test_later_commands_know_how_slow_the_computer_was(
     slow: float, stored: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     engine = cast(Docker, Networks())
-    monkeypatch.setattr(speed, "this_machine", lambda: slow)
+    monkeypatch.setattr(speed, "measure_this_machine", lambda: slow)
     DockerProvider(engine, frozenset()).create_network(
         "lab", NetworkSpec("172.28.7.0/24", {"version": "v1.37.2"})
     )
-    monkeypatch.setattr(speed, "this_machine", lambda: pytest.fail("measured again"))
+    monkeypatch.setattr(speed, "measure_this_machine", lambda: pytest.fail("measured again"))
     later = DockerProvider(engine, frozenset())
     assert later.slowness("lab") == slow
     found = later.network("lab")

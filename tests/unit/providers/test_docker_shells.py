@@ -104,8 +104,8 @@ def shells(world: World) -> Shells:
 @contextlib.contextmanager
 def kept(shells: Shells) -> Iterator[None]:
     """Shells that are kept, of a container that has booted."""
-    with shells.kept():
-        shells.has_booted("a")
+    with shells.keeping_open():
+        shells.mark_booted("a")
         yield
 
 
@@ -127,7 +127,7 @@ class TestOne:
         world.answer = slowly
         shell = self.shell(world)
         assert shell.run(["x"]) == Result(12, "o" * 70_000, "e")
-        assert shell.idle()
+        assert shell.is_idle()
 
     def test_output_that_looks_like_an_end(self, world: World) -> None:
         world.answer = answered(0, b"0" * 32 + b">1;", b"<;;>0;")
@@ -141,7 +141,7 @@ class TestOne:
         world.answer = killed
         shell = self.shell(world)
         assert shell.run(["x"]) == Result(137, "begun", "\nthe connection to its shell was lost\n")
-        assert not shell.idle()
+        assert not shell.is_idle()
         assert shell.run(["y"]) is None
 
     @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ class TestOne:
         world.answer = refuse
         shell = self.shell(world)
         assert shell.run(["x"]) is None
-        assert not shell.idle()
+        assert not shell.is_idle()
 
     def test_what_is_said_after_the_end_spoils_it(self, world: World) -> None:
         world.answer = lambda asked: (
@@ -163,12 +163,12 @@ class TestOne:
         )
         shell = self.shell(world)
         assert shell.run(["x"]) == Result(0, "now\n", "")
-        assert not shell.idle()
+        assert not shell.is_idle()
 
     def test_after_a_long_silence_it_is_looked_at(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(docker_shells, "_SILENCE", 0.02)
+        monkeypatch.setattr(docker_shells, "_SILENCE_SECONDS", 0.02)
         over, looks = threading.Event(), list[int]()
 
         def look() -> None:
@@ -181,7 +181,7 @@ class TestOne:
         assert len(looks) >= 2
 
     def test_a_look_can_end_the_wait(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(docker_shells, "_SILENCE", 0.02)
+        monkeypatch.setattr(docker_shells, "_SILENCE_SECONDS", 0.02)
         over = threading.Event()
 
         def look() -> None:
@@ -199,7 +199,7 @@ class TestOne:
 
 class TestAll:
     def test_nobody_keeps_them(self, world: World, shells: Shells) -> None:
-        shells.has_booted("a")
+        shells.mark_booted("a")
         assert shells.run("a", ["x"], {}) is None
         assert world.opened == []
 
@@ -208,16 +208,16 @@ class TestAll:
     ) -> None:
         with kept(shells):
             assert shells.run("b", ["x"], {}) is None
-            shells.has_booted("b")
+            shells.mark_booted("b")
             assert shells.run("b", ["x"], {}) is not None
             assert shells.run("a", ["x"], {}) is not None
-        shells.has_booted("b")
+        shells.mark_booted("b")
         with kept(shells):  # it may be another container of that name by then
             assert shells.run("b", ["x"], {}) is None
 
     def test_where_none_can_be_had(self, world: World, shells: Shells) -> None:
         with kept(shells):
-            shells.has_booted("off")
+            shells.mark_booted("off")
             assert shells.run("off", ["x"], {}) is None
 
     def test_one_is_enough_for_one_at_a_time(self, world: World, shells: Shells) -> None:
@@ -265,22 +265,22 @@ class TestAll:
             assert shells.run("a", ["x"], {}) is None
             world.answer = answered(0)
             assert shells.run("a", ["x"], {}) is None, "the container may be booting again"
-            shells.has_booted("a")
+            shells.mark_booted("a")
             assert shells.run("a", ["x"], {}) == Result(0, "", "")
 
     def test_of_a_container_that_stops_they_end(self, world: World, shells: Shells) -> None:
         with kept(shells):
             shells.run("a", ["x"], {})
-            shells.forget("a")
+            shells.close_shells_of("a")
             world.join()
             assert shells.run("a", ["x"], {}) is None
-            shells.has_booted("a")
+            shells.mark_booted("a")
             assert shells.run("a", ["x"], {}) is not None
 
     def test_one_whose_wait_ended_is_not_taken_again(
         self, world: World, shells: Shells, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(docker_shells, "_SILENCE", 0.02)
+        monkeypatch.setattr(docker_shells, "_SILENCE_SECONDS", 0.02)
         over = threading.Event()
 
         def look() -> None:

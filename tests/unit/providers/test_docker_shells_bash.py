@@ -34,7 +34,7 @@ class Cut:
 
 @pytest.fixture
 def bash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shell]:
-    monkeypatch.setattr(shells, "_STDIN", f"{tmp_path}/stdin-$$")
+    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/stdin-$$")
     made = Shell(Bash(tmp_path / "bash").stream)
     yield made
     made.close()
@@ -43,7 +43,7 @@ def bash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shell]:
 def test_status_and_both_streams(bash: Shell) -> None:
     assert bash.run(["sh", "-c", "printf é; echo err >&2; exit 3"]) == Result(3, "é", "err\n")
     assert bash.run(["printf", "a\\377b"]) == Result(0, "a\N{REPLACEMENT CHARACTER}b", "")
-    assert bash.idle()
+    assert bash.is_idle()
 
 
 def test_words(bash: Shell) -> None:
@@ -95,7 +95,7 @@ def test_what_a_process_that_is_left_says_later_is_not_the_next_one_s(
     assert bash.run(
         ["timeout", "20", "sh", "-c", f"(read word <{gate}; echo late) & echo now"]
     ) == Result(0, "now\n", "")
-    assert bash.idle()
+    assert bash.is_idle()
     gate.write_text("go\n")
     until(bash.idle, lambda idle: (not idle, "not yet"), within=5, every=0.01, what="the late word")
     assert bash.run(["echo", "next"]) == Result(0, "next\n", "")
@@ -104,7 +104,7 @@ def test_what_a_process_that_is_left_says_later_is_not_the_next_one_s(
 def test_where_there_is_no_room_for_its_input_it_does_not_begin(
     bash: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(shells, "_STDIN", f"{tmp_path}/no-such-folder/stdin")
+    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/no-such-folder/stdin")
     result = bash.run(["touch", f"{tmp_path}/ran"], f"touch {tmp_path}/misread\n".encode() * 20_000)
     assert result is not None
     assert result.status == 1
@@ -114,7 +114,7 @@ def test_where_there_is_no_room_for_its_input_it_does_not_begin(
 
 
 def test_input_that_does_not_arrive_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shells, "_STDIN", f"{tmp_path}/stdin-$$")
+    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/stdin-$$")
     stream = Bash(tmp_path / "bash").stream
     text = b"x" * 100_000
     result = Shell(cast(socket.socket, Cut(stream, 50_000))).run(["touch", f"{tmp_path}/ran"], text)
@@ -156,7 +156,7 @@ def test_what_takes_its_input_over_is_killed(
     (programs / "head").write_text("#!/bin/sh\n/usr/bin/head --bytes 5\nkill -KILL $$\n")
     (programs / "head").chmod(0o755)
     monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
-    monkeypatch.setattr(shells, "_STDIN", f"{tmp_path}/stdin-$$")
+    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/stdin-$$")
     bash = Shell(Bash(tmp_path / "bash").stream)
     result = bash.run(["touch", f"{tmp_path}/ran"], f"12345\ntouch {tmp_path}/misread\n".encode())
     assert result is not None

@@ -41,9 +41,9 @@ class Picky(Docker):
 
 def test_one_that_misses_only_the_program_is_willing() -> None:
     engine = Picky(start=READY)
-    assert trial.refusal(engine, MISSING) == ""
+    assert trial.why_privileges_refused(engine, MISSING) == ""
     assert "SYS_RESOURCE" not in engine.asked["cap_add"]
-    surroundings.require_willing_docker(engine, MISSING)
+    surroundings.require_privileged_containers(engine, MISSING)
 
 
 @pytest.mark.parametrize(
@@ -52,10 +52,10 @@ def test_one_that_misses_only_the_program_is_willing() -> None:
 )
 def test_one_that_refuses_is_told_before_the_work(engine: Picky) -> None:
     with pytest.raises(MissingPrerequisite, match="refuses") as caught:
-        surroundings.require_willing_docker(engine, MISSING)
+        surroundings.require_privileged_containers(engine, MISSING)
     assert "403 Forbidden" in caught.value.evidence[0]
 
 
 def test_one_that_is_gone_does_not_refuse() -> None:
     with pytest.raises(DaemonUnavailable):
-        trial.refusal(Picky(start="gone"), MISSING)
+        trial.why_privileges_refused(Picky(start="gone"), MISSING)

@@ -32,5 +32,5 @@ def test_one_that_never_started_is_removed() -> None:
 def test_a_stopped_one_is_started_again() -> None:
     engine = Mock(spec=Docker)
     engine.containers.return_value = [{"Id": "0a", "State": "exited"}]
-    assert entrance.reopen(engine, "lab")
+    assert entrance.restart_if_stopped(engine, "lab")
     engine.act.assert_called_once_with("start", "0a")

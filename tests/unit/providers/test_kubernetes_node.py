@@ -12,7 +12,11 @@ import pytest
 from fake_kubectl import says
 
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound
-from kubedrill.providers.kubernetes.host_cluster import ClusterLocation, HostCluster, addresses_of
+from kubedrill.providers.kubernetes.host_cluster import (
+    ClusterLocation,
+    HostCluster,
+    list_ready_addresses,
+)
 from kubedrill.providers.kubernetes.node import PodNode
 
 
@@ -114,4 +118,4 @@ def test_nodes_that_are_ready_lead_in() -> None:
         host("fd00::1", "True"),
         host("a", "True", "Hostname"),
     ]
-    assert addresses_of(hosts) == ["10.0.0.2"]
+    assert list_ready_addresses(hosts) == ["10.0.0.2"]

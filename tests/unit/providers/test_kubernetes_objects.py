@@ -26,7 +26,7 @@ def worker(number: int, role: Role = "worker") -> NodeSpec:
 
 def test_metadata_come_back_as_they_were() -> None:
     given = NetworkSpec("172.28.0.0/24", ODD)
-    assert objects.network_of(objects.network_map(given)) == given
+    assert objects.parse_network_config_map(objects.build_network_config_map(given)) == given
 
 
 def test_a_node_keeps_its_address_and_is_spread_by_its_role() -> None:
@@ -139,4 +139,4 @@ def test_quantities(cpu: str, memory: str, room: tuple[float, float]) -> None:
 )
 def test_why_a_pod_does_not_run(status: dict[str, object], why: str, lacks: str) -> None:
     assert objects.why_waiting({"status": status}) == why
-    assert objects.lacks(why) == lacks
+    assert objects.classify_obstacle(why) == lacks

@@ -93,7 +93,7 @@ class TestAPodWithoutRoom:
         ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(
             tmp_path / "labs" / "lab.json"
         )
-        network = objects.network_map(NetworkSpec(SUBNET, {}))
+        network = objects.build_network_config_map(NetworkSpec(SUBNET, {}))
         condition = {
             "reason": "Unschedulable",
             "message": "0/3 nodes are available: 3 Insufficient memory.",
@@ -116,8 +116,8 @@ class TestAPodWithoutRoom:
         self, full: KubernetesProvider, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr("kubedrill.providers.kubernetes.provider._ROOM_SECONDS", 1.0)
-        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER", 0.5)
-        monkeypatch.setattr("kubedrill.system.wait._EXPLAIN_EVERY", 0.1)
+        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER_SECONDS", 0.5)
+        monkeypatch.setattr("kubedrill.system.wait._DIAGNOSE_EVERY_SECONDS", 0.1)
         began = time.monotonic()
         with pytest.raises(KubedrillError) as caught:
             full.create_node("lab", self.WORKER)
@@ -130,7 +130,7 @@ class TestAPodWithoutRoom:
     ) -> None:
         said = "pods is forbidden: unable to validate against any security context constraint"
         event = json.dumps({"kind": "List", "items": [{"message": said}]})
-        network = json.dumps(objects.network_map(NetworkSpec(SUBNET, {})))
+        network = json.dumps(objects.build_network_config_map(NetworkSpec(SUBNET, {})))
         monkeypatch.setenv(
             "SAYS",
             f"""case "$*" in
@@ -139,8 +139,8 @@ class TestAPodWithoutRoom:
         esac""",
         )
         monkeypatch.setattr("kubedrill.providers.kubernetes.provider._REFUSAL_SECONDS", 0)
-        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER", 0.5)
-        monkeypatch.setattr("kubedrill.system.wait._EXPLAIN_EVERY", 0.1)
+        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER_SECONDS", 0.5)
+        monkeypatch.setattr("kubedrill.system.wait._DIAGNOSE_EVERY_SECONDS", 0.1)
         with pytest.raises(KubedrillError) as caught:
             full.create_node("lab", self.WORKER)
         assert "big refuses pods of the cluster" in str(caught.value)
@@ -184,7 +184,9 @@ def test_further_nodes_get_the_image_that_the_lab_runs(
     ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(
         tmp_path / "labs" / "lab.json"
     )
-    network = json.dumps(objects.network_map(NetworkSpec(SUBNET, {"version": "v1.37.2"})))
+    network = json.dumps(
+        objects.build_network_config_map(NetworkSpec(SUBNET, {"version": "v1.37.2"}))
+    )
     monkeypatch.setenv(
         "SAYS", f"""case "$*" in *" configmap "*) echo {shlex.quote(network)} ;; esac"""
     )
@@ -193,7 +195,7 @@ def test_further_nodes_get_the_image_that_the_lab_runs(
         made.append(each)
         raise KubedrillError("that is enough")
 
-    monkeypatch.setattr("kubedrill.providers.kubernetes.provider._create", create)
+    monkeypatch.setattr("kubedrill.providers.kubernetes.provider._create_object", create)
     assert provider.stores("lab") == {"v1.37.2": "in the image"}
     with pytest.raises(KubedrillError, match="could not be created"):
         provider.create_node(

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import NotFound
-from kubedrill.providers.vagrant.offline_disk import OFFSET, Offline
+from kubedrill.providers.vagrant.offline_disk import PARTITION_OFFSET, Offline
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
@@ -47,7 +47,7 @@ def offline(tmp_path: Path) -> Offline:
     (root / "var/lib/link").symlink_to("secret")
     file_system, disk = tmp_path / "fs", tmp_path / "disk.img"
     shell.run(["mke2fs", "-q", "-F", "-t", "ext4", "-d", str(root), str(file_system), "8M"])
-    disk.write_bytes(bytes(OFFSET) + file_system.read_bytes())
+    disk.write_bytes(bytes(PARTITION_OFFSET) + file_system.read_bytes())
     return Offline(disk, tmp_path, "lab-worker-1", run)
 
 

@@ -43,8 +43,8 @@ def created(
     place = docker_check.locate({}, [], mine=lambda _: False, host="big")
     return place, {
         SPEC: asked.to_json(),
-        PROXY: entrance.url(place),
-        **ports.settings(asked, place),
+        PROXY: entrance.generate_url(place),
+        **ports.build_metadata(asked, place),
     }
 
 
@@ -52,7 +52,7 @@ def test_with_tcp_the_real_address_is_told(
     asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place, metadata = created("tcp://big:2376", asked, monkeypatch)
-    assert [ports.address(place, metadata, port, "tcp") for port in (8080, 8081)] == [
+    assert [ports.choose_listen_address(place, metadata, port, "tcp") for port in (8080, 8081)] == [
         "0.0.0.0",
         "127.0.0.1",
     ]
@@ -68,14 +68,14 @@ def test_with_ssh_ports_stay_on_loopback(
     asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place, metadata = created("ssh://me@big", asked, monkeypatch)
-    monkeypatch.setattr(ssh_ports, "ensure", ensure := Mock())
+    monkeypatch.setattr(ssh_ports, "ensure_tunnel", ensure := Mock())
     ports.forward(place, "lab", metadata)
     proxy = urlsplit(metadata[PROXY])
     ensure.assert_called_once_with("ssh://me@big", "lab", {proxy.port, 8080, 8081})
     assert (
         proxy.hostname
         == place.publish
-        == ports.address(place, metadata, 8080, "tcp")
+        == ports.choose_listen_address(place, metadata, 8080, "tcp")
         == "127.0.0.1"
     )
     assert ["through ssh" in line for line in ports.describe(place, metadata, asked)] == [
@@ -90,7 +90,7 @@ def test_an_older_cluster_behind_ssh_is_reached_as_before(
 ) -> None:
     place, metadata = created("ssh://me@big", asked, monkeypatch)
     metadata[PROXY] = "http://lab:secret@big:4000"
-    monkeypatch.setattr(ssh_ports, "ensure", ensure := Mock())
+    monkeypatch.setattr(ssh_ports, "ensure_tunnel", ensure := Mock())
     ports.forward(place, "lab", metadata)
     ensure.assert_not_called()
     assert "big:8080, open to everybody" in ports.describe(place, metadata, asked)[0]
@@ -106,15 +106,15 @@ def test_ssh_listens_on_loopback_and_its_failure_is_told(monkeypatch: pytest.Mon
 
     monkeypatch.setattr(shell, "start_daemon", fail)
     with pytest.raises(KubedrillError, match="8080: Address already in use"):
-        ssh_ports.ensure("ssh://me@big:2222", "lab", [8080])
+        ssh_ports.ensure_tunnel("ssh://me@big:2222", "lab", [8080])
     assert " ".join(commands[0]).endswith("-l me -p 2222 -L 127.0.0.1:8080:127.0.0.1:8080 -- big")
 
 
 def test_the_proxy_of_a_cluster_in_pods_gets_a_password(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(host_cluster.HostCluster, "get", lambda *_: [])
-    monkeypatch.setattr(host_cluster, "addresses_of", lambda _: ["192.0.2.7"])
-    monkeypatch.setattr(host_cluster, "reachable", list)
-    url, another = (host_cluster.HostCluster("big", ()).entrance() for _ in range(2))
+    monkeypatch.setattr(host_cluster, "list_ready_addresses", lambda _: ["192.0.2.7"])
+    monkeypatch.setattr(host_cluster, "filter_reachable", list)
+    url, another = (host_cluster.HostCluster("big", ()).choose_proxy_url() for _ in range(2))
     password = urlsplit(url).password
     assert password
     assert password not in another

@@ -37,7 +37,7 @@ def test_kubernetes_defaults_stay_unless_a_computer_is_much_slower(
 
 
 def test_this_machine_is_measured() -> None:
-    assert 1 <= speed.this_machine() <= 30
+    assert 1 <= speed.measure_this_machine() <= 30
 
 
 @pytest.mark.parametrize(("later", "expected"), [(0.004, 1.0), (0.016, 5.0)])
@@ -45,9 +45,9 @@ def test_a_moment_without_cores_makes_no_slow_machine(
     monkeypatch: pytest.MonkeyPatch, later: float, expected: float
 ) -> None:
     times = iter([0.03] * 5)
-    monkeypatch.setattr(speed, "_time_counting", lambda: next(times, later))
+    monkeypatch.setattr(speed, "_time_python_benchmark", lambda: next(times, later))
     monkeypatch.setattr(speed, "_MEASURING_SECONDS", 0.3)
-    assert speed.this_machine() == expected
+    assert speed.measure_this_machine() == expected
 
 
 @pytest.mark.parametrize(
@@ -183,8 +183,8 @@ def test_a_slow_kubelet_looks_less_often() -> None:
 
 
 def test_fields_are_not_checked_where_the_schema_would_take_long() -> None:
-    assert slow_nodes.apply(1.0) == ["apply"]
-    assert slow_nodes.apply(17.0) == ["apply", "--validate=false"]
+    assert slow_nodes.apply_arguments(1.0) == ["apply"]
+    assert slow_nodes.apply_arguments(17.0) == ["apply", "--validate=false"]
 
 
 def test_a_join_has_the_timeouts_too() -> None:
@@ -199,4 +199,4 @@ def test_a_join_has_the_timeouts_too() -> None:
 def test_a_short_limit_grows_by_the_whole_factor_and_a_long_one_less(
     seconds: float, slow: float, expected: float
 ) -> None:
-    assert speed.limit(seconds, slow) == expected
+    assert speed.stretch_timeout(seconds, slow) == expected

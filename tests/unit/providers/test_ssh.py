@@ -85,7 +85,7 @@ def test_one_connection_serves_many_commands(client: Client, tmp_path: Path) -> 
     for _ in range(3):
         ssh.command(["printf", "x"])
     assert client.masters() == 1
-    ssh.forget()
+    ssh.disconnect()
     ssh.command(["printf", "x"])
     assert client.masters() == 2
 

@@ -28,7 +28,7 @@ def test_keys_of_metadata_and_files_in_nodes() -> None:
         "restoring",
         "source",
     )
-    assert (metadata.JOINED, metadata.READY) == (
+    assert (metadata.JOINED_MARKER_FILE, metadata.READY_MARKER_FILE) == (
         "/var/lib/kubedrill/joined",
         "/var/lib/kubedrill/ready",
     )

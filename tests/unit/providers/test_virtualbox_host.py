@@ -53,7 +53,7 @@ def subnet(monkeypatch: pytest.MonkeyPatch, clusters: list[str], driver: str = "
         surroundings, "read_docker_host", lambda *_: Mock(networks=lambda: routes, nameservers=list)
     )
     spec = ClusterSpec.model_validate({"provider": "vagrant", "vm": {"driver": driver}})
-    return str(surroundings.node_subnet(Mock(used_subnets=lambda: clusters), Mock(), spec))
+    return str(surroundings.choose_node_subnet(Mock(used_subnets=lambda: clusters), Mock(), spec))
 
 
 @pytest.mark.parametrize(
@@ -111,14 +111,14 @@ def test_build_makes_a_box_for_each_hypervisor(
         monkeypatch.setattr(host, name, MagicMock())
     host.building.compiler_or_none.return_value = None
     host.build(MagicMock(), None, "auto", box=True)
-    assert [call.args[3] for call in host.node_specs.of_vms.call_args_list] == built
+    assert [call.args[3] for call in host.node_specs.images_for_vms.call_args_list] == built
 
 
 def disk(directory: Path) -> Path:
     made = store_disk.ensure(
         STORE, lambda _: directory, lambda: None, lambda _: None, virtualbox=True
     )
-    store_disk.for_virtualbox(made)
+    store_disk.convert_for_virtualbox(made)
     return made.with_suffix(".vdi")
 
 

@@ -66,7 +66,7 @@ def test_without_a_finding_the_timing_may_tell(
 def test_timing_that_leaves_two_explanations_gives_none() -> None:
     pods = [replace(OLD, pre_stop=None), NEW]
     found = cell(requests(range(150, 155)), "drain", pods=pods, application=manifests())
-    assert found.causes == (causes.UNKNOWN,)
+    assert found.causes == (causes.UNKNOWN_CAUSE,)
 
 
 @pytest.mark.parametrize(

@@ -135,7 +135,7 @@ class TestLimits:
     def test_an_outage_that_no_limit_judges_is_not_called_a_pass(self) -> None:
         judged = cell(requests(range(100, 480)), DRILL)
         assert judged.state == "no limit"
-        assert cells.lines(judged)[0] == "no limit: down 38.0 s"
+        assert cells.format_long(judged)[0] == "no limit: down 38.0 s"
 
     def test_a_few_failures_in_a_row_prove_no_outage_while_a_pod_is_left(self) -> None:
         samples, within = requests(range(200, 240)), ["all 2s"]
@@ -181,7 +181,7 @@ class TestExcuses:
     def test_waits_for_a_core_leave_timeouts_undecided(self) -> None:
         run = judge(TIMEOUTS, event("drain"), conditions=BUSY)
         assert (run.verdict, run.cause, run.cells[0].state) == ("inconclusive", "busy", "undecided")
-        assert sentences.verdict(run).endswith("all cores: too busy for a verdict on this")
+        assert sentences.describe_verdict(run).endswith("all cores: too busy for a verdict on this")
         assert run.overload == "nodes"
         assert cell(requests(), "drain", conditions=BUSY).state == "ok"
 
@@ -279,7 +279,7 @@ class TestExplanations:
         assert cell(requests(), "drain", within=["all p99 5ms"]).notes == ()
         assert cell(TIMEOUTS, "drain", conditions=BUSY).rules
         database = judge({DB: requests(TWO_SECONDS)}, event("drain")).cells[0]
-        assert (database.rules, database.causes) == ((), (causes.UNKNOWN,))
+        assert (database.rules, database.causes) == ((), (causes.UNKNOWN_CAUSE,))
 
     @pytest.mark.parametrize(
         ("failed", "eviction", "words"),
@@ -354,7 +354,7 @@ class TestDependencies:
         drain = event("drain", replace(HIT, start=40))
         run = judge(samples, drain, DEPENDENCY, application=NO_FINDINGS)
         needs = "it needs shop/db, whose requests failed, too"
-        assert run.cells[0].causes == (needs if is_named else causes.UNKNOWN,)
+        assert run.cells[0].causes == (needs if is_named else causes.UNKNOWN_CAUSE,)
 
 
 class TestChecks:

@@ -91,7 +91,7 @@ def test_a_stall_after_the_recovery_fails_neither_kind_of_connection() -> None:
 def test_new_connections_do_not_recover_for_kept_ones() -> None:
     found = judge_crash({120}, set(range(120, 220, 8)))
     assert (found.state, found.missed) == ("failed", ("recovery",))
-    assert causes.UNKNOWN in found.notes
+    assert causes.UNKNOWN_CAUSE in found.notes
 
 
 def test_kept_connections_do_not_recover_for_new_ones() -> None:
@@ -168,7 +168,7 @@ def test_the_probe_pod_gets_the_addresses_of_services(cluster: ScriptedCluster) 
     items[1]["spec"]["clusterIP"] = "10.0.0.7"
     items[3]["spec"]["clusterIP"] = "None"
     cluster.rehearse(*items, event=("rollout",))
-    assert cluster.monitor.comfort == ProbePodTuning(500, {"web.shop": "10.0.0.7"})
+    assert cluster.monitor.pod_tuning == ProbePodTuning(500, {"web.shop": "10.0.0.7"})
 
 
 def test_no_service_fails_for_rows_that_only_connect(cluster: ScriptedCluster) -> None:
@@ -186,9 +186,9 @@ def test_one_probe_holds_a_request_on_stopping_pods(
     workload, service = application("web", 2)
     service["spec"]["ports"] = [port]
     cluster.rehearse(workload, service, service=("shop/web:80/cart",), event=("rollout",))
-    new, kept = service_probes.pod_probes("", cluster.monitor.own, 0.1)[-2:]
+    new, kept = service_probes.pod_probes("", cluster.monitor.own_services, 0.1)[-2:]
     assert (new.reads_endpoints, kept.reads_endpoints) == (False, True)
-    assert json.loads(cluster.monitor.own[-1].question())["endpoints"] == {
+    assert json.loads(cluster.monitor.own_services[-1].question())["endpoints"] == {
         "path": "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices"
         "?labelSelector=kubernetes.io/service-name%3Dweb",
         "port": port.get("name", ""),

@@ -43,8 +43,8 @@ def ended(status: int, reason: str = "Error") -> dict[str, Any]:
 def life_of(*changes: dict[str, Any]) -> PodLife:
     history = PodHistory()
     for second, item in enumerate(changes):
-        history.take(item, second)
-    (life,) = history.list_lives(lambda _: True, lambda _: [CART], 60)
+        history.process_event(item, second)
+    (life,) = history.list_pod_histories(lambda _: True, lambda _: [CART], 60)
     return life
 
 
@@ -87,10 +87,10 @@ class TestHistory:
     def test_expired_changes_are_a_time_without_a_watch(self) -> None:
         history = PodHistory()
         for second, item in enumerate([change("ADDED"), BOOKMARK, change(), {"type": "ERROR"}], 1):
-            history.take(item, second)
+            history.process_event(item, second)
         assert (history.version, history.list_unwatched(7)) == ("", [(0, 2), (3, 7)])
-        history.take(change("ADDED"), 8)
-        history.take(BOOKMARK, 9)
+        history.process_event(change("ADDED"), 8)
+        history.process_event(BOOKMARK, 9)
         assert (history.version, history.list_unwatched(20)) == ("5", [(0, 2), (3, 9)])
 
 
@@ -98,9 +98,11 @@ class TestWorker:
     def test_a_killed_container_fails_the_event(self) -> None:
         run = judge(requests(), event("rollout"), kind=RowKind.PODS, pods=[KILLED, KILLED])
         (found,) = run.cells
-        assert (cells.line(found), found.failures) == ("FAIL killed", {"killed": 2})
+        assert (cells.format_short(found), found.failures) == ("FAIL killed", {"killed": 2})
         assert "of shop/cart-1 was killed at the end of its grace period of 15 s" in found.causes[0]
-        assert sentences.verdict(run).startswith("a container of shop/cart was killed at the end")
+        assert sentences.describe_verdict(run).startswith(
+            "a container of shop/cart was killed at the end"
+        )
 
     @pytest.mark.parametrize(("pod", "state"), [(KILLED, "ok"), (CRASHED, "failed")])
     def test_the_user_accepts_one_kind_of_end(self, pod: PodLife, state: str) -> None:

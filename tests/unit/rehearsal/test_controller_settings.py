@@ -59,7 +59,11 @@ def test_keys_that_no_event_uses_are_named(tmp_path: Path) -> None:
 
 
 def test_an_operator_gets_kubernetes_own_timing_and_one_control_plane(tmp_path: Path) -> None:
-    drills = [drill for drill in discovery.drills(discovery.own()) if drill.name == "frozen-leader"]
+    drills = [
+        drill
+        for drill in discovery.drills(discovery.built_in_directory())
+        if drill.name == "frozen-leader"
+    ]
     plan = rehearsal_plan.read(load(tmp_path, "event: frozen-leader"), drills)
-    spec = site.cluster_needs(plan, borrowed=False, kept=False).spec("new")
+    spec = site.merge_cluster_needs(plan, is_borrowed=False, kept=False).spec("new")
     assert (spec.control_planes, spec.extra_args) == (1, {})

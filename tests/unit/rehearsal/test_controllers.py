@@ -17,7 +17,7 @@ from kubedrill.rehearsal.plan import given_limits
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.report import cells
 from kubedrill.report.summary import compose
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import run as runs
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
@@ -32,7 +32,7 @@ UNSEEN = Unmeasured(NAME, NoEvidence.LATE, is_doubt=True)
 
 @pytest.fixture(autouse=True)
 def _without_a_log(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(audit_switch, "switch_on", contextlib.nullcontext)
+    monkeypatch.setattr(audit_switch, "keep_log_enabled", contextlib.nullcontext)
 
 
 def rehearse(cluster: ScriptedCluster, *rows: controllers.Observation) -> RehearsalResult:
@@ -69,12 +69,12 @@ def test_all_outputs_agree(
     assert evidence.load(result.directory).later_runs == result.evidence.later_runs
     cell = run.cells[-1]
     assert (run.verdict, cell.state) == (verdict, state)
-    assert sentences.verdict(run).endswith(row.describe())
+    assert sentences.describe_verdict(run).endswith(row.describe())
     cases = ElementTree.parse(result.directory / "junit.xml").findall(f".//*[@classname='{NAME}']")
     assert [case[0].tag for case in cases if cell.event in case.attrib["name"]] == [element] * 2
     summary = (result.directory / "summary.md").read_text().splitlines()
     assert len([line for line in summary if line.startswith("|") and mark in line]) == 2
-    assert mark in str(compose.summarize(run, Surroundings()).grids)
+    assert mark in str(compose.summarize(run, RunContext()).grids)
 
 
 def test_a_baseline_has_no_time_for_a_deaf_controller(cluster: ScriptedCluster) -> None:
@@ -84,4 +84,4 @@ def test_a_baseline_has_no_time_for_a_deaf_controller(cluster: ScriptedCluster) 
 
 def test_a_deaf_controller_has_not_failed_for_its_latency() -> None:
     cell = Cell(NAME, "api-outage", "failed", requests=9, p99=0.1, missed=(CONTROLLER,))
-    assert cells.lines(cell) == ["FAIL"]
+    assert cells.format_long(cell) == ["FAIL"]

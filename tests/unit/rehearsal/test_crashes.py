@@ -28,13 +28,19 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
     run = judge(requests(range(120, 180, 4)), CRASH)
     (judged,) = run.cells
     assert (judged.crash_share, judged.crash_seconds) == (25, 6)
-    assert (cells.line(judged), judged.notes) == ("PASS 25% for 6 s", (crashes.UNAVOIDABLE,))
+    assert (cells.format_short(judged), judged.notes) == (
+        "PASS 25% for 6 s",
+        (crashes.CRASH_EXPLANATION,),
+    )
     assert (
         judged.allowed == "no outage over 5 s, and recovery within 5 s after the node is NotReady"
     )
     harm = "shop/cart lost 15 of 400 requests during node-failure"
     lasting = "requests kept failing until 7.7 s after the fault"
-    assert sentences.verdict(run) == f"at worst, {harm} (allowed: an outage of 5 s); {lasting}"
+    assert (
+        sentences.describe_verdict(run)
+        == f"at worst, {harm} (allowed: an outage of 5 s); {lasting}"
+    )
 
 
 @pytest.mark.parametrize(
@@ -47,14 +53,14 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
 )
 def test_a_limit_on_the_recovery_counts_from_the_fault(failed: range, line: str, harm: str) -> None:
     run = judge(requests(failed), CRASH, within=["shop/cart recovery 6s"])
-    assert cells.line(run.cells[0]) == line
-    assert harm in sentences.verdict(run)
+    assert cells.format_short(run.cells[0]) == line
+    assert harm in sentences.describe_verdict(run)
 
 
 def test_an_outage_without_a_limit_that_the_undo_ended_is_told_so() -> None:
     run = judge(requests(range(120, 300, 4)), CRASH, within=["shop/cart recovery 6s"])
     unlimited = replace(run.cells[0], state="no limit", limits={}, missed=(), downtime=8.3)
-    said = sentences.verdict(replace(run, verdict="passed", cells=(unlimited,)))
+    said = sentences.describe_verdict(replace(run, verdict="passed", cells=(unlimited,)))
     assert "was down for 8.3 s during node-failure, and did not recover before the undo" in said
 
 
@@ -62,7 +68,9 @@ def test_the_version_of_the_probe_is_read_on_the_node_where_a_drill_has_put_it()
     sample = '{"lane":"a","start":1,"end":2,"outcome":"ok","detail":"","version":2}'
     line = f"2027-01-01T00:00:00Z stdout F {sample}\n"
     nodes = {"worker-2": SimpleNamespace(run=lambda *_, **__: SimpleNamespace(stdout=line))}
-    lab = SimpleNamespace(node=nodes.get, monitor=SimpleNamespace(pod_node="worker-2", own=["a"]))
+    lab = SimpleNamespace(
+        node=nodes.get, monitor=SimpleNamespace(pod_node="worker-2", own_services=["a"])
+    )
     assert probe_log.read_version(lab) == 2
 
 
@@ -109,10 +117,10 @@ def test_if_the_node_returns_early_the_last_second_decides(
 
 def test_no_recovery_is_named_as_the_reason() -> None:
     run = judge(NEVER_RECOVERS, CRASH)
-    assert (run.verdict, cells.line(run.cells[0])) == ("failed", "FAIL no recovery")
-    assert crashes.UNAVOIDABLE not in run.cells[0].notes
+    assert (run.verdict, cells.format_short(run.cells[0])) == ("failed", "FAIL no recovery")
+    assert crashes.CRASH_EXPLANATION not in run.cells[0].notes
     harm = "shop/cart went on losing requests during node-failure"
-    assert sentences.verdict(run).startswith(
+    assert sentences.describe_verdict(run).startswith(
         f"{harm} (allowed: until 5 s after the node is NotReady)"
     )
     missed = run.requirements[1]
@@ -188,7 +196,10 @@ def test_ready_pods_are_judged_only_by_a_limit_with_their_name() -> None:
 @pytest.mark.parametrize("kind", [RowKind.HEALTH, RowKind.CONNECTION])
 def test_a_shallow_request_cannot_pass_a_dependency(kind: RowKind) -> None:
     run = judge(requests(), DB_IS_DOWN, kind=kind)
-    assert (run.cells[0].state, run.cells[0].notes) == ("not measured", (table.SHALLOW,))
+    assert (run.cells[0].state, run.cells[0].notes) == (
+        "not measured",
+        (table.SHALLOW_REQUEST_NOTE,),
+    )
     assert (run.verdict, run.reason) == (
         "inconclusive",
         "no event has reached a row that could measure it",
@@ -232,7 +243,7 @@ class TestResult:
         ],
     )
     def test_a_cell_has_the_figure_that_decided_it(self, changes: dict, text: str) -> None:
-        assert cells.line(replace(self.BAD, **changes)) == text
+        assert cells.format_short(replace(self.BAD, **changes)) == text
 
     def test_each_cause_and_each_limit_stands_once(self) -> None:
         table = [
@@ -240,10 +251,10 @@ class TestResult:
             replace(self.BAD, event="rollout"),
             replace(self.BAD, service=DB, allowed="B"),
         ]
-        assert cells.causes(table) == {
+        assert cells.locate_notes(table) == {
             self.CAUSE: "shop/cart, shop/db in drain; shop/cart in rollout"
         }
-        assert cells.legend(table) == [
+        assert cells.build_legend(table) == [
             "shop/cart in drain; rollout must have: A",
             "shop/db in drain must have: B",
         ]
@@ -254,9 +265,9 @@ class TestResult:
             "shop/cart was down for 2.0 s during drain (allowed: 0 s); 20 refused; "
             "2 cells of the table failed"
         )
-        assert sentences.verdict(judge(samples, event("drain"))) == sentence
+        assert sentences.describe_verdict(judge(samples, event("drain"))) == sentence
         sound = judge(requests(), event("drain"))
-        assert sentences.verdict(sound) == "no request failed during drain"
+        assert sentences.describe_verdict(sound) == "no request failed during drain"
         blocked = judge(requests(), event("drain", problem="it is blocked"))
         sentence = "the drain did not complete: it is blocked; no request failed meanwhile"
-        assert sentences.verdict(blocked) == sentence
+        assert sentences.describe_verdict(blocked) == sentence

@@ -9,10 +9,10 @@ from rehearsed import manifests
 from scripted_cluster import Item, application
 
 from kubedrill.rehearsal.install import fitting
-from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Fit, Offer
+from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, ClusterResources, Fit
 
 ZONE = "topology.kubernetes.io/zone"
-OFFER = Offer(
+OFFER = ClusterResources(
     workers=[{ZONE: "a"}, {ZONE: "b"}, {ZONE: "c"}],
     control_planes=[{CONTROL_PLANE: ""}],
     room={"cpu": 2, "memory": 10 * 2**30},
@@ -21,7 +21,7 @@ OFFER = Offer(
 
 def fit(*items: Item) -> Fit:
     files = manifests(*items)
-    return fitting.fit(files.placed, files.inventory, OFFER)
+    return fitting.fit(files.namespaced_objects, files.inventory, OFFER)
 
 
 def pod_of(fitted: Fit, name: str) -> Item:
@@ -53,7 +53,9 @@ def test_what_the_cluster_has_changes_nothing() -> None:
     files = manifests(
         *application("web", 2, **settings), requesting("db", 2, requests={"cpu": 0.4})
     )
-    assert fitting.fit(files.placed, files.inventory, OFFER) == Fit(files.placed)
+    assert fitting.fit(files.namespaced_objects, files.inventory, OFFER) == Fit(
+        files.namespaced_objects
+    )
 
 
 def test_the_first_pool_is_a_label_and_a_second_one_its_alias() -> None:
@@ -212,8 +214,8 @@ def test_what_an_application_needs_runs_on_the_control_plane(kind: str) -> None:
     settings = {"affinity": {}, "topologySpreadConstraints": [], "tolerations": [{"key": "own"}]}
     operator["spec"]["template"]["spec"] |= settings
     agent = requesting("agent", 1, "DaemonSet")
-    files = manifests(operator, agent).placed
-    spared, everywhere = fitting.spare_from_events(files)
+    files = manifests(operator, agent).namespaced_objects
+    spared, everywhere = fitting.pin_to_control_plane(files)
     pod = spared["spec"]["template"]["spec"]
     assert pod.pop("containers")[0]["resources"]["requests"] == {"cpu": "0", "memory": "0"}
     tolerations = [{"key": "own"}, {"key": CONTROL_PLANE, "operator": "Exists"}]

@@ -22,7 +22,7 @@ SHARED = {
 }
 
 
-def list_stops(directory: Path, *items: Item) -> list[str]:
+def list_obstacles(directory: Path, *items: Item) -> list[str]:
     file = directory / "a.yaml"
     file.write_text(yaml.safe_dump_all(items))
     plan = preview.describe(rehearsal_plan.read(Settings((str(file),)), []))
@@ -55,7 +55,7 @@ def list_stops(directory: Path, *items: Item) -> list[str]:
     ],
 )
 def test_what_the_cluster_lacks(tmp_path: Path, pod: dict[str, Any], words: str) -> None:
-    (line,) = list_stops(tmp_path, *application("web", 5, **pod), SHARED)
+    (line,) = list_obstacles(tmp_path, *application("web", 5, **pod), SHARED)
     assert words in line
 
 
@@ -67,12 +67,12 @@ def test_a_secret_that_a_pod_may_create_stops_nothing(tmp_path: Path) -> None:
         "metadata": {"name": "web", "namespace": "shop"},
         "rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}],
     }
-    assert len(list_stops(tmp_path, *web)) == 1
-    assert list_stops(tmp_path, *web, role) == []
+    assert len(list_obstacles(tmp_path, *web)) == 1
+    assert list_obstacles(tmp_path, *web, role) == []
 
 
 def test_custom_objects_alone_are_told_about_needs(tmp_path: Path) -> None:
     database = {"apiVersion": "db.example/v1", "kind": "Cluster", "metadata": {"name": "db"}}
     with pytest.raises(InvalidSpec, match="no operator for their Cluster") as raised:
-        list_stops(tmp_path, database)
+        list_obstacles(tmp_path, database)
     assert "--needs" in raised.value.todo[0]

@@ -49,14 +49,14 @@ def test_a_service_is_probed_as_the_kubelet_probes_its_port(
     there = manifests(
         deployment(containers=[{**SERVER, "readinessProbe": probe}]), SERVICE
     ).inventory
-    found, _ = service_probes.of(there, Settings(("-",)), operators=False)
-    assert own_service.located(found["shop/cart"], SERVICE).url == url
+    found, _ = service_probes.choose_probes(there, Settings(("-",)), allow_unknown=False)
+    assert own_service.add_service_url(found["shop/cart"], SERVICE).url == url
 
 
 def test_named_probes_replace_the_found_one_and_what_is_left_out_is_said() -> None:
     there = manifests(deployment(), SERVICE, marked(SERVICE, name="cart-metrics")).inventory
-    found, notes = service_probes.of(
-        there, Settings(("-",), service=("shop/cart:80/a", "shop/cart:80/b")), operators=False
+    found, notes = service_probes.choose_probes(
+        there, Settings(("-",), service=("shop/cart:80/a", "shop/cart:80/b")), allow_unknown=False
     )
     assert (list(found), notes) == (
         ["shop/cart:80/...", "shop/cart:80/... (2)"],
@@ -66,7 +66,7 @@ def test_named_probes_replace_the_found_one_and_what_is_left_out_is_said() -> No
 
 def test_a_loaded_image_is_not_pulled() -> None:
     made = deployment(containers=[{**SERVER, "image": "cart"}, {"name": "log", "image": "log"}])
-    (applied,) = manifests(made).to_apply({"docker.io/library/cart:latest"})
+    (applied,) = manifests(made).copy_for_install({"docker.io/library/cart:latest"})
     policies = [
         one.get("imagePullPolicy") for one in applied["spec"]["template"]["spec"]["containers"]
     ]
@@ -129,6 +129,6 @@ def test_a_mistake_costs_no_cluster(
     Path("typo.yaml").write_text("events: [drain]")
     Path("old").mkdir()
     Path("old/report.json").write_text("{}")
-    with locks.directory(tmp_path / "busy"), pytest.raises(SystemExit, match="2"):
+    with locks.lock_directory(tmp_path / "busy"), pytest.raises(SystemExit, match="2"):
         program().run(["kubedrill", "rehearse", "--filename", "a.yaml", *words])
     assert reason in capsys.readouterr().err

@@ -16,20 +16,25 @@ def test_a_release_of_the_same_name_is_a_conflict(monkeypatch: pytest.MonkeyPatc
     plan.settings.timeout, helm.name = "1m", "cart"
     lab.api.items.return_value = [{"metadata": {"name": "sh.helm.release.v1.cart.v17"}}]
     monkeypatch.setattr(applier, "_find_existing", lambda *_: set())
-    installer = applier.Applier(lab, MagicMock(borrowed=True), MagicMock(), plan, stays=True)
+    installer = applier.Applier(
+        lab, MagicMock(is_borrowed=True), MagicMock(), plan, leave_in_place=True
+    )
     with pytest.raises(Inconclusive, match=r"Helm release .*cart"):
         installer._register_removal([], [], [], helm)
 
 
 def test_the_api_server_loses_its_admission_flags(monkeypatch: pytest.MonkeyPatch) -> None:
-    lab, journalled = MagicMock(), MagicMock()
+    lab, apply_with_undo = MagicMock(), MagicMock()
     lab.cluster.spec.version.return_value = "v1.34.3"
-    monkeypatch.setattr(adjustments, "journalled", journalled)
+    monkeypatch.setattr(adjustments, "apply_with_undo", apply_with_undo)
     monkeypatch.setattr(adjustments, "add_objects", lambda *_: contextlib.nullcontext())
     monkeypatch.setattr(admission, "perform", MagicMock())
-    with admission.adapting(
-        lab, MagicMock(borrowed=True), {}, admission.Scope([], ()), stays=False
+    with admission.install_policies(
+        lab, MagicMock(is_borrowed=True), {}, admission.Scope([], ()), leave_in_place=False
     ):
-        assert "--feature-gates=MutatingAdmissionPolicy=true" in journalled.call_args.args[1].flags
-        journalled.return_value.__exit__.assert_not_called()
-    journalled.return_value.__exit__.assert_called_once()
+        assert (
+            "--feature-gates=MutatingAdmissionPolicy=true"
+            in apply_with_undo.call_args.args[1].flags
+        )
+        apply_with_undo.return_value.__exit__.assert_not_called()
+    apply_with_undo.return_value.__exit__.assert_called_once()

@@ -244,7 +244,7 @@ class TestVerify:
         self, cluster: ScriptedCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         others = ("HELM_NAMESPACE", "HELM_DRIVER_SQL_CONNECTION_STRING", "KUBERNETES_SERVICE_HOST")
-        for name in (*rendering.OVERRIDES, *others, "KUBERC", "HELM_PLUGINS"):
+        for name in (*rendering.HELM_OVERRIDE_VARIABLES, *others, "KUBERC", "HELM_PLUGINS"):
             monkeypatch.setenv(name, "of-production")
         check = "env | grep =of-production >seen"
         cluster.rehearse(*WEB, event=("rollout",), verify=check, directory=tmp_path)

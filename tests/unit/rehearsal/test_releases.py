@@ -137,7 +137,7 @@ def test_a_new_version_that_never_gets_ready_fails(cluster: ScriptedCluster) -> 
     ]
     why = "after 20 s, shop/queue: 0 of 1 pods ready; to wait longer: --timeout"
     sentence = f"the release did not complete: {why}; no request failed meanwhile"
-    assert sentences.verdict(result.run) == sentence
+    assert sentences.describe_verdict(result.run) == sentence
 
 
 @pytest.mark.parametrize(("events", "verdict"), [(BOTH, "inconclusive"), ((), "passed")])
@@ -147,20 +147,22 @@ def test_an_old_version_that_does_not_run_blames_nobody(
     cluster.statuses["cache"] = NEVER_READY
     run = release(cluster, [*WEB, *CACHE], WEB, event=events, timeout="20s").run
     assert run.verdict == verdict
-    assert new_version.OLD_FAILED in " ".join([run.reason, *run.notes])
+    assert new_version.OLD_VERSION_FAILED_NOTE in " ".join([run.reason, *run.notes])
     assert not [cell for cell in run.cells if cell.event in BOTH]
 
 
 def test_the_same_manifests_and_tags_are_no_release(tmp_path: Path) -> None:
     plan = plan_of(tmp_path, WEB, WEB[::-1])
-    assert (plan.release, plan.omissions) == (None, [new_version.UNCHANGED])
+    assert (plan.release, plan.omissions) == (None, [new_version.UNCHANGED_NOTE])
     with pytest.raises(new_version.NothingToRelease):
         plan_of(tmp_path, WEB, WEB, event=BOTH)
 
 
 @pytest.mark.parametrize(("new", "is_told"), [(NEW_WEB, False), (application("web", 3), True)])
 def test_one_tag_for_both_versions_is_told(tmp_path: Path, new: list[Item], is_told: bool) -> None:
-    assert (new_version.SAME_IMAGES in plan_of(tmp_path, WEB, new).release.omissions) == is_told
+    assert (
+        new_version.SAME_IMAGES_NOTE in plan_of(tmp_path, WEB, new).release.omissions
+    ) == is_told
 
 
 def test_a_renamed_service_keeps_its_row_but_is_not_awaited(tmp_path: Path) -> None:

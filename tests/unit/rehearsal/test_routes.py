@@ -49,12 +49,16 @@ def controller(resource: str, *ports: int, kind: str = "LoadBalancer") -> list[I
         "type": kind,
         "ports": [{"name": f"p{port}", "port": port} for port in ports],
     }
-    return [workload, service, *rbac.identity("proxy", "shop", [rbac.rule("", resource, "update")])]
+    return [
+        workload,
+        service,
+        *rbac.service_account_with_role("proxy", "shop", [rbac.rule("", resource, "update")]),
+    ]
 
 
 def doors(*items: Item) -> PlannedRoutes:
     inventory = manifests(*WEB, *items).inventory
-    return routing.find_doors(inventory, inventory.services, [inventory])
+    return routing.plan_routes(inventory, inventory.services, [inventory])
 
 
 @pytest.mark.parametrize(
@@ -164,8 +168,8 @@ OF_TRAEFIK = "http://front-door.kubedrill:80/"
 )
 def test_the_applications_own_controller_goes_first(items: list[Item], url: str) -> None:
     (door,) = doors(*items).all
-    probe = routing.probe_of(door, SETTINGS)
-    assert (own_service.located(probe, None).url, probe.host) == (url, door.rule.host)
+    probe = routing.build_probe(door, SETTINGS)
+    assert (own_service.add_service_url(probe, None).url, probe.host) == (url, door.rule.host)
 
 
 @pytest.mark.parametrize(
@@ -184,16 +188,16 @@ def test_a_row_needs_a_response_of_the_application(
     statuses: Statuses, is_own: bool, request_text: str
 ) -> None:
     found = doors(ingress("/"), *(controller("ingresses/status", 80) if is_own else ()))
-    rows = front_door.judge_doors(found.all, [statuses], SETTINGS)
+    rows = front_door.judge_routes(found.all, [statuses], SETTINGS)
     assert [row.request for row in rows.all] == list(filter(None, [request_text]))
     assert len(rows.notes) == (0 if request_text else 1)
     for probe in rows.probes.values():
-        assert (probe.is_good(statuses.door), probe.is_good(503)) == (True, False)
+        assert (probe.is_good(statuses.via_controller), probe.is_good(503)) == (True, False)
 
 
 def test_a_page_that_is_down_before_any_fault_fails() -> None:
     with pytest.raises(Unmet, match=r"shop/web responds to shop\.example/ with 500"):
-        front_door.judge_doors(doors(ingress("/")).all, [Statuses(500, 500)], SETTINGS)
+        front_door.judge_routes(doors(ingress("/")).all, [Statuses(500, 500)], SETTINGS)
 
 
 class TestInACluster:

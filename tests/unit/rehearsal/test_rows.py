@@ -29,7 +29,7 @@ CLIENT = UserClient("shop/web", "curl", ("sh", "-c", "echo $(date) $$"))
 
 def rows_of(*items: Item, **wanted: Any) -> Rows:
     inventory = manifests(*items).inventory
-    return rows.of_application(inventory, Settings(("-",), **wanted), operators=False)
+    return rows.plan_rows(inventory, Settings(("-",), **wanted), allow_unknown=False)
 
 
 def described(found: Rows) -> list[tuple[str, str, RowKind]]:
@@ -59,8 +59,8 @@ def test_a_row_names_its_request(probe: Item, text: str, kind: RowKind) -> None:
 def test_a_named_request_is_a_real_one_and_keeps_its_token_to_itself() -> None:
     found = rows_of(*WEB, service=("shop/web:80/api/opensesame?key=1",))
     assert described(found) == [("shop/web", "GET /api/...", RowKind.REQUEST)]
-    assert found.by_name()["shop/web:80"] == ["shop/web"]
-    assert "shop" not in found.by_name()
+    assert found.map_limit_names()["shop/web:80"] == ["shop/web"]
+    assert "shop" not in found.map_limit_names()
 
 
 def test_a_service_for_peers_has_no_row() -> None:
@@ -68,7 +68,10 @@ def test_a_service_for_peers_has_no_row() -> None:
     assert found.notes == (
         "shop/peers is not probed: it is headless, and its pods have another Service",
     )
-    assert (found.by_name()["shop/peers"], found.by_name()["all"]) == ([], ["shop/web"])
+    assert (found.map_limit_names()["shop/peers"], found.map_limit_names()["all"]) == (
+        [],
+        ["shop/web"],
+    )
     assert len(rows_of(WEB[0], headless("a"), headless("b")).all) == 2
     assert len(rows_of(*WEB, headless("peers"), service=("shop/peers:80",)).all) == 2
 
@@ -77,21 +80,21 @@ def test_a_workload_without_a_service_has_a_row_that_only_its_name_means() -> No
     others = [application("worker", 1), application("off", 0), application("agent", 1, "DaemonSet")]
     found = rows_of(*WEB, *(workload for workload, _ in others))
     assert described(found)[1:] == [("shop/worker", "its pods run, and end cleanly", RowKind.PODS)]
-    assert (found.by_name()["all"], found.by_name()["shop/worker"]) == (
+    assert (found.map_limit_names()["all"], found.map_limit_names()["shop/worker"]) == (
         ["shop/web"],
         ["shop/worker"],
     )
-    assert list(found.in_probe_pod) == ["shop/web"]
+    assert list(found.probe_pod_requests) == ["shop/web"]
 
 
 def test_a_client_replaces_the_default_probe_but_no_named_one() -> None:
     alone = rows_of(*WEB, clients=(CLIENT,))
-    assert (described(alone), alone.in_probe_pod) == (
+    assert (described(alone), alone.probe_pod_requests) == (
         [("shop/web", "your client", RowKind.CLIENT)],
         {},
     )
     both = rows_of(*WEB, clients=(CLIENT,), service=("shop/web:80/",))
-    assert both.by_name()["shop/web"] == ["shop/web", "shop/web (client)"]
+    assert both.map_limit_names()["shop/web"] == ["shop/web", "shop/web (client)"]
     assert len({row.lane for row in both.all}) == 2
     with pytest.raises(InvalidSpec, match="did you mean 'shop/web'"):
         rows_of(*WEB, clients=(replace(CLIENT, service="shop/wep"),))
@@ -102,16 +105,18 @@ def test_a_client_may_name_a_workload_or_a_service_that_is_needed() -> None:
     of_worker = replace(CLIENT, service="shop/worker")
     found = rows_of(worker, clients=(of_worker,))
     assert described(found) == [("shop/worker", "your client", RowKind.CLIENT)]
-    assert found.clients == {"shop/worker": ["shop/worker"]}
+    assert found.workloads_by_client == {"shop/worker": ["shop/worker"]}
 
     both = rows_of(*WEB, clients=(replace(CLIENT, is_for_workload=True),))
     assert [row.name for row in both.all] == ["shop/web", "shop/web (client)"]
 
     wanted = Settings(("-",), clients=(replace(CLIENT, service="shop/broker"),))
     inventory = manifests(worker).inventory
-    found = rows.of_application(inventory, wanted, operators=False, needed=["shop/broker"])
+    found = rows.plan_rows(
+        inventory, wanted, allow_unknown=False, prerequisite_services=["shop/broker"]
+    )
     assert [row.kind for row in found.all] == [RowKind.CLIENT, RowKind.PODS]
-    assert found.clients == {"shop/broker": ["shop/worker"]}
+    assert found.workloads_by_client == {"shop/broker": ["shop/worker"]}
 
 
 def test_files_without_pods_are_refused() -> None:
@@ -189,7 +194,7 @@ def test_a_request_that_works_only_for_the_kubelet_gives_way_to_a_connection(
 
 
 def test_a_clients_command_reaches_its_shell_unchanged() -> None:
-    (container,) = clients.pod_of(CLIENT, "client-1", "plane")["spec"]["containers"]
+    (container,) = clients.build_pod(CLIENT, "client-1", "plane")["spec"]["containers"]
     assert container["command"] == ["sh", "-c", "echo $$(date) $$$$"]
 
 

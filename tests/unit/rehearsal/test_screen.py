@@ -96,7 +96,7 @@ def test_a_failure_first_says_how_requests_failed(tmp_path: Path, capsys: Captur
     run = judge(requests(range(200, 437), failure="404"), event("drain"))
     result_screen.show(run, tmp_path, Console())
     assert (
-        f"cause:  shop/cart: 237 × 404 in drain\n        - {causes.UNKNOWN}\n"
+        f"cause:  shop/cart: 237 × 404 in drain\n        - {causes.UNKNOWN_CAUSE}\n"
         in capsys.readouterr().out
     )
 

@@ -86,7 +86,7 @@ def test_a_client_may_learn_of_a_loss_after_the_last_pod_is_gone(
     cluster: ScriptedCluster, failing: dict[str, Fails], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settled = []
-    monkeypatch.setattr(Application, "await_normal", lambda *_: settled.append(cluster.now()))
+    monkeypatch.setattr(Application, "await_healthy", lambda *_: settled.append(cluster.now()))
     failing["shop/web"] = lambda second: 4 < second - settled[-1] < 4.5
     assert cluster.rehearse(*WEB, clients=(CLIENT,), event=("rollout",)).run.verdict == "failed"
 
@@ -102,7 +102,7 @@ def test_an_application_may_be_only_a_worker(
     cluster.exit_codes["worker"] = status
     run = cluster.rehearse(WORKER, event=("drain",), accept=accept).run
     assert (run.verdict, len(run.cells[0].warnings)) == (verdict, len(accept))
-    assert ("no container failed" in sentences.verdict(run)) == (status == 0)
+    assert ("no container failed" in sentences.describe_verdict(run)) == (status == 0)
 
 
 def test_a_worker_has_no_latency(cluster: ScriptedCluster) -> None:
@@ -139,7 +139,7 @@ def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(
     node = SimpleNamespace(run=lambda command, show: shell.run(command))
     lab: Any = SimpleNamespace(read=lambda _: [pod], now=lambda: 9, control_planes=lambda: [node])
     lab.controllers = SimpleNamespace(is_audited=False)
-    monkeypatch.setattr(in_pod, "LOGS", str(tmp_path))
+    monkeypatch.setattr(in_pod, "POD_LOGS_DIRECTORY", str(tmp_path))
     source = clients._RunningClient(lab, TableRow("a/b", "a/b", "lane"), "client-1", ())
     write("0.log", 0, ["ok", "fail"])
     source.save()

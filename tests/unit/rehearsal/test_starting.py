@@ -59,14 +59,14 @@ def test_a_job_has_failed_with_its_last_pod(retries: int, has_failed: bool) -> N
     migrate["spec"]["backoffLimit"] = retries
     last = pod("a", ("Job", "migrate"), {"phase": "Failed"})
     last["spec"] = {"containers": []}
-    found = start_problems.find([migrate, last], [], (), start_problems.StartOutlook())
+    found = start_problems.find_problems([migrate, last], [], (), start_problems.StartOutlook())
     assert [item.pods for item in found] == [(last,)] * has_failed
 
 
 def test_a_failed_pod_that_is_a_hook_is_named_with_its_log() -> None:
     hook = {**job("check", "post-install", kind="Pod"), "spec": {"containers": []}}
     hook["status"] = {"phase": "Failed"}
-    (found,) = start_problems.find([hook], [], (), start_problems.StartOutlook())
+    (found,) = start_problems.find_problems([hook], [], (), start_problems.StartOutlook())
     assert (found.text, found.is_own_fault) == ("the hook Pod shop/check failed", True)
     assert found.pods == (hook,)
 
@@ -92,7 +92,9 @@ def test_the_order_is_at_fault_if_the_files_have_what_a_pod_lacks(
     waiting["spec"] = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
     lacking = {("Secret", "shop", "login")}
     prospects = start_problems.StartOutlook(lacking, is_applying, has_creator=True)
-    found = list(start_problems.find([job("migrate", hook), waiting], [], lacking, prospects))
+    found = list(
+        start_problems.find_problems([job("migrate", hook), waiting], [], lacking, prospects)
+    )
     assert [(item.is_own_fault, item.patience) for item in found] == [(True, 2)] * bool(why)
     assert all(f"the Secret login, although your files have it: {why}" in it.text for it in found)
 
@@ -360,7 +362,7 @@ def test_the_newest_refusal_of_a_workload_without_pods(
         refusal("StatefulSet", "web", "of another kind", 3),
         refusal("ReplicaSet", "web-abc", "elsewhere", 3, "other"),
     ]
-    (found,) = start_problems.find(
+    (found,) = start_problems.find_problems(
         WEB[:1], events, (), start_problems.StartOutlook(has_creator=True)
     )
     assert found.text.startswith(f"the API refuses the pods of the Deployment shop/web: {why}")
@@ -372,7 +374,7 @@ def test_the_newest_refusal_of_a_workload_without_pods(
     for items in ([WEB[0], pod("a", ("ReplicaSet", "web-abc"), {})], application("web", 0)[:1]):
         assert (
             list(
-                start_problems.find(
+                start_problems.find_problems(
                     items, events, (), start_problems.StartOutlook(has_creator=True)
                 )
             )
@@ -391,7 +393,7 @@ def test_a_job_has_the_log_of_its_newest_attempt() -> None:
     complete = {**retried, "status": {"conditions": [{"type": "Complete", "status": "True"}]}}
     assert list(start_problems.find_crashes([complete, *items])) == []
     ending = {"conditions": [{"type": "FailureTarget", "status": "True", "reason": "Deadline"}]}
-    (found,) = start_problems.find(
+    (found,) = start_problems.find_problems(
         [{**retried, "status": ending}, *items], [], (), start_problems.StartOutlook()
     )
     assert (found.text, found.pods) == ("the Job shop/migrate failed: Deadline", (new,))

@@ -96,13 +96,13 @@ def test_a_drill_fails_by_its_own_requirements() -> None:
     samples = {CART: requests()}
     run = measured(samples, requirements=(Requirement("DNS works", "no", False),))
     judged = verdict.judge(run, by_lane(samples), evidence_of(samples, event(DRILL)))
-    assert verdict.outcome_of(judged) == RunOutcome(
+    assert verdict.summarize_run(judged) == RunOutcome(
         "failed", "", "not met: DNS works: no", judged.cells
     )
 
 
 def test_the_outcome_of_a_run_has_its_cause_but_not_its_notes() -> None:
-    outcome = verdict.outcome_of(notes.add_notes(judge(LATE, DRAIN), ["a note"]))
+    outcome = verdict.summarize_run(notes.add_notes(judge(LATE, DRAIN), ["a note"]))
     assert (outcome.cause, outcome.reason) == ("busy", "1 undecided of 1 cells")
 
 
@@ -184,7 +184,11 @@ class TestAgain:
             (directory / evidence.FILE).unlink()
         drills.report(Console(), "rehearse", index=False, again=True)
         run = runs.load(directory)
-        assert (run.verdict, notes.bare(run), len(run.cells)) == ("failed", FAILED.reason, 2)
+        assert (run.verdict, notes.read_bare_reason(run), len(run.cells)) == (
+            "failed",
+            FAILED.reason,
+            2,
+        )
 
     def test_a_run_that_did_not_start_needs_no_samples(self, directory: Path) -> None:
         self.save(directory, requests(), evidence_of([CART], ending=Ending("it does not start")))
@@ -236,7 +240,7 @@ def test_the_table_in_each_format(tmp_path: Path) -> None:
     text, page = cells.markdown(run), report.render(run, {})
     assert "| shop/cart |  | **FAIL** down 2.0 s | PASS | not hit |" in text
     sound = replace(run, cells=table[1:], with_fixes=table[1:])
-    assert cells.change(sound) == "with the fixes, no cell fails either"
+    assert cells.describe_fix_effect(sound) == "with the fixes, no cell fails either"
     assert "With the fixes, 1 of 1 failed cells pass" in text
     assert (r"\<b\>a\|b" in text, "&lt;b&gt;a|b" in page, "With the fixes" in page) == (
         True,

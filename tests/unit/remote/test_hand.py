@@ -162,7 +162,7 @@ def test_the_scripts_survive_yaml_and_the_kubelet() -> None:
     assert command == made["spec"]["containers"][0]["command"]
     # The kubelet replaces $(NAME), and turns $$ into a dollar sign.
     assert not any("$$" in word for word in command)
-    assert command[4:6] == [rights.NODES, hand.POD]
+    assert command[4:6] == [rights.NODE_SHELL_NAMESPACE, hand.POD]
 
 
 def test_a_pull_secret_is_named_in_the_pod() -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from remote_world import FakeLogin, foreign
 
 from kubedrill.host import facts
-from kubedrill.remote.objects import adapted
+from kubedrill.remote.objects import adapt_object
 from kubedrill.scenario import workload
 
 LABEL = "app.kubernetes.io/managed-by"
@@ -15,7 +15,7 @@ LABEL = "app.kubernetes.io/managed-by"
 
 def test_pods_are_restricted_and_use_the_users_image() -> None:
     before = workload.deployment("hello", 2)
-    made = adapted(before, foreign(FakeLogin(), image="r.example/x:2", pull_secret="key"))
+    made = adapt_object(before, foreign(FakeLogin(), image="r.example/x:2", pull_secret="key"))
     assert (made["metadata"]["namespace"], made["metadata"]["labels"][LABEL]) == (
         "kubedrill",
         "kubedrill",
@@ -35,7 +35,9 @@ def test_pods_are_restricted_and_use_the_users_image() -> None:
 
 
 def test_pods_go_to_nodes_that_run_the_image() -> None:
-    pod = adapted(workload.deployment("hello", 2), foreign(FakeLogin()))["spec"]["template"]["spec"]
+    pod = adapt_object(workload.deployment("hello", 2), foreign(FakeLogin()))["spec"]["template"][
+        "spec"
+    ]
     assert pod["nodeSelector"] == {
         "kubernetes.io/os": "linux",
         "kubernetes.io/arch": facts.architecture(),
@@ -45,11 +47,11 @@ def test_pods_go_to_nodes_that_run_the_image() -> None:
 def test_openshift_chooses_the_user_of_pods() -> None:
     there = foreign(FakeLogin())
     for cluster, user in ((there, 65532), (replace(there, chooses_users=True), None)):
-        pod = adapted(workload.deployment("hello", 2), cluster)["spec"]["template"]["spec"]
+        pod = adapt_object(workload.deployment("hello", 2), cluster)["spec"]["template"]["spec"]
         assert pod["securityContext"].get("runAsUser") == user
         assert pod["securityContext"]["runAsNonRoot"]
 
 
 def test_services_take_no_port_of_the_nodes() -> None:
-    spec = adapted(workload.service("hello", 30080), foreign(FakeLogin()))["spec"]
+    spec = adapt_object(workload.service("hello", 30080), foreign(FakeLogin()))["spec"]
     assert (spec["type"], spec["ports"]) == ("ClusterIP", [{"port": 80, "targetPort": 8080}])

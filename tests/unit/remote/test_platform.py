@@ -130,4 +130,4 @@ def test_a_machine_may_be_replaced_by_a_health_check(annotation: str) -> None:
 def test_a_node_heals_itself_before_its_platform_replaces_it(one: Object, minutes: int) -> None:
     (found,) = platforms([one]).values()
     assert f"{minutes} minutes" in found.besides
-    assert 60 * minutes > switch.LIMIT
+    assert 60 * minutes > switch.UNDO_AFTER_SECONDS

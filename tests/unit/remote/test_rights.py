@@ -37,9 +37,9 @@ def granted(text: str, namespace: str) -> set[tuple[str, str, str, str]]:
     return found
 
 
-@pytest.mark.parametrize("drill", [*rights.BY_API, *rights.ON_NODES])
+@pytest.mark.parametrize("drill", [*rights.API_DRILL_RULES, *rights.NODE_DRILL_RULES])
 def test_rbac_grants_each_right_that_a_drill_is_asked_for(drill: str) -> None:
-    rules = {**rights.BY_API, **rights.ON_NODES}[drill]
+    rules = {**rights.API_DRILL_RULES, **rights.NODE_DRILL_RULES}[drill]
     text = rights.rbac("jane", rules)
     for one in (right for rule in rules for right in rule.rights()):
         assert (one.verb, one.group, one.resource, one.name) in granted(text, one.namespace), one
@@ -48,7 +48,7 @@ def test_rbac_grants_each_right_that_a_drill_is_asked_for(drill: str) -> None:
 def test_nobody_may_change_a_namespace_and_so_its_pod_security() -> None:
     rules = [
         rule
-        for needed in (rights.BY_API, rights.ON_NODES)
+        for needed in (rights.API_DRILL_RULES, rights.NODE_DRILL_RULES)
         for some in needed.values()
         for rule in some
     ]
@@ -63,7 +63,7 @@ def test_nobody_may_change_a_namespace_and_so_its_pod_security() -> None:
 
 
 def test_only_the_privileged_pods_namespace_admits_one() -> None:
-    rules = [*rights.BY_API["hello"], *rights.ON_NODES["node-failure"]]
+    rules = [*rights.API_DRILL_RULES["hello"], *rights.NODE_DRILL_RULES["node-failure"]]
     made = {
         one["metadata"]["name"]: one["metadata"].get("labels", {})
         for one in yaml.safe_load_all(rights.rbac("jane", rules))
@@ -107,7 +107,7 @@ def test_who_gets_the_rights(user: str, subject: dict[str, str], binding: str) -
 
 def test_missing_rights_are_found_and_named() -> None:
     kubectl = FakeKubectl(denied=[("patch", "nodes", ""), ("create", "pods/exec", "kubedrill")])
-    assert rights.missing(kubectl, rights.BY_API["drain"]) == [
+    assert rights.list_missing(kubectl, rights.API_DRILL_RULES["drain"]) == [
         Right("create", "", "pods/exec", "kubedrill"),
         Right("patch", "", "nodes"),
     ]
@@ -120,8 +120,8 @@ def test_missing_rights_are_found_and_named() -> None:
 
 
 def test_many_missing_rights_make_a_short_sentence() -> None:
-    lacking = [right for rule in rights.BY_API["hello"] for right in rule.rights()]
-    assert rights.described(lacking) == (
+    lacking = [right for rule in rights.API_DRILL_RULES["hello"] for right in rule.rights()]
+    assert rights.describe_rights(lacking) == (
         "get, list, watch events, nodes, pods; get namespaces, pods/log in kubedrill; "
         "get, list, watch, create, "
         "update, patch, delete configmaps, pods, services, deployments, "
@@ -140,11 +140,11 @@ def test_an_api_that_answers_only_some_questions() -> None:
     kubectl = FakeKubectl()
     kubectl.script = lambda *_: Result(0, "true\n", "")
     with pytest.raises(KubedrillError, match="did not say"):
-        rights.missing(kubectl, rights.BY_API["hello"])
+        rights.list_missing(kubectl, rights.API_DRILL_RULES["hello"])
 
 
 def test_kubectl_reads_what_it_scales() -> None:
-    asked = {right for rule in rights.BY_API["dns"] for right in rule.rights()}
+    asked = {right for rule in rights.API_DRILL_RULES["dns"] for right in rule.rights()}
     scaled = [
         right for right in asked if right.resource.endswith("/scale") and right.verb == "patch"
     ]

@@ -6,7 +6,7 @@ import pytest
 from foreign_nodes import PLANE, kubeadm, node
 
 from kubedrill.kube.objects import Object
-from kubedrill.remote.safeguards import refusals
+from kubedrill.remote.safeguards import explain_refusals
 
 SICK = [*kubeadm(1, 2), node("worker-3", ready=False)]
 CORDONED = [*kubeadm(1, 1), node("worker-2", cordoned=True)]
@@ -34,6 +34,6 @@ CORDONED = [*kubeadm(1, 1), node("worker-2", cordoned=True)]
     ],
 )
 def test_each_reason(nodes: list[Object], victim: str, why: str) -> None:
-    said = refusals(nodes)[victim]
+    said = explain_refusals(nodes)[victim]
     assert why in said
     assert bool(why) == bool(said)

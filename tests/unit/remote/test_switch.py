@@ -11,7 +11,7 @@ from kubedrill.faults.injection import inject
 from kubedrill.faults.model import Command
 from kubedrill.faults.node.processes import StopUnit
 from kubedrill.faults.node.scheduling import Cordon
-from kubedrill.remote.switch import SelfHealing, arm, disarm, scripts
+from kubedrill.remote.switch import SelfHealing, arm, build_undo_scripts, disarm
 
 world = faulty_world.world  # a fixture
 
@@ -61,7 +61,7 @@ def test_a_script_has_all_commands_of_its_node_and_what_they_read() -> None:
         Command("a", ("ls",)),
         Command("@control-plane", ("kubectl", "uncordon", "a")),
     )
-    assert scripts(undo) == {
+    assert build_undo_scripts(undo) == {
         "a": "sh -c 'x=\"$(ls)\"; echo $x'\nls",
         "b": "printf %s 'it'\"'\"'s' | cat",
     }

@@ -92,7 +92,7 @@ def test_runs_that_the_host_disturbed_count_nowhere() -> None:
     usual = values(*USUAL, 20, stolen=0.05)
     assert changes.changes([*usual, record(11, 20, stolen=0.05)])
     assert not changes.changes([*usual, record(11, 20, stolen=0.051)])
-    assert changes.counted([*usual, record(11, 20, stolen=0.051)]).disturbed == 1
+    assert changes.count_series([*usual, record(11, 20, stolen=0.051)]).disturbed == 1
     assert changes.changes([*usual, record(11, 10, stolen=0.2), record(12, 20)])
 
 
@@ -109,7 +109,7 @@ def test_runs_that_the_host_disturbed_count_nowhere() -> None:
     ],
 )
 def test_how_many_are_not_judged(newest: Sequence[Record], counted: Counted) -> None:
-    assert changes.counted(newest) == counted
+    assert changes.count_series(newest) == counted
 
 
 def test_only_the_last_thirty_are_usual() -> None:

@@ -19,7 +19,7 @@ from kubedrill import report
 from kubedrill.config.parts import NodePart, fingerprint
 from kubedrill.judge.words import sentences
 from kubedrill.report import formatting
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.report.timeline import timeline
 from kubedrill.results import run as history
 from kubedrill.results.observed import ClusterHistory, ObservedPod
@@ -174,7 +174,7 @@ def test_the_policy_allows_the_pages_own_scripts_and_no_request() -> None:
 def test_the_verdict_is_said_in_words_and_has_its_colour(verdict: str) -> None:
     run = replace(report_demo.nothing()[0], verdict=verdict)
     parsed = page(run, {})
-    assert parsed.text.count(f"{verdict.upper()}: {sentences.verdict(run)}") == 1
+    assert parsed.text.count(f"{verdict.upper()}: {sentences.describe_verdict(run)}") == 1
     assert {"class": f"verdict {verdict}", "aria-label": "Verdict"} in [a for _, a in parsed.tags]
 
 
@@ -196,7 +196,7 @@ def test_an_outage_on_purpose_is_grey_in_the_timeline() -> None:
 def test_the_timeline_begins_with_the_rows_of_the_table_and_folds_other_probes() -> None:
     run, samples = report_demo.drained()
     pod = ObservedPod("default/web-a", "worker-1", (report_demo.WEB.name,), ((0, 10),), (10, 12))
-    parsed = Page(report.render(run, samples, Surroundings(history=ClusterHistory(pods=(pod,)))))
+    parsed = Page(report.render(run, samples, RunContext(history=ClusterHistory(pods=(pod,)))))
     labels = [label["text"] for label in figure(parsed)["layout"]["annotations"]]
     assert labels[:3] == ["default/web", "pod web-a on worker-1", "F1 drain lab-worker-1"]
     assert (
@@ -216,7 +216,7 @@ def test_every_lanes_figures_are_there() -> None:
     run, samples = report_demo.failover()
     text = page(run, samples).text
     for lane, item in zip(run.lanes, run.figures, strict=True):
-        assert sentences.subject(run, lane.name) in text
+        assert sentences.name_target(run, lane.name) in text
         assert f"{item.samples:,}" in text
         assert formatting.seconds(item.downtime) in text
         before = item.latency["before"]
@@ -277,7 +277,7 @@ def test_the_timeline_has_each_lane_each_fault_and_each_event() -> None:
     run, samples = report_demo.failover()
     drawn = figure(page(run, samples))
     labels = " ".join(item["text"] for item in drawn["layout"]["annotations"])
-    assert all(sentences.subject(run, lane.name) in labels for lane in run.lanes)
+    assert all(sentences.name_target(run, lane.name) in labels for lane in run.lanes)
     assert "F1 kill node lab-control-plane-2" in labels
     shades = [shape for shape in drawn["layout"]["shapes"] if shape["type"] == "rect"]
     assert [(shape["x0"], shape["x1"]) for shape in shades] == [

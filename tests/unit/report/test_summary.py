@@ -15,7 +15,7 @@ from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, R
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.report.summary import compose, judged_figures, on_purpose, stored
 from kubedrill.report.summary.model import RunSummary
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import run as runs
 from kubedrill.results.observed import ClusterHistory, ObservedPod, StateSpan
 from kubedrill.results.run import FaultSpan, ProbeInfo, Run, Window
@@ -28,16 +28,16 @@ Outages = dict[ProbeInfo, list[Window]]
 
 def judged(
     outages: Outages, fault: FaultSpan, *limits: tuple[ProbeInfo, RequestLimit]
-) -> tuple[Run, Surroundings]:
+) -> tuple[Run, RunContext]:
     """Return a run on the cluster lab whose limits the real judge has judged."""
     run, samples = report_demo.measured(outages, faults=(fault,), cluster={"name": "lab"})
     results = tuple(require(probe, limit, samples[probe.name]) for probe, limit in limits)
     verdict = "passed" if all(result.ok for result in results) else "failed"
     run = replace(run, requirements=results, verdict=verdict, by_requirements=True)
-    return recoveries.add_to_run(run, samples), Surroundings(samples)
+    return recoveries.add_to_run(run, samples), RunContext(samples)
 
 
-def web_down_for(seconds: float) -> tuple[Run, Surroundings]:
+def web_down_for(seconds: float) -> tuple[Run, RunContext]:
     return judged({WEB: [(12, 12 + seconds)]}, DRAINED, (WEB, RequestLimit(DOWNTIME, 0)))
 
 
@@ -55,7 +55,7 @@ def table(summary: RunSummary) -> list[str]:
 
 
 def table_of(run: Run) -> list[str]:
-    return table(compose.summarize(run, Surroundings()))
+    return table(compose.summarize(run, RunContext()))
 
 
 def pod(node: str, ready: Window, stopping: Window | None = None) -> ObservedPod:
@@ -116,7 +116,7 @@ class TestTable:
         run, _ = judged(
             {WEB: [(10, 45)]}, KILLED, (WEB, RequestLimit(RECOVERY_TIME, 5, (9.9, 40), 9.9))
         )
-        summary = compose.summarize(run, Surroundings())
+        summary = compose.summarize(run, RunContext())
         assert table(summary)[1:] == ["FAIL | default/web: time to recover | over 30.0 s | 5 s"]
         assert "kept failing for 30.0 s" in summary.sentence
         assert "until the fault was undone" in summary.sentence
@@ -133,7 +133,7 @@ class TestTable:
         met = [requirements.within(f"step {number} is done", number, 20) for number in range(1, 13)]
         missed = [requirements.within(f"task {number} is done", 30, 20) for number in range(3)]
         run = replace(report_demo.nothing()[0], requirements=(*met, *missed))
-        summary = compose.summarize(run, Surroundings())
+        summary = compose.summarize(run, RunContext())
         assert [row.mark for row in summary.rows] == ["FAIL"] * 3 + ["PASS"] * 6
         assert (summary.rows[-1].name, summary.others_met) == ("step 12 was done", 6)
 
@@ -247,23 +247,23 @@ class TestBefore:
         self, earlier: float, now: float, shown: str
     ) -> None:
         summary = compose.summarize(
-            web_down_for(now)[0], Surroundings(previous=web_down_for(earlier)[0])
+            web_down_for(now)[0], RunContext(previous=web_down_for(earlier)[0])
         )
         assert summary.rows[0].before == shown
 
     def test_a_figure_that_the_host_may_have_caused_proves_no_change(self) -> None:
         earlier = web_down_for(4)[0]
-        excused = requirements.excused(earlier.requirements[0], "busy cores", "busy")
+        excused = requirements.mark_undecided(earlier.requirements[0], "busy cores", "busy")
         previous = replace(earlier, verdict="inconclusive", requirements=(excused,))
         assert (
-            compose.summarize(web_down_for(0)[0], Surroundings(previous=previous)).rows[0].before
+            compose.summarize(web_down_for(0)[0], RunContext(previous=previous)).rows[0].before
             == "4.0 s"
         )
 
     def test_another_node_does_not_hide_the_earlier_figure(self) -> None:
         previous = replace(web_down_for(4)[0], faults=(replace(DRAINED, target="lab-worker-2"),))
         assert compose.summarize(
-            web_down_for(0)[0], Surroundings(previous=previous)
+            web_down_for(0)[0], RunContext(previous=previous)
         ).has_earlier_figures
 
     def test_a_rehearsal_shows_the_rows_that_have_changed(self) -> None:
@@ -271,7 +271,7 @@ class TestBefore:
         fixed = replace(
             previous, cells=(previous.cells[0], replace(previous.cells[0], event="drain"))
         )
-        (grid,) = compose.summarize(fixed, Surroundings(previous=previous)).grids
+        (grid,) = compose.summarize(fixed, RunContext(previous=previous)).grids
         assert grid.rows[:2] == (
             ("default/web", "PASS", "PASS"),
             ("  before", "PASS", "FAIL down 4.5 s"),
@@ -308,6 +308,6 @@ def test_trends_get_only_judged_figures() -> None:
 def test_advice_keeps_the_whole_names_of_nodes() -> None:
     reason = "lab-worker-1 stays cordoned\n  -> free lab-worker-1: kubectl uncordon lab-worker-1"
     run = replace(report_demo.nothing()[0], reason=reason, cluster={"name": "lab"})
-    summary = compose.summarize(run, Surroundings())
+    summary = compose.summarize(run, RunContext())
     assert summary.sentence == "worker-1 stays cordoned"
     assert summary.details == ("  -> free worker-1: kubectl uncordon lab-worker-1",)

@@ -16,7 +16,7 @@ from kubedrill.cli.commands import drills, matrix
 from kubedrill.cli.commands import drills as command_
 from kubedrill.config.spec_loader import load
 from kubedrill.errors import NotFound
-from kubedrill.host.cpu import Taken
+from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.matrix import durations
 from kubedrill.report import trends
 from kubedrill.results import history as records
@@ -84,7 +84,7 @@ class TestRecords:
             machine=MACHINE,
             kubernetes="v1.37.2",
         )
-        made = records.of_run(run, ("emulated",), Taken(run.duration, 0.5, 0.25))
+        made = records.build_run_record(run, ("emulated",), TimeAndLoad(run.duration, 0.5, 0.25))
         waits = {
             name: value
             for name, value in made.figures.items()
@@ -115,7 +115,7 @@ class TestRecords:
         run = report_demo.failover()[0]
         lane, figures = run.lanes[0], run.figures[0]
         names = [f"drill-77-1-control-plane-{number}" for number in (1, 2, 3)]
-        made = records.of_run(
+        made = records.build_run_record(
             replace(
                 run,
                 cluster=load(None, {"name": "drill-77-1", "control_planes": 3}).model_dump(
@@ -138,15 +138,15 @@ class TestRecords:
     def test_of_a_drill_on_two_control_planes(self) -> None:
         """A cluster that is on its way to another size has that many; nobody could ask for it."""
         given = {**load(None, {"control_planes": 3}).model_dump(by_alias=True), "controlPlanes": 2}
-        assert records.of_run(replace(report_demo.failover()[0], cluster=given)).cluster.startswith(
-            "2+2 "
-        )
+        assert records.build_run_record(
+            replace(report_demo.failover()[0], cluster=given)
+        ).cluster.startswith("2+2 ")
 
     def test_of_a_bring_up(self) -> None:
         spec = load(
             None, {"name": "x", "workers": 0, "proxyMode": "nftables", "kubernetes": "1.36"}
         )
-        made = records.of_bring_up(spec, Taken(13.3333, 0.87654, 0.0123), MACHINE)
+        made = records.build_bring_up_record(spec, TimeAndLoad(13.3333, 0.87654, 0.0123), MACHINE)
         assert (made.name, made.cluster, made.figures) == (
             "bring-up",
             "1+0 docker nftables",
@@ -154,8 +154,8 @@ class TestRecords:
         )
         assert made.kubernetes.startswith("v1.36.")
         assert (made.busy, made.stolen) == (0.877, 0.012)
-        unknown = records.of_bring_up(
-            spec, Taken(9), MACHINE, made=("emulated",), name=records.HOLLOW
+        unknown = records.build_bring_up_record(
+            spec, TimeAndLoad(9), MACHINE, made=("emulated",), name=records.HOLLOW
         )
         assert (unknown.name, unknown.cluster) == ("hollow nodes", "1+0 docker nftables emulated")
         assert (unknown.busy, unknown.stolen) == (None, None)
@@ -368,11 +368,11 @@ class TestSizes:
         ],
     )
     def test_minutes_of_a_drill(self, found: list[Record], minutes: float | None) -> None:
-        assert durations.measured(found, KIND)("ha-failover", self.CELL) == minutes
+        assert durations.build_duration_lookup(found, KIND)("ha-failover", self.CELL) == minutes
 
     def test_of_a_drill_on_a_cluster_of_other_settings(self) -> None:
         found = values(60, 120, 240, cluster="3+2 docker iptables hollow=1000")
-        measured = durations.measured(found, KIND)
+        measured = durations.build_duration_lookup(found, KIND)
         assert measured("ha-failover", {**self.CELL, "workers": 1, "hollow": 1000}) == 2.0
         assert measured("ha-failover", {**self.CELL, "workers": 1, "hollow": 2000}) is None
 

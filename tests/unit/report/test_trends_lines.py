@@ -76,7 +76,7 @@ class TestAFieldOfTheWrongType:
 
     def test_its_line_is_passed_over(self, state: Path, odd: dict[str, Any]) -> None:
         add(line(**odd), line())
-        assert history.kept() == ((record(10, 20),), 1)
+        assert history.parse_history() == ((record(10, 20),), 1)
 
     def test_the_page_is_made_of_the_others(
         self, state: Path, capsys: Capture, odd: dict[str, Any]
@@ -101,13 +101,13 @@ def test_a_matrix_is_planned_whatever_the_history_holds(
 def test_a_drill_without_the_figure_that_sizes_jobs() -> None:
     cell = {"kubernetes": "1.37", "provider": "docker", "controlPlanes": 3, "proxyMode": "iptables"}
     found = [*values(60, 120, 240), record(3, 0, figures={"another": 1.0})]
-    assert durations.measured(found, KIND)("ha-failover", cell) == 2.0
+    assert durations.build_duration_lookup(found, KIND)("ha-failover", cell) == 2.0
 
 
 @pytest.mark.parametrize("further", [{"more": 1}, {"busy": None, "nested": {"a": []}}])
 def test_what_a_later_version_adds_is_left_out(state: Path, further: dict[str, Any]) -> None:
     add(line(**further))
-    assert history.kept() == ((record(10, 20),), 0)
+    assert history.parse_history() == ((record(10, 20),), 0)
 
 
 @pytest.mark.parametrize("kubernetes", ["v1.37.2", "1.37", "v1.38.0-alpha.1", "v1.37.2+k3s1"])
@@ -131,7 +131,7 @@ class TestAfterAKilledWriter:
     def test_a_whole_line_that_lacks_its_newline_alone_is_read(self, state: Path) -> None:
         add(line().rstrip("\n"))
         history.append(record(11, 2))
-        assert history.kept() == ((record(10, 20), record(11, 2)), 0)
+        assert history.parse_history() == ((record(10, 20), record(11, 2)), 0)
 
     def test_no_line_is_empty_where_nothing_was_cut_off(self, state: Path) -> None:
         for one in values(1, 2):

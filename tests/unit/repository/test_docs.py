@@ -46,7 +46,7 @@ def test_the_list_of_drills_has_the_themes_and_seconds_of_the_manual() -> None:
     for section in (DOCS / "drills.md").read_text().split("\n## ")[1:]:
         rows = re.findall(r"^\| `(.+?)` \| .* \| (\d+) \|", section, flags=re.MULTILINE)
         written[section.splitlines()[0]] = {name: int(seconds) for name, seconds in rows}
-    assert written == drill_themes.THEMES
+    assert written == drill_themes.DRILL_SECONDS_BY_THEME
     assert sum(map(len, written.values())) == len(documented.drills_table())
 
 

@@ -43,10 +43,10 @@ def test_kinds_image_is_named_by_a_minor_version(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(store, "name", lambda minor, *_: f"kubedrill-store-{minor}")
     minor = versions.newest_minor()
     suite = rootfs.choose()
-    tag = kind_image.name(f"kubedrill-store-{minor}", suite, "go")
-    assert kind_image.name(minor, suite, "go") == tag
-    assert kind_image.name(kubernetes=minor, suite=suite, compiler="go") == tag
-    assert tag in kind_image.names(suite, "go")
+    tag = kind_image.compute_node_image_name(f"kubedrill-store-{minor}", suite, "go")
+    assert kind_image.compute_node_image_name(minor, suite, "go") == tag
+    assert kind_image.compute_node_image_name(kubernetes=minor, suite=suite, compiler="go") == tag
+    assert tag in kind_image.list_image_names(suite, "go")
     assert kind_image.ensure(MagicMock(), minor, suite, "go", print) == tag
 
 
@@ -107,7 +107,7 @@ def test_a_call_that_fits_no_release_is_a_type_error() -> None:
 
 
 def test_a_monitor_names_probes_with_too_few_samples(tmp_path: Path) -> None:
-    cluster = MagicMock(slow=1.0, limit=float, proxy="")
+    cluster = MagicMock(slow=1.0, slowdown=1.0, limit=float, proxy="")
     monitor = Monitor(cluster, "run", lambda: 0.0, 0.0, tmp_path, print)
     assert monitor.late() == []
     for name, count in (("enough", 30), ("few", 2)):

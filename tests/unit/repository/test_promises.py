@@ -38,7 +38,7 @@ def test_star_imports_bring_the_released_names() -> None:
 
 
 def test_released_drills_take_their_parameters() -> None:
-    bodies = {drill.name: drill.body for drill in discovery.drills(discovery.own())}
+    bodies = {drill.name: drill.body for drill in discovery.drills(discovery.built_in_directory())}
     drills = types.SimpleNamespace(**bodies)
     broken = []
     for promise in promises.read_promises("drills")["shipped"]:

@@ -95,4 +95,4 @@ def test_no_private_word() -> None:
     ],
 )
 def test_stored_texts_are_shown_in_the_words_of_today(stored: str, shown: str) -> None:
-    assert stored_words.current(stored) == shown == stored_words.current(shown)
+    assert stored_words.modernize(stored) == shown == stored_words.modernize(shown)

@@ -13,7 +13,7 @@ import pytest
 from kubedrill.errors import KubedrillError
 from kubedrill.results import linearizability, porcupine
 from kubedrill.results import run as history
-from kubedrill.results.linearizability import NOTHING, Judgement, Operation, value
+from kubedrill.results.linearizability import MISSING_VALUE, Judgement, Operation, value
 from kubedrill.results.run import Outcome, Requirement, Restored, Run
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.rejudge import rejudge
@@ -37,8 +37,8 @@ def saw(seen: str, start: float, revision: int | None = None, key: str = "list")
 
 # Three writes and what readers saw of them; the answer to the last write never came.
 GOOD = (
-    saw(NOTHING, 0),
-    wrote(NOTHING, ONE, 1, 11),
+    saw(MISSING_VALUE, 0),
+    wrote(MISSING_VALUE, ONE, 1, 11),
     saw(ONE, 2, 11),
     wrote(ONE, TWO, 3, 12),
     saw(TWO, 4, 12),
@@ -65,7 +65,7 @@ def check(tmp_path: Path) -> Check:
 
 class TestValues:
     def test_nothing_is_the_value_of_what_is_not_there(self) -> None:
-        assert value(()) == NOTHING
+        assert value(()) == MISSING_VALUE
 
     def test_each_list_has_another(self) -> None:
         lists = [(), (1,), (15,), (1, 5), (5, 1), (1, 5, 9), (1, 9), (2, 5, 9)]
@@ -93,7 +93,7 @@ class TestChecker:
                 f"a read that saw '{ONE}' (api-read, 4.00 to 4.50 s)",
                 id="a stale read",
             ),
-            pytest.param(4, saw(NOTHING, 4), "a read that saw nothing", id="a lost write"),
+            pytest.param(4, saw(MISSING_VALUE, 4), "a read that saw nothing", id="a lost write"),
             pytest.param(
                 7,
                 saw(value((5,)), 7),
@@ -130,7 +130,7 @@ class TestChecker:
         assert check((*GOOD, saw(TWO, 8))).result == "not linearizable"
 
     def test_objects_are_judged_one_by_one(self, check: Check) -> None:
-        assert check((*GOOD, saw(NOTHING, 8, key="other"))).result == "linearizable"
+        assert check((*GOOD, saw(MISSING_VALUE, 8, key="other"))).result == "linearizable"
         judged = check((*GOOD, saw(ONE, 8, key="other")))
         assert (
             "0 operations on other fit into one order, which ends with nothing" in judged.measured
@@ -176,17 +176,17 @@ class TestRestore:
             saw(TWO, 4, 20, key="other"),
             saw(TWO, 4, 20, key="young"),
         )
-        added = linearizability.complete(operations, Restored(12, 9.0))[len(operations) :]
+        added = linearizability.add_restores(operations, Restored(12, 9.0))[len(operations) :]
         assert [(one.key, one.after, one.start, one.end) for one in added] == [
             ("list", TWO, 9.0, 9.0),
             ("other", ONE, 9.0, 9.0),
-            ("young", NOTHING, 9.0, 9.0),
+            ("young", MISSING_VALUE, 9.0, 9.0),
         ]
         assert {one.kind for one in added} == {"restore"}
 
     def test_nothing_was_restored(self) -> None:
-        assert linearizability.complete(GOOD, None) == GOOD
-        assert linearizability.complete((), Restored(12, 9.0)) == ()
+        assert linearizability.add_restores(GOOD, None) == GOOD
+        assert linearizability.add_restores((), Restored(12, 9.0)) == ()
 
 
 class TestRule:

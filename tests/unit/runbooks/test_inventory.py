@@ -6,7 +6,7 @@ import pytest
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks import ansible_call
-from kubedrill.runbooks.ansible_call import FILES
+from kubedrill.runbooks.ansible_call import FILES_DIR
 from kubedrill.runbooks.inventory import (
     InventoryMap,
     InventoryNode,
@@ -126,9 +126,9 @@ def test_groups_that_nobody_has_mapped(
 @pytest.mark.parametrize(
     ("source", "directory"),
     [
-        (f"{FILES}/inventory/hosts.ini", f"{FILES}/inventory"),
-        (f"{FILES}/inventory", f"{FILES}/inventory"),
-        (f"{FILES}/not-committed.ini", FILES),
+        (f"{FILES_DIR}/inventory/hosts.ini", f"{FILES_DIR}/inventory"),
+        (f"{FILES_DIR}/inventory", f"{FILES_DIR}/inventory"),
+        (f"{FILES_DIR}/not-committed.ini", FILES_DIR),
         ("/etc/ansible/hosts", "/var/lib/kubedrill-runbook"),
     ],
 )

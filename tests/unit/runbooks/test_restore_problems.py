@@ -8,7 +8,7 @@ import pytest
 
 from kubedrill.runbooks.restores import problems
 from kubedrill.runbooks.restores.members import MemberView, Peer
-from kubedrill.runbooks.restores.problems import IN_SNAPSHOT, LATER, RestoreTrace
+from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT, RestoreTrace
 
 PEERS = tuple(Peer(f"https://172.28.0.1{number}:2380") for number in (1, 2, 3))
 ALONE = (Peer("http://localhost:2380"),)
@@ -18,7 +18,7 @@ RESTORED = [
     )
     for number, peer in enumerate(PEERS, 1)
 ]
-OLD = [replace(member, keys=frozenset([LATER]), cluster=1) for member in RESTORED]
+OLD = [replace(member, keys=frozenset([AFTER_SNAPSHOT]), cluster=1) for member in RESTORED]
 
 
 def describe(members: list[MemberView], *directories: str) -> list[str]:
@@ -98,7 +98,7 @@ def test_a_restored_member_that_finds_no_quorum_counts_as_restored() -> None:
 
 
 def test_an_api_server_must_show_the_snapshot_in_every_response() -> None:
-    shown = {"cp-1": [{IN_SNAPSHOT}] * 2, "cp-2": [{IN_SNAPSHOT}, {LATER}], "cp-3": None}
+    shown = {"cp-1": [{IN_SNAPSHOT}] * 2, "cp-2": [{IN_SNAPSHOT}, {AFTER_SNAPSHOT}], "cp-3": None}
     assert [flaw.problem for flaw in problems.list_wrong_servers(shown)] == [
         "the API server on cp-2 still shows data of after the snapshot",
         "the API server does not respond on cp-3",

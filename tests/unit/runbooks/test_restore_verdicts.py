@@ -11,12 +11,12 @@ from run_world import World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RestoreCheck
 from kubedrill.report.summary import compose
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Run
 from kubedrill.runbooks import preparation
 from kubedrill.runbooks.restores import members
 from kubedrill.runbooks.restores.members import MemberView, Peer
-from kubedrill.runbooks.restores.problems import IN_SNAPSHOT, LATER
+from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks import recovery, restore_check
 from kubedrill.scenario.checks.runbook_session import RunbookSession
@@ -84,21 +84,23 @@ def test_a_lower_revision_and_an_old_command_get_warnings(play: Play) -> None:
 
 
 def test_a_restore_of_nothing_fails_with_its_cure(play: Play) -> None:
-    run = play(in_etcd=LATER, commands="etcdutl snapshot restore at 5.0 into /srv/new/member/snap")
-    summary = compose.summarize(run, Surroundings())
+    run = play(
+        in_etcd=AFTER_SNAPSHOT, commands="etcdutl snapshot restore at 5.0 into /srv/new/member/snap"
+    )
+    summary = compose.summarize(run, RunContext())
     assert run.verdict == "failed"
     assert summary.sentence.startswith("nothing was restored: /srv/new on control-plane-1")
     assert summary.next_steps[0].advice.startswith("stop etcd, and restore into /var/lib/etcd")
 
 
 def test_a_restore_that_our_nodes_prevented_has_no_verdict(play: Play) -> None:
-    run = play(in_etcd=LATER, output="restore.sh: line 3: podman: command not found")
+    run = play(in_etcd=AFTER_SNAPSHOT, output="restore.sh: line 3: podman: command not found")
     assert run.verdict == "inconclusive"
     assert "nothing was restored, but a command is missing here" in run.reason
 
 
 def test_a_stale_cache_fails(play: Play) -> None:
-    run = play(in_cache=LATER)
+    run = play(in_cache=AFTER_SNAPSHOT)
     assert run.verdict == "failed"
     assert "still shows data of after the snapshot" in run.reason
 

@@ -9,7 +9,7 @@ import pytest
 from kubedrill.runbooks.runbook import EXAMPLE
 from kubedrill.scenario import discovery, runbook_drills
 
-DRILLS = {drill.name: drill for drill in discovery.drills(discovery.own())}
+DRILLS = {drill.name: drill for drill in discovery.drills(discovery.built_in_directory())}
 UPGRADE = replace(EXAMPLE, upgrade_to="1.34.3")
 
 

@@ -49,11 +49,11 @@ START = "100 boot a\n100 kubelet 5\n100 etcd 7\n"
     ],
 )
 def test_the_history_of_a_node(lines: str, history: NodeHistory) -> None:
-    assert evidence.parse_history(START + lines, zero=100) == history
+    assert evidence.parse_history(START + lines, run_start=100) == history
 
 
 def test_a_worker_has_no_etcd_to_lose() -> None:
-    assert evidence.parse_history("1 boot a\n2 witness ends\n3 boot b", zero=0) == NodeHistory(
+    assert evidence.parse_history("1 boot a\n2 witness ends\n3 boot b", run_start=0) == NodeHistory(
         [(2, 3)]
     )
 
@@ -77,7 +77,7 @@ def test_the_tasks_of_a_playbook() -> None:
         "103,0\ttask\tReboot\t\n104.0\ttask\tReboot\t\n105.0\tfailed\tw1\t\n"
         "106.0\tplay\tRest\tk8s_*\n106.0\tno_hosts\t\t\n"
     )
-    log = evidence.parse_tasks(text, zero=100, end=9)
+    log = evidence.parse_tasks(text, run_start=100, end=9)
     assert log.tasks == [Phase("Drain", 1, 3), Phase("Reboot", 3, 9)]
     assert log.failures == [
         TaskFailure("Drain", "w1", "no such node", True),

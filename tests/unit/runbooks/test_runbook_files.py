@@ -136,8 +136,8 @@ def test_only_a_cluster_that_can_hold_a_runbook_gets_one() -> None:
             },
         )
 
-    preparation.require_possible(mounting(readOnly=True))
+    preparation.require_confinable(mounting(readOnly=True))
     with pytest.raises(FaultRefused, match="could change /srv"):
-        preparation.require_possible(mounting())
+        preparation.require_confinable(mounting())
     with pytest.raises(FaultRefused, match="containers"):
-        preparation.require_possible(spec_loader.load(None, {"provider": "vagrant"}))
+        preparation.require_confinable(spec_loader.load(None, {"provider": "vagrant"}))

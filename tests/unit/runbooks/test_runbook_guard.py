@@ -82,7 +82,7 @@ def test_a_guard_that_would_not_hold_is_refused(
 
 def test_the_guard_admits_neither_the_host_nor_the_users_containers() -> None:
     subnet = IPv4Network("172.28.0.0/24")
-    rules = guard.lasting_rules(subnet, "10.244.0.0/16", "10.96.0.0/12")
+    rules = guard.render_runbook_rules(subnet, "10.244.0.0/16", "10.96.0.0/12")
     admitted = set()
     for first, last in re.findall(r"(172\.28\.0\.\d+)-(172\.28\.0\.\d+)", rules):
         admitted |= {host for host in subnet if IPv4Address(first) <= host <= IPv4Address(last)}

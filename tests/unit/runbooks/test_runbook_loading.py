@@ -96,7 +96,7 @@ def test_a_script_that_may_pass_runs(tmp_path: Path) -> None:
     (warning,) = load_script(tmp_path, 'if [ "$1" ]; then\n  kubeadm upgrade node\nfi').warnings
     assert warning.startswith("run.sh:2 calls kubeadm upgrade")
     assert not load_script(
-        tmp_path, "read -p Sure x\nkubeadm upgrade node", work.OF_UPGRADE, answer=""
+        tmp_path, "read -p Sure x\nkubeadm upgrade node", work.UPGRADE_WORK, answer=""
     ).warnings
 
 
@@ -119,7 +119,7 @@ def test_a_playbook_that_cannot_pass_is_refused(
 def test_a_playbook_that_may_pass_runs(tmp_path: Path) -> None:
     assert (
         load_plays(
-            tmp_path, replace(PLAY, tasks=[UPGRADE, PAUSE]), checked=work.OF_UPGRADE, answer="yes"
+            tmp_path, replace(PLAY, tasks=[UPGRADE, PAUSE]), checked=work.UPGRADE_WORK, answer="yes"
         )
         == []
     )

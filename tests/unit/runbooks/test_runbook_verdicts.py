@@ -234,11 +234,11 @@ def test_an_upgrade_that_broke_off_fails_only_as_in_production(
 ) -> None:
     log = TaskLog(TASKS, [TaskFailure("Install", "lab-control-plane-1", "", is_ignored=False)])
     output = "s3same: no available installation candidate for kubeadm=1.34.1-1.1"
-    packages = NodePackages(sources=[repository.url_of(source)])
+    packages = NodePackages(sources=[repository.url_for_version(source)])
     run = play(*running("1.33.4"), log=log, problem="it failed", output=output, packages=packages)
     assert run.verdict == verdict
     assert "s3same" not in repr(run)
     if verdict == "failed":
-        assert sentences.verdict(run).startswith(
+        assert sentences.describe_verdict(run).startswith(
             'the task "Install" failed on lab-control-plane-1: apt\'s source'
         )

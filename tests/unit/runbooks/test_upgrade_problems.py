@@ -24,7 +24,9 @@ LOG = TaskLog([Phase("Install", 0, 50), Phase("Restart", 50, 200)])
 
 def worker(*runs: ProgramRun, source: str = NEW, installed: str = OLD) -> UpgradedNode:
     packages = NodePackages(
-        {"kubelet": installed}, sources=[repository.url_of(source)], written={"kubelet": 20}
+        {"kubelet": installed},
+        sources=[repository.url_for_version(source)],
+        written={"kubelet": 20},
     )
     return UpgradedNode(
         "worker-1", "worker", "172.28.0.101", NodeHistory(runs=list(runs)), packages
@@ -45,7 +47,7 @@ def plane(number: int, upgraded_at: float, *runs: ProgramRun) -> UpgradedNode:
 def test_the_witness_tells_the_version_of_each_process() -> None:
     log = """100 boot a\n100 kubelet 5\n100 kube-proxy 6\n101 kubelet 5 1.33.4 172.28.0.2\n101 kube-proxy 6 1.33.4 -
 110 kubelet 8\n111 kubelet 9\n112 kubelet 8 1.33.4 -\n113 kubelet 9 1.34.3 172.28.0.11\n120 witness ends"""  # noqa: E501
-    assert evidence.parse_history(log, zero=100).runs == [
+    assert evidence.parse_history(log, run_start=100).runs == [
         ProgramRun("kubelet", OLD, 0, 10, BALANCER),
         ProgramRun("kube-proxy", OLD, 0, 20, "-"),
         ProgramRun("kubelet", NEW, 11, 20, "172.28.0.11"),
@@ -54,12 +56,12 @@ def test_the_witness_tells_the_version_of_each_process() -> None:
 
 def test_what_apt_knows_of_a_node() -> None:
     output = f"""package kubeadm install 1.34.3-1.1\npackage kubelet hold 1.33.4-1.1
-source '{repository.url_of(OLD)}InRelease' file 0\nsource '{repository.url_of(OLD)}Packages.xz' file 0
+source '{repository.url_for_version(OLD)}InRelease' file 0\nsource '{repository.url_for_version(OLD)}Packages.xz' file 0
 written 120.5 /usr/bin/kubelet\nwritten 130.0 /etc/kubernetes/manifests/kube-apiserver.yaml"""  # noqa: E501
-    assert node_packages.parse(output, zero=100) == NodePackages(
+    assert node_packages.parse(output, run_start=100) == NodePackages(
         {"kubeadm": NEW, "kubelet": OLD},
         ["kubeadm"],
-        [repository.url_of(OLD)],
+        [repository.url_for_version(OLD)],
         {"kubelet": 20.5, "kube-apiserver": 30},
     )
 
@@ -160,7 +162,7 @@ def test_a_runbook_is_blamed_only_for_what_production_has_too(
     ("start", "target"), [("1.33", "1.34"), ("~1.33.2", "1.34.3"), ("v1.34.1", "1.34.3")]
 )
 def test_a_newer_version_is_an_upgrade(start: str, target: str) -> None:
-    assert offer.require_next(start, target) is None
+    assert offer.require_valid_step(start, target) is None
 
 
 @pytest.mark.parametrize(
@@ -168,7 +170,7 @@ def test_a_newer_version_is_an_upgrade(start: str, target: str) -> None:
 )
 def test_any_other_version_is_refused(start: str, target: str) -> None:
     with pytest.raises(InvalidSpec):
-        offer.require_next(start, target)
+        offer.require_valid_step(start, target)
 
 
 def test_what_cannot_work_here_is_said_beforehand() -> None:

@@ -27,7 +27,7 @@ def test_one_failed_check_is_enough(broken: str, monkeypatch: pytest.MonkeyPatch
         return subject != broken, subject
 
     monkeypatch.setattr(wholeness.etcd, "healthy", lambda _: [f"https://{plane.address}:2379"])
-    monkeypatch.setattr(wholeness.baseline, "list_servers", lambda *_: {})
+    monkeypatch.setattr(wholeness.baseline, "create_api_clients", lambda *_: {})
     monkeypatch.setattr(wholeness.lifecycle, "look", lambda _: None)
     monkeypatch.setattr(wholeness.lifecycle, "is_whole", check)
 

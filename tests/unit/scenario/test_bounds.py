@@ -28,7 +28,7 @@ def asked(
         for at in moments
         if not any(start < at < end for start, end in late)
     ]
-    return outages.figures(LANE, samples, [(10, 20)], END)
+    return outages.compute_figures(LANE, samples, [(10, 20)], END)
 
 
 def judged(one: Requirement) -> tuple[str, str, object]:
@@ -176,7 +176,7 @@ def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
     too.
     """
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
-    figures = outages.figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
+    figures = outages.compute_figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
     said = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
     assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", said, "busy")
     assert rules.gap("API", figures, 4, None).ok
@@ -234,7 +234,7 @@ class TestAPartOfTheRun:
             )
             for n in range(300)
         ]
-        figures = outages.figures(LANE, samples, [(9.85, 20)], END)
+        figures = outages.compute_figures(LANE, samples, [(9.85, 20)], END)
         assert figures.windows[0][0] == 9.8
         assert rules.gap("API", figures, 3, (9.85, 20.0)).state == "not met"
         assert rules.gaps(figures, (9.85, 20.0), 3) == figures.windows
@@ -277,7 +277,7 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
         Sample(n * interval, n * interval + 0.004, "failed" if 10 <= n * interval < 16 else "ok")
         for n in range(count)
     ]
-    figures = outages.figures(replace(LANE, interval=interval), away, [(10, 20)], END)
+    figures = outages.compute_figures(replace(LANE, interval=interval), away, [(10, 20)], END)
     assert rules.gap("Service", figures, 5, None).state == "not met"
     one = rules.gap("Service", figures, 5, None, in_a_row=rules.IN_A_ROW)
     assert one.state == state
@@ -292,7 +292,9 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
 def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
     """The lane had ended before."""
     asked = [Sample(n / 10, n / 10, "ok") for n in range(100)]
-    found = outages.figures(ProbeInfo("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30)
+    found = outages.compute_figures(
+        ProbeInfo("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30
+    )
     assert rules.gap("API", found, 3, (2, 9)).state == "met"
     late = rules.gap("API", found, 3, (12, 20))
     assert (late.state, late.measured, late.excuse) == (
@@ -304,7 +306,7 @@ def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
 
 @pytest.mark.parametrize("count", [0, 1])
 def test_fewer_than_two_lanes_are_no_two_that_answer_in_turn(count: int) -> None:
-    found = outages.figures(
+    found = outages.compute_figures(
         ProbeInfo("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1
     )
     assert rules.never_together("API servers", [found] * count).state == "undecided"

@@ -33,7 +33,7 @@ def play(cluster: str, change: Any) -> None:
         else:
             lab.rollbacks.prepare(change)
 
-    consent.guarded(scenario()(body)).body(lab)
+    consent.with_consent_check(scenario()(body)).body(lab)
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_our_own_drills_get_a_cluster_instead() -> None:
     harmful = [name for name in api.__all__ if getattr(getattr(api, name), "needs_consent", False)]
     # Frozen kubelets take every Service of a cluster down.
     names = "|".join([*harmful, "check_controllers", "FreezeProcess", "RunbookCheck"])
-    for drill in discovery.drills(discovery.own()):
+    for drill in discovery.drills(discovery.built_in_directory()):
         source = Path(inspect.getfile(drill.body)).read_text()
         changes = re.search(rf"\b({names}|manager\.change)\(", source)
         assert drill.reuse == (not changes), drill.name

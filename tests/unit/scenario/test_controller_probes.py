@@ -13,7 +13,7 @@ from kubedrill.api import ControllerProbes, Unmet
 from kubedrill.judge import outages
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.probes import api_from_pod
-from kubedrill.probes.api_from_pod import PINGING, PLAIN, READS
+from kubedrill.probes.api_from_pod import PINGING_WATCH_PROBE, PLAIN_WATCH_PROBE, READ_PROBE
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.sampling import service_probes
 
@@ -44,7 +44,7 @@ def world(make: Make, ready: dict[str, tuple[str, str]]) -> World:
 
 
 def hears(world: World, samples: dict[str, list[Sample]]) -> None:
-    world.monitor.newest_in_pod = lambda: samples
+    world.monitor.read_newest_pod_samples = lambda: samples
 
 
 def deaf_for(world: World, seconds: float) -> None:
@@ -53,25 +53,27 @@ def deaf_for(world: World, seconds: float) -> None:
     for tenth in range(1000):
         outcome = "unknown" if 10 <= tenth / 10 < 10 + seconds else "ok"
         samples.append(Sample(tenth / 10, tenth / 10 + 0.01, outcome))
-    world.monitor.samples = lambda: dict.fromkeys([PINGING, "pod-watch-plain", "pod-api"], samples)
-    world.monitor.figures = lambda name, faults: outages.figures(
+    world.monitor.samples = lambda: dict.fromkeys(
+        [PINGING_WATCH_PROBE, "pod-watch-plain", "pod-api"], samples
+    )
+    world.monitor.figures = lambda name, faults: outages.compute_figures(
         ProbeInfo(name, name, 0.1, "watch", "kept"), samples, faults, 100
     )
 
 
 def test_no_fault_begins_while_an_api_server_has_no_watch(world: World) -> None:
     probes = ControllerProbes(world.lab)
-    hears(world, {READS: AT_HOME, PINGING: AT_HOME, PLAIN: AT_HOME})
+    hears(world, {READ_PROBE: AT_HOME, PINGING_WATCH_PROBE: AT_HOME, PLAIN_WATCH_PROBE: AT_HOME})
     probes.await_watches()
     elsewhere = [Sample(0, 0, "ok", " ".join([SERVERS[1], *SERVERS[1:]]))]
-    hears(world, {READS: AT_HOME, PINGING: AT_HOME, PLAIN: elsewhere})
-    with pytest.raises(Inconclusive, match=PLAIN):
+    hears(world, {READ_PROBE: AT_HOME, PINGING_WATCH_PROBE: AT_HOME, PLAIN_WATCH_PROBE: elsewhere})
+    with pytest.raises(Inconclusive, match=PLAIN_WATCH_PROBE):
         probes.await_watches()
 
 
 def test_a_watch_that_stays_deaf_fails_the_drill(world: World) -> None:
     probes = ControllerProbes(world.lab)
-    hears(world, {PINGING: [*AT_HOME, Sample(1, 2, "unknown", "open, but silent")]})
+    hears(world, {PINGING_WATCH_PROBE: [*AT_HOME, Sample(1, 2, "unknown", "open, but silent")]})
     with pytest.raises(Unmet, match="open, but silent"), world.lab.fault(lab_world.WORKER):
         probes.await_resumed()
 
@@ -80,7 +82,9 @@ def test_a_watch_that_stays_deaf_fails_the_drill(world: World) -> None:
 def test_the_limit_follows_from_the_pings(world: World, seconds: float, state: str) -> None:
     deaf_for(world, seconds)
     ControllerProbes(world.lab).require_resumed(between=(9, 70), when="while a node is dead")
-    assert [(one.rule["lane"], one.state) for one in world.lab.requirements] == [(PINGING, state)]
+    assert [(one.rule["lane"], one.state) for one in world.lab.requirements] == [
+        (PINGING_WATCH_PROBE, state)
+    ]
 
 
 @pytest.mark.parametrize(("seconds", "state"), [(23, "met"), (40, "not met")])
@@ -144,9 +148,11 @@ def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) 
 
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:
     usual = service_probes.pod_probes("drill", [], 0.1)
-    (plain,) = yaml.safe_load_all(service_probes.pod("probe", "worker", usual, 1))
+    (plain,) = yaml.safe_load_all(service_probes.build_pod_manifests("probe", "worker", usual, 1))
     *_, pod = yaml.safe_load_all(
-        service_probes.pod("probe", "worker", usual + api_from_pod.probes(SERVERS, "a", 1), 1)
+        service_probes.build_pod_manifests(
+            "probe", "worker", usual + api_from_pod.build_probes(SERVERS, "a", 1), 1
+        )
     )
     assert pod["spec"]["containers"][0]["command"] == plain["spec"]["containers"][0]["command"]
     assert (

@@ -20,12 +20,12 @@ OURSELVES = policy("ourselves", ingress=[{"from": [{"podSelector": {}}]}])
 
 
 def diagnosed(api: ShopApi, detail: str = TIMEOUT, **spec: Any) -> Diagnosis:
-    return Diagnoser(cast(Kube, api), "my context").of_service(service(**spec), 80, detail)
+    return Diagnoser(cast(Kube, api), "my context").diagnose_service(service(**spec), 80, detail)
 
 
 def advised(found: Diagnosis) -> dict[str, Any]:
     """The policy that the printed command creates, as the API would store it."""
-    _, text, *rest = shlex.split(found.why[found.why.index("echo ") :])
+    _, text, *rest = shlex.split(found.reason[found.reason.index("echo ") :])
     assert rest == ["|", "kubectl", "--context", "my context", "create", "-f", "-"]
     made: dict[str, Any] = json.loads(text)
     made["spec"].setdefault("policyTypes", ["Ingress"])
@@ -35,9 +35,9 @@ def advised(found: Diagnosis) -> dict[str, Any]:
 def test_policies_are_named_and_the_advice_admits_the_probe() -> None:
     others = policy("of-others", podSelector={"matchLabels": {"app": "menu"}})
     found = diagnosed(ShopApi([pod()], OURSELVES, policy("deny"), others))
-    assert "the network policies shop/ourselves, shop/deny, and no rule" in found.why
-    assert not found.down
-    assert "shop/ourselves" not in diagnosed(ShopApi([pod()], OURSELVES, advised(found))).why
+    assert "the network policies shop/ourselves, shop/deny, and no rule" in found.reason
+    assert not found.is_down
+    assert "shop/ourselves" not in diagnosed(ShopApi([pod()], OURSELVES, advised(found))).reason
 
 
 def test_the_advice_isolates_no_pod_that_was_open() -> None:
@@ -61,15 +61,15 @@ def test_only_a_policy_that_keeps_the_probe_out_is_blamed(
     rule: dict[str, Any], admits: bool
 ) -> None:
     assert (
-        "shop/rule" not in diagnosed(ShopApi([pod()], policy("rule", ingress=[rule]))).why
+        "shop/rule" not in diagnosed(ShopApi([pod()], policy("rule", ingress=[rule]))).reason
     ) == admits
 
 
 def test_a_policy_in_the_namespace_of_the_probes() -> None:
     deny = policy("deny", "kubedrill", policyTypes=["Ingress", "Egress"])
     found = diagnosed(ShopApi([pod()], deny))
-    assert "limited by the network policy kubedrill/deny" in found.why
-    assert "kubedrill/deny" not in diagnosed(ShopApi([pod()], deny, advised(found))).why
+    assert "limited by the network policy kubedrill/deny" in found.reason
+    assert "kubedrill/deny" not in diagnosed(ShopApi([pod()], deny, advised(found))).reason
 
 
 @pytest.mark.parametrize(
@@ -107,18 +107,18 @@ def test_endpoints_and_ports(
     pods: list[Any], spec: dict[str, Any], detail: str, says: str, down: bool
 ) -> None:
     found = diagnosed(ShopApi(pods), detail, **spec)
-    assert (says in found.why, found.down) == (True, down), found
+    assert (says in found.reason, found.is_down) == (True, down), found
 
 
 @pytest.mark.parametrize("kind", ["pods", "networkpolicies"])
 def test_what_the_user_may_not_read_is_named(kind: str) -> None:
     found = diagnosed(ShopApi([pod()], OURSELVES, forbidden=kind))
-    assert "a network policy" in found.why
-    assert f"could not read {kind} in shop: forbidden" in found.why
+    assert "a network policy" in found.reason
+    assert f"could not read {kind} in shop: forbidden" in found.reason
 
 
 def test_a_service_that_cannot_be_read_and_has_no_name() -> None:
-    found = Diagnoser(cast(Kube, ShopApi([])), "").of_service(
+    found = Diagnoser(cast(Kube, ShopApi([])), "").diagnose_service(
         None, 80, "lookup cart.shop: no such host"
     )
-    assert "there is no such Service" in found.why
+    assert "there is no such Service" in found.reason

@@ -41,9 +41,9 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> DiskLab:
         monkeypatch.setattr(disk_check, module, MagicMock())
     disk_check.etcd_metrics.read.return_value = EtcdMetrics(100, 1, 1000, 1, 1)
     disk_check.targets.lease_holder.return_value.node = NODE
-    disk_check.baseline.list_servers.return_value = {NODE: None}
+    disk_check.baseline.create_api_clients.return_value = {NODE: None}
     lab = DiskLab(readings=[], node=MagicMock())
-    lab.cluster.slow, lab.cluster.limit = 1, float
+    lab.cluster.slowdown, lab.cluster.limit = 1, float
     lab.control_planes = lambda: [SimpleNamespace(name=NODE, address="192.0.2.11")]
     lab.expect_quietly.side_effect = TimedOut("it stays ready")
     lab.node.return_value.run.return_value.stdout = "100"
@@ -76,7 +76,7 @@ def test_no_load_excuses_an_endpoint_whose_servers_all_respond(
     lab.monitor.gaps = ((10, 30),)
     lab.monitor.starve(0, 40)
     pings = [Sample(second, second, "ok" if second % 3 else third) for second in range(40)]
-    lab.probe_limits.of_probes["api-read"] = disk_steps.list_reachable(pings, 3)
+    lab.probe_limits.explanations_by_probe["api-read"] = disk_steps.list_reachable_periods(pings, 3)
     lab.require_downtime("api-read", 3)
     assert lab.requirements[-1].state == state
 

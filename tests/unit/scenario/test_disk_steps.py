@@ -44,7 +44,7 @@ STEPS = [
 )
 def test_etcd_confirms_a_delay(syncs: int, seconds: float, started: float, doubt: str) -> None:
     last = EtcdMetrics(syncs, seconds, started, 1, 0)
-    said = disk_steps.doubt_delay(500, 4, etcd_metrics.parse(METRICS), last)
+    said = disk_steps.explain_unconfirmed_delay(500, 4, etcd_metrics.parse(METRICS), last)
     assert doubt in said
     assert bool(said) == bool(doubt)
 

@@ -23,10 +23,10 @@ DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "
 
 
 def test_which_drills_leave_others_alone() -> None:
-    by_api = rights.BY_API.keys() - {rights.CHECKUP}
+    by_api = rights.API_DRILL_RULES.keys() - {rights.CHECKUP}
     assert {
         name for name, drill in DRILLS.items() if drill.shared
-    } == by_api | rights.ON_NODES.keys()
+    } == by_api | rights.NODE_DRILL_RULES.keys()
     require_shared([DRILLS[name] for name in by_api])
     require_shared([DRILLS["node-failure"]], "nodes")
     with pytest.raises(InvalidSpec, match=r"^node-failure breaks a node"):
@@ -70,7 +70,7 @@ def test_the_command_hands_the_cluster_to_its_child(
         drills.scenario(Console(), ["hello"], everything=False, name="", flags={}, elsewhere=there)
         == 0
     )
-    assert child.requests[0].elsewhere == there
+    assert child.requests[0].is_pod == there
     options = dict(word.split("=") for word in there.options())
     assert request.from_options(lambda name, _: options.get(name, "")).elsewhere == there
 

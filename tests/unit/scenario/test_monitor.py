@@ -30,7 +30,7 @@ from kubedrill.probes.sampler import Sampler
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.sampling import monitor as module
 from kubedrill.scenario.sampling.monitor import Monitor
-from kubedrill.scenario.sampling.trial import Free, Trial
+from kubedrill.scenario.sampling.trial import IdleCpu, Trial
 from kubedrill.system.wait import until
 
 
@@ -85,7 +85,7 @@ def writer() -> FakeWriter:
 def monitor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, writer: FakeWriter) -> Monitor:
     seconds = itertools.count()
     cluster = SimpleNamespace(
-        slow=1.0,
+        slowdown=1.0,
         limit=float,
         admin_conf=lambda: "",
         spec=ClusterSpec(),
@@ -138,7 +138,7 @@ def test_a_write_on_slow_nodes_never_waits_for_a_hanging_one(
 ) -> None:
     monkeypatch.setattr(module, "Watch", FakeProbe)
     timeout = 8.0
-    cluster = MagicMock(slow=8.0, limit=lambda _: timeout, proxy="")
+    cluster = MagicMock(slowdown=8.0, limit=lambda _: timeout, proxy="")
     monitor = Monitor(cluster, "a-run", lambda: 0.0, 0.0, tmp_path, print)
     monitor._build_node_probes = lambda *_: []
     probes = monitor._build_probes(MagicMock(), "a-run")
@@ -264,8 +264,8 @@ def test_how_often_lanes_are_asked_follows_from_the_cost_of_a_question_and_the_f
 
     monkeypatch.setattr(FakeProbe, "ask", ask)
     monkeypatch.setattr(module, "Trial", partial(Trial, clock=clock))
-    monkeypatch.setattr(module, "come_to_rest", lambda *_: Free(free, True))
-    cast(Any, monitor._cluster).slow = slow
+    monkeypatch.setattr(module, "await_settled_cpu", lambda *_: IdleCpu(free, True))
+    cast(Any, monitor._cluster).slowdown = slow
     assert monitor.start("worker-1") == told
     monitor.stop()
     assert writer.runs == ["a-run-trial", "a-run"], (
@@ -297,8 +297,8 @@ def test_a_lane_that_is_never_answered_ends_a_run_before_it_begins(
 def test_a_busy_host_does_not_thin_out_requests_that_fail_by_chance(
     monitor: Monitor, monkeypatch: pytest.MonkeyPatch, slow: float, others: float
 ) -> None:
-    monkeypatch.setattr(module, "come_to_rest", lambda *_: Free(0, True))
-    monitor.dense, monitor._cluster.slow = True, slow
+    monkeypatch.setattr(module, "await_settled_cpu", lambda *_: IdleCpu(0, True))
+    monitor.dense, monitor._cluster.slowdown = True, slow
     assert monitor.start("worker-1").startswith(f"every {others} s (the Service: 0.1 s): ")
     monitor.stop()
     assert [lane.name for lane in monitor.list_probes() if lane.interval == 0.1] == [
@@ -419,7 +419,7 @@ def test_a_second_pod_takes_over_without_a_gap_and_without_doubles(monitor: Moni
     cast(Any, monitor._cluster).node = lambda name: SimpleNamespace(
         name=name, read_tree=lambda _: logs[name]
     )
-    clock = SimpleNamespace(jumps=tuple, of_process=lambda _: float)
+    clock = SimpleNamespace(jumps=tuple, build_process_converter=lambda _: float)
     monitor._clock, monitor.pod_node, monitor._end = cast(RunClock, clock), "first", 20
     monitor._now = partial(next, itertools.count(10, 3))
 
@@ -432,7 +432,7 @@ def test_a_second_pod_takes_over_without_a_gap_and_without_doubles(monitor: Moni
     assert sent == [
         (second, module.POD if second < 10 else module.SECOND_POD) for second in range(20)
     ]
-    assert monitor.unasked("pod-service") == ""
+    assert monitor.explain_missing_requests("pod-service") == ""
 
 
 def test_a_pod_that_never_sampled_is_no_good_news(monitor: Monitor) -> None:
@@ -455,12 +455,12 @@ def test_a_pod_that_never_sampled_is_no_good_news(monitor: Monitor) -> None:
 def test_a_users_service_is_awaited_until_its_requests_succeed(
     monitor: Monitor, monkeypatch: pytest.MonkeyPatch, outcomes: str, is_failing: bool
 ) -> None:
-    service = own_service.of_service("shop/cart:80/")
-    monitor.own, monitor.pod_node = [service], "worker-1"
+    service = own_service.parse_service_flag("shop/cart:80/")
+    monitor.own_services, monitor.pod_node = [service], "worker-1"
     samples = [
         Sample(time, time, "ok" if mark == "o" else "failed") for time, mark in enumerate(outcomes)
     ]
     monkeypatch.setattr(
-        monitor, "heard", lambda: [SimpleNamespace(probes={service.probe_name: samples})]
+        monitor, "read_pod_samples", lambda: [SimpleNamespace(probes={service.probe_name: samples})]
     )
-    assert monitor.list_own_failing() == [service.lane] * is_failing
+    assert monitor.list_failing_own_probes() == [service.lane] * is_failing

@@ -21,7 +21,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.scenario import Scenario, discovery, pool, scenario
 from kubedrill.scenario.pool import Pool
 from kubedrill.system import dry_run, paths
-from kubedrill.system.locks import only_one
+from kubedrill.system.locks import lock_cluster
 
 TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
 # Not names of this module: nothing may ever take them for drills to be run.
@@ -124,7 +124,11 @@ class TestUnasked:
         assert not scenario(controllers=True)(lambda _: None).reuse
 
     def test_the_manual_lists_the_drills_that_create_their_cluster(self) -> None:
-        creating = {drill.name for drill in discovery.drills(discovery.own()) if not drill.reuse}
+        creating = {
+            drill.name
+            for drill in discovery.drills(discovery.built_in_directory())
+            if not drill.reuse
+        }
         manual = (paths.repository() / "docs" / "drill-reference.md").read_text()
         listed = manual.partition("unless you name one:\n")[2].partition("\n\n")[0]
         assert set(re.findall("`(.*?)`", listed)) == creating
@@ -166,7 +170,7 @@ class TestWhich:
     def test_one_that_somebody_works_on_is_left_alone(self, machine: Machine) -> None:
         machine.has("a-lab")
         machine.has("b-lab")
-        with only_one("a-lab"):
+        with lock_cluster("a-lab"):
             assert Pool().cluster(DRILLS.small).spec.name == "b-lab"
         assert Pool().cluster(DRILLS.small).spec.name == "a-lab"
 
@@ -222,7 +226,7 @@ class TestWhich:
 class TestNamed:
     def test_one_that_somebody_works_on_is_refused(self, machine: Machine) -> None:
         machine.has("mine")
-        with only_one("mine"), pytest.raises(MissingPrerequisite) as told:
+        with lock_cluster("mine"), pytest.raises(MissingPrerequisite) as told:
             Pool(name="mine").cluster(DRILLS.small)
         assert told.value.what.endswith(
             "for small: another kubedrill process is using the cluster 'mine'"

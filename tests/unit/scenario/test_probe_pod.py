@@ -18,8 +18,8 @@ def lab_with(pods: list[SimpleNamespace], last_sample: float, unasked: str = "")
     """Return a lab whose sampling ended at second 60."""
     lab = Mock(shared=False, requirements=[])
     lab.monitor.pod_node = "worker-2"
-    lab.monitor.inside_names.return_value = ["pod-dns"]
-    lab.monitor.unasked.return_value = unasked
+    lab.monitor.list_pod_probe_names.return_value = ["pod-dns"]
+    lab.monitor.explain_missing_requests.return_value = unasked
     lab.monitor.samples.return_value = {"pod-dns": [Sample(last_sample, last_sample, "ok")]}
     lab.figures.return_value.until = 60
     lab.api.pods.return_value = pods
@@ -33,10 +33,10 @@ def lab_with(pods: list[SimpleNamespace], last_sample: float, unasked: str = "")
 def test_a_removed_pod_is_a_doubt(
     pods: list[SimpleNamespace], last_sample: float, is_gone: bool
 ) -> None:
-    assert bool(probe_pod.examine(lab_with(pods, last_sample))) == is_gone
+    assert bool(probe_pod.list_doubts(lab_with(pods, last_sample))) == is_gone
 
 
 def test_a_pause_is_noted() -> None:
     lab = lab_with([RUNNING], 20, unasked="its node was down")
-    assert probe_pod.examine(lab) == []
+    assert probe_pod.list_doubts(lab) == []
     lab.note.assert_called_once_with("nothing was measured from pods while worker-2 was down")

@@ -149,7 +149,7 @@ class TestCollection:
         if package:
             write(pytester, scenarios____init__="")
         result = pytester.runpytest(
-            discovery.own(),
+            discovery.built_in_directory(),
             "scenarios",
             f"--import-mode={mode}",
             "--drill=node-failure",
@@ -158,7 +158,11 @@ class TestCollection:
         result.assert_outcomes(passed=2, deselected=1)
         assert sorted(fakes.names()) == ["node-failure", "one"]
         shown = pytester.runpytest(
-            discovery.own(), "scenarios", f"--import-mode={mode}", "--collect-only", "-q"
+            discovery.built_in_directory(),
+            "scenarios",
+            f"--import-mode={mode}",
+            "--collect-only",
+            "-q",
         ).outlines
         assert sum("::node-failure-default" in line for line in shown) == 1
         assert sum("::dns" in line for line in shown) == 1
@@ -421,7 +425,7 @@ class TestPool:
             pytester,
             scenarios__a=drills(one="passed").replace("@scenario(", "@scenario(reuse=False, "),
         )
-        watching = Watching((own_service.of_service("shop/web:80/", "", (), ""),))
+        watching = Watching((own_service.parse_service_flag("shop/web:80/", "", (), ""),))
         result = pytester.runpytest("scenarios", f"--drill-watching={watching.dumps()}", *flags)
         assert fakes.clusters == (["one"] if flags else [])
         assert ("add --name CLUSTER" in result.stdout.str()) == (not flags)

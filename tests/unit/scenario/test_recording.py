@@ -90,12 +90,12 @@ def test_a_run_that_never_looked_knows_nothing() -> None:
 def test_only_the_pods_of_watched_services_are_recorded() -> None:
     recorder, watch = HistoryRecorder(FakeProvider().lab(1, 2), lambda: 9.0), PodWatch()
     recorder.services = [ServiceSelector("own-cart", "shop", {"app": "cart"})]
-    recorder.share(watch)
-    watch.take({"type": "ADDED", "object": pod("a", "lab-worker-1")}, 1)
-    watch.take({"type": "ADDED", "object": pod("other", "lab-worker-1", app="mail")}, 1)
-    watch.take({"type": "BOOKMARK", "object": pod("", "")}, 1)
-    watch.take({"type": "DELETED", "object": pod("a", "lab-worker-1")}, 4)
-    watch.take({"type": "ADDED", "object": pod("b", "lab-worker-2")}, 6)
+    recorder.reuse_pod_watch(watch)
+    watch.process_event({"type": "ADDED", "object": pod("a", "lab-worker-1")}, 1)
+    watch.process_event({"type": "ADDED", "object": pod("other", "lab-worker-1", app="mail")}, 1)
+    watch.process_event({"type": "BOOKMARK", "object": pod("", "")}, 1)
+    watch.process_event({"type": "DELETED", "object": pod("a", "lab-worker-1")}, 4)
+    watch.process_event({"type": "ADDED", "object": pod("b", "lab-worker-2")}, 6)
     history = recorder.read()
     assert [(item.name, item.node, item.ready) for item in history.pods] == [
         ("shop/a", "worker-1", ((1, 4),)),

@@ -135,6 +135,6 @@ def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(
     monkeypatch.setattr(whole.monitor, "list_probes", lambda: probes, raising=False)
     whole.lab.hold(8)
     recovery.blame_cluster(whole.lab, 2, "no pod was ready")
-    assert whole.lab.probe_limits.of_probes == {
+    assert whole.lab.probe_limits.explanations_by_probe == {
         "own-web": [Explanation(2, whole.lab.now(), "no pod was ready")]
     }

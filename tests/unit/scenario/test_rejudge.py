@@ -69,7 +69,9 @@ def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) 
         assert reads.measured == "longest outage 1.20 s, at most 1.40 s; 6 of 60 requests failed"
     else:
         assert (now.verdict, now.cause, reads.state) == ("inconclusive", "busy", "undecided")
-        assert notes.bare(now).endswith("taken by its host: too busy for a verdict on this)")
+        assert notes.read_bare_reason(now).endswith(
+            "taken by its host: too busy for a verdict on this)"
+        )
     assert history.load(folder) == now
     assert rejudge(folder)[1] == now, "once more"
 
@@ -108,7 +110,7 @@ def test_what_broke_off_is_not_mended_by_adding_up_again(
 ) -> None:
     history.save(replace(history.load(folder), reason=reason, ended=ended), folder)
     _, now = rejudge(folder)
-    assert (now.verdict, notes.bare(now)) == ("inconclusive", reason)
+    assert (now.verdict, notes.read_bare_reason(now)) == ("inconclusive", reason)
 
 
 def test_a_requirement_whose_state_is_in_its_rule(folder: Path) -> None:

@@ -116,7 +116,7 @@ def test_each_kind_that_a_drill_may_create_is_removed(make: Make) -> None:
     RemoteCaretaker(foreign(login), Console()).clear(lab)
     deletion = next(line for line in login.lines() if "managed-by=kubedrill" in line)
     removed_kinds = deletion.split()[1].split(",")
-    for rule in rights.BY_API["drain"]:
+    for rule in rights.API_DRILL_RULES["drain"]:
         if rule.namespace == "kubedrill" and "delete" in rule.verbs:
             assert set(rule.resources) <= {*removed_kinds, "secrets"}
 

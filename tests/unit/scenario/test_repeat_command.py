@@ -73,7 +73,11 @@ def test_each_flag_with_a_value_is_public_masked_or_left_out(task: object) -> No
     with_values = {
         parameter.name for parameter in parameters if not isinstance(parameter.default, bool)
     }
-    assert with_values <= {*repeat_command.PUBLIC, *repeat_command.MASKS, *repeat_command.LEFT_OUT}
+    assert with_values <= {
+        *repeat_command.HARMLESS_FLAGS,
+        *repeat_command.MASKS,
+        *repeat_command.OMITTED_FLAGS,
+    }
 
 
 def test_other_commands_have_none() -> None:

@@ -7,7 +7,7 @@ from drill_limits import require
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
-from kubedrill.report.latency import POINTS, points
+from kubedrill.report.latency import MAX_POINTS, build_points
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.safeguards.stop_when import Limit
 
@@ -62,7 +62,7 @@ def test_too_few_requests_decide_nothing(kind: str) -> None:
     ],
 )
 def test_within(text: str, limit: Limit) -> None:
-    assert Limit.within(text) == limit
+    assert Limit.parse_within(text) == limit
 
 
 @pytest.mark.parametrize(
@@ -71,21 +71,21 @@ def test_within(text: str, limit: Limit) -> None:
 )
 def test_what_is_no_limit(text: str) -> None:
     with pytest.raises(InvalidSpec):
-        Limit.within(text)
+        Limit.parse_within(text)
 
 
 @pytest.mark.parametrize("text", ["api recovery", "api recover 10s", "api 10s recovery"])
 def test_a_mistyped_recovery_gets_the_right_form(text: str) -> None:
     with pytest.raises(InvalidSpec, match="recovery 10s, or"):
-        Limit.within(text)
+        Limit.parse_within(text)
 
 
 def test_the_plot_keeps_each_peak_and_breaks_at_failures() -> None:
     many = [Sample(number / 100, number / 100 + 0.002, "ok") for number in range(1980)]
-    line = points([*many, SLOW, *LATE], 24)
-    assert len(line) <= POINTS
+    line = build_points([*many, SLOW, *LATE], 24)
+    assert len(line) <= MAX_POINTS
     assert ({took for _, took in line}, line[-1]) == ({2.0, 500.0, None}, (19.9, None))
-    assert points(LATE, 24) == []
+    assert build_points(LATE, 24) == []
 
 
 @pytest.mark.parametrize(

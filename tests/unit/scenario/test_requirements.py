@@ -325,7 +325,9 @@ def test_a_lane_whose_own_node_was_down_is_no_busy_computer(
     full: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
-        full.monitor, "unasked", lambda name: "worker-1 was down" if name == "pod-dns" else ""
+        full.monitor,
+        "explain_missing_requests",
+        lambda name: "worker-1 was down" if name == "pod-dns" else "",
     )
     full.monitor.count = 2
     full.lab.require_no_failure("pod-dns")

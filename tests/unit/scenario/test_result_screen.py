@@ -21,7 +21,7 @@ from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import result_screen
-from kubedrill.system.locks import only_one
+from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal import command_line, program_name
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console
@@ -43,7 +43,7 @@ def test_details_are_for_verbose_and_the_log(world: World, capsys: Capture, verb
         Scenario("a-drill", "", "", good), world.cluster, Console(verbose=verbose)
     )
     printed = capsys.readouterr().out
-    log = (directory / result_screen.LOG).read_text()
+    log = (directory / result_screen.LOG_FILE).read_text()
     assert [detail in printed for detail in DETAILS] == [verbose] * len(DETAILS)
     assert [detail for detail in DETAILS if detail not in log] == []
     assert printed.count("PASSED") == 1
@@ -70,14 +70,18 @@ def test_another_command_is_told_which_drill_runs(world: World) -> None:
     refusals = []
 
     def body(_lab: Lab) -> None:
-        with pytest.raises(Busy) as refused, only_one("lab"):
+        with pytest.raises(Busy) as refused, lock_cluster("lab"):
             pass
         refusals.append(str(refused.value))
 
     world.run(body)
     assert refusals[0].startswith("the drill a-drill is running on lab\n  -> wait until it ends")
     assert "see which process it is: fuser " in refusals[0]
-    with only_one("lab"), pytest.raises(Busy, match="another kubedrill process"), only_one("lab"):
+    with (
+        lock_cluster("lab"),
+        pytest.raises(Busy, match="another kubedrill process"),
+        lock_cluster("lab"),
+    ):
         pass
 
 
@@ -93,7 +97,7 @@ def test_the_users_service_is_first_and_checkup_is_next(
         ),
     }
     figures = tuple(
-        outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
+        outages.compute_figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
     )
     missed = rules.gap("shop/web", figures[2], 0, None)
     about = (
@@ -133,7 +137,7 @@ def test_the_row_of_a_recovery_shows_an_outage_that_began_before_its_part(
     limit = drill_limits.require(
         probe, RequestLimit(RECOVERY_TIME, 25, (25, 50), 25), samples, "after the thaw"
     )
-    figures = outages.figures(probe, samples, [], 60)
+    figures = outages.compute_figures(probe, samples, [], 60)
     about = ("lost-heartbeats", "", "passed", "", "", 60, {}, "", "")
     result_screen.show(
         Run(*about, lanes=(probe,), figures=(figures,), requirements=(limit,)), tmp_path, Console()

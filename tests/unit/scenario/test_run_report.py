@@ -22,7 +22,7 @@ from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario import runner
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import shell
-from kubedrill.system.locks import only_one
+from kubedrill.system.locks import lock_cluster
 
 world = run_world.world  # a fixture
 
@@ -44,7 +44,7 @@ class TestBrokenOff:
         assert world.reports() == []
 
     def test_nothing_begins_while_somebody_else_works_on_the_cluster(self, world: World) -> None:
-        with only_one("lab"), pytest.raises(Busy):
+        with lock_cluster("lab"), pytest.raises(Busy):
             world.run(good)
         assert (world.did, list(runner.runs().glob("*"))) == ([], [])
 

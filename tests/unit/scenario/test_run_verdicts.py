@@ -167,7 +167,7 @@ class TestVerdicts:
         world.cluster = replace(world.cluster, source="packages")
         done, _ = world.run(good)
         (record,) = history.read()
-        assert record == replace(history.of_run(done, ("packages",)), judged={})
+        assert record == replace(history.build_run_record(done, ("packages",)), judged={})
         assert record.trend_figures == {"took": done.duration}, (
             "a wait is recorded, but was not judged"
         )

@@ -47,7 +47,7 @@ def sample_lane(
 
 def add_up(samples: list[Sample]) -> ProbeFigures:
     """The figures of the lane."""
-    return outages.figures(LANE, samples, [], 15)
+    return outages.compute_figures(LANE, samples, [], 15)
 
 
 def judge_again(requirement: Requirement, samples: list[Sample]) -> Requirement:
@@ -65,7 +65,7 @@ def make_requirements(samples: list[Sample]) -> list[Requirement]:
     """One requirement of each kind that follows from samples, and with each option."""
     figures = add_up(samples)
     outage = partial(require, LANE, samples=samples, until=15)
-    never_down = outage(RequestLimit(DOWNTIME, 0), unseen=5)
+    never_down = outage(RequestLimit(DOWNTIME, 0), max_pause=5)
     return [
         outage(RequestLimit(DOWNTIME, 1)),
         outage(RequestLimit(DOWNTIME, 1, (8, 15)), when="at the end"),

@@ -14,7 +14,7 @@ from remote_world import FakeLogin, foreign
 
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.probes import in_pod
-from kubedrill.probes.own_service import located, of_service
+from kubedrill.probes.own_service import add_service_url, parse_service_flag
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario.other_clusters import remote_monitor
 from kubedrill.scenario.safeguards import kept_secrets
@@ -25,8 +25,10 @@ from kubedrill.system.redaction import shorten_url
 from kubedrill.terminal.console import Console
 
 TOKEN = "opensesame"
-CART = located(
-    of_service(f"shop/cart:80/ready?key={TOKEN}", headers=['X-Key: "quoted-word"', "X-Canary: 1"]),
+CART = add_service_url(
+    parse_service_flag(
+        f"shop/cart:80/ready?key={TOKEN}", headers=['X-Key: "quoted-word"', "X-Canary: 1"]
+    ),
     None,
 )
 
@@ -76,7 +78,7 @@ def test_no_error_has_one(urls: list[str], services: list[str], limits: list[str
 
 
 def test_the_pod_gets_them_from_a_secret_that_no_log_of_commands_has(tmp_path: Path) -> None:
-    manifest = service_probes.pod(
+    manifest = service_probes.build_pod_manifests(
         "probe", "worker", service_probes.pod_probes("drill", [CART], 0.1), 1
     )
     secret, pod = yaml.safe_load_all(manifest)
@@ -110,7 +112,7 @@ def test_a_user_who_may_not_create_secrets_can_measure(
     monitor = remote_monitor.RemoteMonitor(
         foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, kubectl
     )
-    monitor.own, monitor.pod_node = [CART], "any"
+    monitor.own_services, monitor.pod_node = [CART], "any"
     monitor._create_objects("a pod")
     assert ("secretRef" in applied[-1], TOKEN in applied[-1]) == (allowed, not allowed)
     assert monitor.without_secret != allowed
@@ -141,7 +143,7 @@ def test_logs_and_events_lose_them_and_keep_the_rest(tmp_path: Path) -> None:
         '1 GET <secret> "<secret>" 1.1 s',
         "12 /usr/local/bin/probe ...\n13 kubelet",
     ]
-    (event,) = kept_secrets.without(
+    (event,) = kept_secrets.remove_from_events(
         [ClusterEvent(1, "Pod cart-1", "Unhealthy", f"key={TOKEN}: refused")], [CART]
     )
     assert event.message == "<secret>: refused"

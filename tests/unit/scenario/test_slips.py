@@ -205,6 +205,6 @@ def test_the_report_has_the_placement(world: World) -> None:
 
 def test_sampling_goes_on_until_a_watched_service_serves(make: lab_world.Make) -> None:
     made = make()
-    made.monitor.list_own_failing = lambda: ["own-cart"] if made.clock.time < 7 else []
+    made.monitor.list_failing_own_probes = lambda: ["own-cart"] if made.clock.time < 7 else []
     made.lab.await_watched()
     assert made.clock.time == pytest.approx(7)

@@ -17,7 +17,7 @@ from run_world import OK, World, good
 from kubedrill.errors import CommandFailed
 from kubedrill.kube import namespace_removal
 from kubedrill.kube.namespace_removal import NamespaceRemover, NamespaceStuck
-from kubedrill.kube.namespaces import OWNER
+from kubedrill.kube.namespaces import OWNER_LABELS
 from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -50,7 +50,9 @@ class Api:
         self.deletions = 0
         self.login = FakeLogin(lambda line: self.respond(line, self.login.__dict__["told"][-1][1]))
 
-    def add(self, name: str, deleted: str = "", labels: dict[str, str] = OWNER) -> dict[str, Any]:
+    def add(
+        self, name: str, deleted: str = "", labels: dict[str, str] = OWNER_LABELS
+    ) -> dict[str, Any]:
         metadata = {"name": name, "labels": labels, "resourceVersion": "7"}
         if deleted:
             metadata["deletionTimestamp"] = deleted

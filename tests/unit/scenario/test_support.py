@@ -92,7 +92,7 @@ def test_vms_have_their_own_kernel(host: Host) -> None:
     host.configure(without="INET_DIAG_DESTROY")
     host.add(load(None, {"name": "vms", "provider": "vagrant"}))
     assert Pool(name="vms").cluster(DRILL).spec.name == "vms"
-    assert Pool(fresh=True).cluster(replace(DRILL, needs={"provider": "vagrant"})).spec.kind.virtual
+    assert Pool(fresh=True).cluster(replace(DRILL, needs={"provider": "vagrant"})).spec.kind.is_vm
 
 
 def test_without_a_configuration_the_nodes_decide(host: Host) -> None:
@@ -141,7 +141,7 @@ def test_vms_are_advised_only_where_they_work(
 ) -> None:
     monkeypatch.setattr(support.facts, "is_linux", lambda: is_linux)
     monkeypatch.setattr(support.daemon_host, "is_remote", lambda _: is_away)
-    monkeypatch.setattr(support.setup_vms, "unavailable", lambda: no_vms)
+    monkeypatch.setattr(support.setup_vms, "why_unavailable", lambda: no_vms)
     assert ("VMs" in " ".join(support.advise(mock.Mock(), ClusterSpec()))) == offered
 
 
@@ -160,7 +160,7 @@ class TestDoctor:
         self, host: Host, without: str, events: str, drills: str
     ) -> None:
         host.configure(without=without)
-        rows = playable.findings(host.computer.kernel_features(), "", ["use another"])
+        rows = playable.list_findings(host.computer.kernel_features(), "", ["use another"])
         for row, names in zip(rows, (events, drills), strict=True):
             if names:
                 assert row.found.startswith(f"not possible: {names} (the kernel lacks ")
@@ -169,7 +169,7 @@ class TestDoctor:
                 assert (row.verdict, row.found) == ("ok", "the kernel has all that they need")
 
     def test_unknown_is_not_impossible(self, host: Host) -> None:
-        events, _ = playable.findings(host.computer.kernel_features(), "", [])
+        events, _ = playable.list_findings(host.computer.kernel_features(), "", [])
         assert (events.verdict, events.found) == (
             "ok",
             "unknown until nodes run: zone-failure, dependency",
@@ -177,7 +177,7 @@ class TestDoctor:
 
     def test_drills_in_vms(self, host: Host) -> None:
         host.configure()
-        _, drills = playable.findings(host.computer.kernel_features(), "not Linux", [])
+        _, drills = playable.list_findings(host.computer.kernel_features(), "not Linux", [])
         assert (
             drills.found == "not possible: clock-skew, full-disk, kernel-panic, power-cut (no VMs)"
         )

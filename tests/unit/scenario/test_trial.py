@@ -14,7 +14,13 @@ from kubedrill.errors import TimedOut
 from kubedrill.host import facts
 from kubedrill.host.cpu import CpuLog, CpuTime
 from kubedrill.results.run import ProbeInfo
-from kubedrill.scenario.sampling.trial import REST, Free, Trial, come_to_rest, interval
+from kubedrill.scenario.sampling.trial import (
+    SETTLE_TIMEOUT,
+    IdleCpu,
+    Trial,
+    await_settled_cpu,
+    calculate_interval,
+)
 
 
 @pytest.mark.parametrize(
@@ -30,7 +36,7 @@ from kubedrill.scenario.sampling.trial import REST, Free, Trial, come_to_rest, i
 def test_lanes_take_at_most_half_of_the_free_cores(
     cost: float, lanes: int, free: float, seconds: float
 ) -> None:
-    assert interval(cost, lanes, free) == pytest.approx(seconds)
+    assert calculate_interval(cost, lanes, free) == pytest.approx(seconds)
     if seconds < 0.5:
         assert cost * lanes / seconds <= free / 2
 
@@ -89,7 +95,7 @@ def test_a_lane_that_is_never_answered_is_named_with_its_reason() -> None:
 class TestRest:
     """Cores whose use a test sets, by the second."""
 
-    def rested(self, busy: Iterator[float]) -> tuple[Free, float]:
+    def rested(self, busy: Iterator[float]) -> tuple[IdleCpu, float]:
         clock, seen = Clock(), [CpuTime(0, 0, 0)]
 
         def read() -> CpuTime:
@@ -101,11 +107,11 @@ class TestRest:
                 )
             return seen[-1]
 
-        free = come_to_rest(CpuLog(clock.monotonic, read), clock.monotonic, clock)
+        free = await_settled_cpu(CpuLog(clock.monotonic, read), clock.monotonic, clock)
         return free, clock.time
 
     def test_on_an_idle_machine_it_takes_a_second(self) -> None:
-        assert self.rested(itertools.repeat(0.25)) == (Free(0.75 * facts.cores(), True), 1)
+        assert self.rested(itertools.repeat(0.25)) == (IdleCpu(0.75 * facts.cores(), True), 1)
 
     def test_what_follows_a_bring_up_is_waited_for(self) -> None:
         free, took = self.rested(
@@ -120,4 +126,4 @@ class TestRest:
 
     def test_there_is_a_limit(self) -> None:
         free, took = self.rested(1 - 0.012 * second for second in itertools.count())
-        assert (free.settled, took) == (False, REST)
+        assert (free.settled, took) == (False, SETTLE_TIMEOUT)

@@ -42,7 +42,7 @@ def watching(world: World, api: ShopApi, *names: str, outcome: Any = "ok") -> No
     world.monitor.count = 90
     heard = [PodSamples(samples, 0, ())]
     world.monitor.__dict__.update(
-        heard=lambda: heard, samples=lambda: samples, inside_names=lambda: lanes
+        read_pod_samples=lambda: heard, samples=lambda: samples, list_pod_probe_names=lambda: lanes
     )
 
 
@@ -69,7 +69,7 @@ def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool
     world.lab.baseline(1)
     with world.lab.fault(KillNode(killed)):
         pass
-    world.lab.services.conclude()
+    world.lab.services.add_final_notes()
     world.lab.services.require_limit(LANE, 5)
     assert [note.partition(" (")[0] for note in world.lab.notes] == (
         [] if hit else ["no pod of shop/cart was hit"]
@@ -85,10 +85,12 @@ def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evi
     world.lab.baseline(1)
     if evicted:
         api.objects["pods"] = [pod(TWO)]
-    world.lab.services.conclude()
+    world.lab.services.add_final_notes()
     world.lab.services.require_limit(LANE, 5)
     (one,) = world.lab.requirements
-    assert (one.state, one.excuse) == (("met", "") if evicted else ("undecided", rules.NOT_HIT))
+    assert (one.state, one.excuse) == (
+        ("met", "") if evicted else ("undecided", rules.NOT_HIT_EXCUSE)
+    )
 
 
 @pytest.mark.parametrize("at_first", ["pods", ""])
@@ -97,7 +99,7 @@ def test_pods_that_cannot_be_read_are_not_called_spared(world: World, at_first: 
     watching(world, api)
     world.lab.baseline(1)
     api.forbidden = "pods"
-    world.lab.services.conclude()
+    world.lab.services.add_final_notes()
     assert world.lab.notes == [
         "it is unknown whether a pod of shop/cart was hit (cannot list pods)"
     ]
@@ -151,7 +153,7 @@ def test_a_service_that_never_responds(
         world.lab.baseline(1)
     assert says in world.lab.notes[0]
     world.monitor.waits.totals = [(0, 0), (40, 40)]
-    world.lab.services.conclude()
+    world.lab.services.add_final_notes()
     world.lab.services.require_limit(LANE, 5)
     assert {one.state for one in world.lab.requirements} == {state}
 
@@ -178,7 +180,7 @@ def test_a_drain_that_leaves_all_pods_on_one_node_is_noted(
     watching(world, ShopApi([pod(node) for node in nodes]))
     world.lab.baseline(1)
     fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.services.watched)
-    world.lab.services.conclude()
+    world.lab.services.add_final_notes()
     assert (
         any(f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.notes)
         == is_noted

@@ -60,7 +60,8 @@ def test_the_moment_until_a_policy_admits_a_new_probe_is_no_outage(
     )
     assert (
         "".join(
-            one.detail for one in service_probes.of_pod(lane, PodSamples({lane: samples}, 0, ()))
+            one.detail
+            for one in service_probes.list_counted_samples(lane, PodSamples({lane: samples}, 0, ()))
         )
         == kept
     )

@@ -45,14 +45,14 @@ from kubedrill.system import connection_errors
     ],
 )
 def test_the_cause_alone_is_left(raw: str, words: str) -> None:
-    assert connection_errors.plain(raw) == words
+    assert connection_errors.describe_cause(raw) == words
 
 
 def test_an_api_that_closes_the_connection_and_one_that_is_gone() -> None:
     """Docker's proxy accepts a connection and closes it while the API server is down."""
 
     def evidence(port: int) -> tuple[str, ...]:
-        with pytest.raises(client.ApiUnavailable) as raised, client.translated():
+        with pytest.raises(client.ApiUnavailable) as raised, client.translate_connection_errors():
             urllib3.PoolManager().request(
                 "GET", f"https://127.0.0.1:{port}/", retries=False, timeout=30
             )

@@ -69,5 +69,5 @@ def test_only_the_encoding_stays(
     monkeypatch: pytest.MonkeyPatch, platform: str, given: dict[str, str], encoding: str
 ) -> None:
     monkeypatch.setattr(sys, "platform", platform)
-    found = locales.untranslated({**given, "HOME": "/home/me"})
+    found = locales.with_c_locale({**given, "HOME": "/home/me"})
     assert found == {"HOME": "/home/me", "LANG": "C", "LC_CTYPE": encoding}

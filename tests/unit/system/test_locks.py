@@ -59,10 +59,10 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
 def test_a_turn_that_never_comes_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(locks, "_TURN_SECONDS", 0.05)
     with (
-        locks.in_turn("networks"),
-        locks.only_one("networks"),
+        locks.lock_briefly("networks"),
+        locks.lock_cluster("networks"),
         pytest.raises(Busy, match="is changing networks"),
-        locks.in_turn("networks"),
+        locks.lock_briefly("networks"),
     ):
         pytest.fail("two at once")
 
@@ -76,12 +76,15 @@ def test_only_the_clean_up_of_an_ended_command_is_awaited(
     is_held = threading.Event()
 
     def clean_up() -> None:
-        with locks.only_one("lab", "the drill drain"):
+        with locks.lock_cluster("lab", "the drill drain"):
             is_held.set()
             threading.Event().wait(0.5)
 
     with ThreadPoolExecutor() as pool:
         pool.submit(clean_up)
         assert is_held.wait(10)
-        with contextlib.nullcontext() if has_ended else pytest.raises(Busy), locks.only_one("lab"):
+        with (
+            contextlib.nullcontext() if has_ended else pytest.raises(Busy),
+            locks.lock_cluster("lab"),
+        ):
             assert has_ended

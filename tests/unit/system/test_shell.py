@@ -140,22 +140,24 @@ def test_pasteable_round_trips_through_sh(
     if folder:
         folder.mkdir()
     script = r'printf "%s\0" "$@" "$KUBEDRILL_A" "$KUBEDRILL_B" "$PWD"'
-    line = shell.pasteable(["sh", "-c", script, "sh", *NASTY], env, folder)
+    line = shell.format_command_line(["sh", "-c", script, "sh", *NASTY], env, folder)
     printed = shell.run(["sh", "-c", line]).stdout.split("\0")
     expected_env = [env["KUBEDRILL_A"], env["KUBEDRILL_B"]] if env else ["", ""]
     assert printed == [*NASTY, *expected_env, str((folder or Path.cwd()).resolve()), ""]
 
 
 def test_pasteable_is_what_a_person_would_type() -> None:
-    assert shell.pasteable(["kubectl", "get", "nodes"]) == "kubectl get nodes"
-    line = shell.pasteable(["go", "build", "./..."], {"GOFLAGS": "-mod=mod"}, Path("/src/x"))
+    assert shell.format_command_line(["kubectl", "get", "nodes"]) == "kubectl get nodes"
+    line = shell.format_command_line(
+        ["go", "build", "./..."], {"GOFLAGS": "-mod=mod"}, Path("/src/x")
+    )
     assert line == "cd /src/x && GOFLAGS=-mod=mod go build ./..."
 
 
 @pytest.mark.parametrize("status", [0, 7])
 def test_interactive_gives_the_status(status: int) -> None:
     assert shell.interactive(["sh", "-c", f"exit {status}"]) == status
-    assert shell.attended(["sh", "-c", f"exit {status}"]) == shell.TerminalExit(status)
+    assert shell.run_on_terminal(["sh", "-c", f"exit {status}"]) == shell.TerminalExit(status)
 
 
 @pytest.mark.parametrize("told", [signal.SIGINT, signal.SIGTERM])
@@ -172,13 +174,15 @@ def test_one_that_the_user_ends_is_told_apart_from_one_that_ends_like_it(
     # As in what a script puts into the background; a command that inherits that could not be ended.
     ignored = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
-        assert shell.attended(["bash", "-c", script]) == shell.TerminalExit(2, interrupted=True)
+        assert shell.run_on_terminal(["bash", "-c", script]) == shell.TerminalExit(
+            2, interrupted=True
+        )
         assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
         assert signal.getsignal(signal.SIGINT) == signal.SIG_IGN
     finally:
         signal.signal(signal.SIGTERM, before)
         signal.signal(signal.SIGINT, ignored)
-    assert shell.attended(["sh", "-c", "exit 2"]) == shell.TerminalExit(2)
+    assert shell.run_on_terminal(["sh", "-c", "exit 2"]) == shell.TerminalExit(2)
 
 
 def test_what_a_program_adds_to_a_commands_errors_is_left_out(

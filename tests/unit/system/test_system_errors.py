@@ -29,7 +29,7 @@ from kubedrill.system import paths, system_errors
 def test_a_task_names_the_cause_and_the_next_step(
     number: int, said: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    @invoke.friendly
+    @invoke.handle_errors
     def body() -> None:
         raise OSError(number, os.strerror(number), "/home/me/a-file")
 
@@ -43,10 +43,10 @@ def test_a_task_names_the_cause_and_the_next_step(
 
 
 def test_a_limit_of_processes_is_told() -> None:
-    found = system_errors.explained(RuntimeError("can't start new thread"))
+    found = system_errors.explain_error(RuntimeError("can't start new thread"))
     assert found is not None
     assert "threads" in found.what
-    assert system_errors.explained(RuntimeError("a mistake")) is None
+    assert system_errors.explain_error(RuntimeError("a mistake")) is None
 
 
 def test_a_folder_that_was_removed_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -55,14 +55,14 @@ def test_a_folder_that_was_removed_is_told(tmp_path: Path, monkeypatch: pytest.M
     (tmp_path / "gone").rmdir()
     with pytest.raises(FileNotFoundError) as caught:
         Path.cwd()
-    found = system_errors.explained(caught.value)
+    found = system_errors.explain_error(caught.value)
     monkeypatch.chdir(tmp_path)
     assert found is not None
     assert "no longer exists" in found.what
 
 
 def test_a_mistake_in_kubedrill_keeps_its_traceback() -> None:
-    @invoke.friendly
+    @invoke.handle_errors
     def body() -> None:
         Path("/there/is/no/such/file").read_text()
 
@@ -74,7 +74,7 @@ def test_a_full_disk_is_named_although_the_write_did_not_name_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(system_errors, "_MINIMUM_BYTES", 2**62)
-    found = system_errors.explained(OSError(errno.ENOSPC, "No space left on device"))
+    found = system_errors.explain_error(OSError(errno.ENOSPC, "No space left on device"))
     assert found is not None
     assert f"no space is left in {paths.folders()[1]}" in found.evidence
 
@@ -92,11 +92,13 @@ def test_the_doctor_looks_without_creating_anything(
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "a" / "b"))
     monkeypatch.setenv("XDG_STATE_HOME", "/proc/self/state")
-    assert [line.partition(":")[0] for line in system_errors.unwritable()] == ["/proc/self"]
+    assert [line.partition(":")[0] for line in system_errors.describe_unwritable_directories()] == [
+        "/proc/self"
+    ]
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("needs", [paths.state, paths.cache, kubeconfig_files.listed])
+@pytest.mark.parametrize("needs", [paths.state, paths.cache, kubeconfig_files.list_paths])
 def test_an_unknown_user_without_a_home_is_told(
     needs: Callable[[], object], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -119,7 +121,7 @@ def test_a_full_disk_leaves_a_file_as_it_was(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "new" / "record.json"
-    paths.write_whole(file, "before")
+    paths.write_atomically(file, "before")
 
     def full(half: Path, text: str) -> int:
         half.touch()
@@ -127,6 +129,6 @@ def test_a_full_disk_leaves_a_file_as_it_was(
 
     monkeypatch.setattr(Path, "write_text", full)
     with pytest.raises(OSError, match="No space"):
-        paths.write_whole(file, "after")
+        paths.write_atomically(file, "after")
     assert file.read_text() == "before"
     assert list(file.parent.iterdir()) == [file]

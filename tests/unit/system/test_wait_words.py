@@ -23,7 +23,7 @@ from kubedrill.system import wait_words
     ],
 )
 def test_a_state(state: str, words: str) -> None:
-    assert wait_words.for_state(state) == f"waiting {words}"
+    assert wait_words.describe_wait_for_state(state) == f"waiting {words}"
 
 
 @pytest.mark.parametrize(
@@ -39,11 +39,12 @@ def test_a_state(state: str, words: str) -> None:
     ],
 )
 def test_a_step(title: str, words: str) -> None:
-    assert wait_words.for_step(title) == words
+    assert wait_words.describe_wait_for_step(title) == words
 
 
 def test_only_the_first_line_of_the_present_is_shown() -> None:
     assert (
-        wait_words.with_present("waiting for it", "no\n    evidence") == "waiting for it; now: no"
+        wait_words.append_observed_state("waiting for it", "no\n    evidence")
+        == "waiting for it; now: no"
     )
-    assert wait_words.with_present("waiting for it", "") == "waiting for it"
+    assert wait_words.append_observed_state("waiting for it", "") == "waiting for it"

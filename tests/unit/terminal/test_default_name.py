@@ -30,4 +30,4 @@ def test_a_hint(monkeypatch: pytest.MonkeyPatch, variable: str, hint: str, print
     monkeypatch.setenv(program_name.CLUSTER_VARIABLE, variable)
     monkeypatch.delenv(program_name.VARIABLE, raising=False)
     monkeypatch.setattr(program_name, "_cluster", variable)
-    assert program_name.hinted(hint) == printed
+    assert program_name.adapt_hints(hint) == printed

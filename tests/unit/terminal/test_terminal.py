@@ -18,7 +18,7 @@ import threading
 from kubedrill.system import live_line, shell
 from kubedrill.console import Console, Passing
 console, pause = Console(), threading.Event().wait
-with live_line.shown():
+with live_line.enabled():
 """
 
 

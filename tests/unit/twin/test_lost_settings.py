@@ -20,7 +20,7 @@ from kubedrill.judge.verdict import Ending
 from kubedrill.kube.components.static_manifest import Manifest
 from kubedrill.kube.settings import comparison, static_pods
 from kubedrill.report.summary import compose
-from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Requirement, Run
 from kubedrill.scenario.checks.settings_check import SettingsCheck
 
@@ -91,7 +91,7 @@ def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:
         "upgrade", "", verdict.verdict, verdict.reason, "", 60, {}, "", "", ended=Ending().error
     )
     run = replace(run, requirements=(judged(lab),))
-    summary = compose.summarize(run, Surroundings())
+    summary = compose.summarize(run, RunContext())
     assert summary.sentence == (
         "the upgrade lost 2 settings: kube-scheduler --v=4 on control-plane-1; "
         "kubelet maxPods=50 on control-plane-1"

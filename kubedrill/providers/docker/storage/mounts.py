@@ -33,7 +33,12 @@ def to_docker_format(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
     Unlike "Binds", this form never creates a missing host path, and allows colons in paths.
     """
     return [
-        {"Type": "bind", "Source": host, "Target": node_paths.normal(node), "ReadOnly": read_only}
+        {
+            "Type": "bind",
+            "Source": host,
+            "Target": node_paths.normalize(node),
+            "ReadOnly": read_only,
+        }
         for host, node, read_only in mounts
     ]
 
@@ -155,7 +160,7 @@ def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:
     if host_kind not in ("file", "directory"):
         return ""
     # `mismatch` returns the kind of the path in the node if that kind differs, and '' otherwise.
-    node_kind = node_paths.mismatch(node_path, directory=host_kind == "directory")
+    node_kind = node_paths.find_type_mismatch(node_path, directory=host_kind == "directory")
     if not node_kind:
         return ""
     return f"{host_path} is a {host_kind}, but {node_path} is a {node_kind} in the node"
@@ -167,10 +172,10 @@ def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence
     Docker would create the missing mount point, and so change the user's directory on the host.
     """
     _, node_path, _ = mount
-    inner_path = node_paths.normal(node_path)
+    inner_path = node_paths.normalize(node_path)
     # The host paths of the mounts around this one, by their node paths.
     outer_mounts = {
-        node_paths.normal(other_node_path): other_host_path
+        node_paths.normalize(other_node_path): other_host_path
         for other_host_path, other_node_path, _ in mounts
         if node_paths.is_within(inner_path, other_node_path)
     }
