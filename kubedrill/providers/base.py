@@ -67,6 +67,11 @@ class NodeSpec:
     cpus: float = 0
     ipv6: bool = False
 
+    @property
+    def first_store_version(self) -> str:
+        """Kubernetes version of the image store with which the node starts; '' without stores."""
+        return next(iter(self.stores), "")
+
 
 @dataclass(frozen=True)
 class NetworkSpec:

@@ -57,7 +57,7 @@ class AllProviders:
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Raise if this machine lacks something that the nodes of a cluster need."""
-        provider = self._other_providers.get(spec.provider, self._docker_provider)
+        provider = self._provider_named(spec.provider)
         if isinstance(provider, ProviderHooks):
             provider.check_for(spec)
 
@@ -66,7 +66,7 @@ class AllProviders:
 
         The name is omitted for Docker, the default provider.
         """
-        provider = self._other_providers.get(spec.provider, self._docker_provider)
+        provider = self._provider_named(spec.provider)
         settings = provider.settings(spec, image) if isinstance(provider, ProviderHooks) else {}
         if provider is self._docker_provider:
             return settings
@@ -92,7 +92,7 @@ class AllProviders:
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the cluster's network with the provider that is named in `network.metadata`."""
         kind = network.metadata.get(KIND, CONTAINERS)
-        self._other_providers.get(kind, self._docker_provider).create_network(cluster, network)
+        self._provider_named(kind).create_network(cluster, network)
 
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the cluster's network, or None if it is missing."""
@@ -184,8 +184,11 @@ class AllProviders:
             )
         return provider
 
+    def _provider_named(self, kind: str) -> Provider:
+        return self._other_providers.get(kind, self._docker_provider)
+
     def _provider_of(self, cluster: str) -> Provider:
-        return self._other_providers.get(self._kind_of(cluster), self._docker_provider)
+        return self._provider_named(self._kind_of(cluster))
 
     def _nodes_noun(self, cluster: str) -> str:
         """Return the word for a cluster's nodes in messages, such as 'VMs'."""

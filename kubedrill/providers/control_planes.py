@@ -51,9 +51,10 @@ def run_on_any(
     Raises:
         CommandFailed: the command failed on every node (with `check`), or timed out on the last.
     """
+    last_node = nodes[-1]  # only its failure reaches the caller
     for node in nodes[:-1]:
         try:
             return node.run(list(argv), stdin=stdin or None, check=True, timeout=timeout)
         except (CommandFailed, NotFound):
             continue  # try the next node: only this node's API server may be broken
-    return nodes[-1].run(list(argv), stdin=stdin or None, check=check, timeout=timeout)
+    return last_node.run(list(argv), stdin=stdin or None, check=check, timeout=timeout)

@@ -59,7 +59,8 @@ def unpack(archive: bytes, target: Path) -> None:
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         for member in tar:
             _top_directory, *parts = PurePosixPath(member.name).parts
-            if member.isfile() and parts and ".." not in parts:
+            is_inside_target = bool(parts) and ".." not in parts
+            if member.isfile() and is_inside_target:
                 is_executable = member.mode & stat.S_IXUSR
                 mode = 0o755 if is_executable else 0o644
                 _save_member(tar, member, target.joinpath(*parts), mode)

@@ -32,7 +32,7 @@ def has_file(node: Node, path: str) -> bool:
     """
     try:
         node.read_tree(path)
-    except NoAnswer:
+    except NoAnswer:  # a subclass of NotFound, but no proof that the file is missing
         raise
     except NotFound:
         return False

@@ -96,8 +96,8 @@ class ClusterRecord:
         source: what the first nodes were built from: 'modules' (Go source) or 'packages'; '' if
             that was not recorded.
         first_api: the original API endpoint, if a load balancer was added later; otherwise None.
-        balancer_port: the port of that added load balancer.
-        was_ready: whether the cluster has been ready at least once (see `WAS_READY`).
+        balancer_port: the port of that added load balancer; 0 if none was added.
+        was_ready: whether the cluster has been ready at least once.
         unfinished: the subject of each unfinished task.
         parts: the components of the first nodes (containerd, etcd and so on), updated by upgrades.
             Empty if an older release created the cluster.
@@ -157,15 +157,17 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
         )
     api = Endpoint(int(stored[PORT]), stored.get(HOST, LOCALHOST), stored.get(PROXY, ""))
     first_port = int(stored.get(FIRST_PORT, 0))
-    first_api = replace(api, port=first_port, host=stored.get(FIRST_HOST, LOCALHOST))
+    first_api = None
+    if first_port:  # a load balancer was added later
+        first_api = replace(api, port=first_port, host=stored.get(FIRST_HOST, LOCALHOST))
     unfinished = {
-        task: stored[words.key] for task, words in _TASKS.items() if stored.get(words.key)
+        task: stored[texts.key] for task, texts in _TASKS.items() if stored.get(texts.key)
     }
     return ClusterRecord(
         spec=ClusterSpec.from_metadata(stored),
         api=api,
         source=stored.get(SOURCE, ""),
-        first_api=first_api if first_port else None,
+        first_api=first_api,
         balancer_port=int(stored.get(BALANCER_PORT, 0)),
         was_ready=WAS_READY in stored,
         unfinished=unfinished,
@@ -226,7 +228,8 @@ def change(provider: Provider, name: str, strings: Mapping[str, str]) -> None:
 def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[Task] = ()) -> None:
     """Raise if a task of a cluster was interrupted, unless `but` lists that task."""
     for task, subject in unfinished.items():
-        if not subject or task in but:
+        is_finished = not subject
+        if is_finished or task in but:
             continue
         evidence = []
         todo = [f"continue: {resume_command(name, task, subject)}"]

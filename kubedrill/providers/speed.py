@@ -140,9 +140,9 @@ def stretch_timeout(seconds: float, slow: float) -> float:
     A short timeout grows by the full slowdown, up to `_SHORT_TIMEOUT_SECONDS`. A long timeout grows
     by at most `MAX_STRETCH_FACTOR`. The larger of the two results applies.
     """
-    as_long_limit = seconds * stretch_factor(slow)
-    as_short_limit = min(seconds * slow, _SHORT_TIMEOUT_SECONDS)
-    return max(as_long_limit, as_short_limit)
+    as_long_timeout = seconds * stretch_factor(slow)
+    as_short_timeout = min(seconds * slow, _SHORT_TIMEOUT_SECONDS)
+    return max(as_long_timeout, as_short_timeout)
 
 
 def clock_slowdown() -> str:

@@ -66,5 +66,6 @@ def options(bridges: Sequence[Mapping[str, Any]], mtu: int) -> dict[str, str]:
         bridge_options = bridge.get("Options") or {}
         if bridge_options.get(_IS_DEFAULT_BRIDGE) == "true":
             sizes.append(int(bridge_options.get(MTU, 0)))
-    smallest = min((size for size in sizes if size), default=_USUAL_MTU)
+    known_sizes = [size for size in sizes if size]
+    smallest = min(known_sizes, default=_USUAL_MTU)
     return {MTU: str(smallest)} if smallest < _USUAL_MTU else {}

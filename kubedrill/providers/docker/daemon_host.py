@@ -118,7 +118,7 @@ def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
     binds = [] if is_desktop else ["/dev:/host/dev:ro"]
     host_config = {"network_mode": "host", "pid_mode": "host", "binds": binds}
     argv = ["bash", "-c", _COPY_HOST_FILES]
-    # TEMPORARY_LABEL marks a temporary container for cleanup; its value names the purpose.
+    # The label's value names the container's purpose.
     run_script = functools.partial(
         docker.run_once, image, argv, labels={TEMPORARY_LABEL: "look"}, fetch=_COPIES
     )

@@ -2,7 +2,6 @@
 
 The class `Docker` is kubedrill's client of the Docker daemon. Its base classes provide the
 connection (`self._api`, the SDK's low-level client) and the calls for images (sdk/image_calls.py).
-`with translating_errors()` converts the SDK's exceptions into kubedrill's own errors.
 
 A parameter named `host` holds the keyword arguments of Docker's HostConfig, not a host name.
 """
@@ -255,7 +254,9 @@ class Docker(ImageCalls):
 
     def _fetch(self, container: str, path: str, into: Path | None) -> bytes:
         """Return a tar of `path` in a container, or save that file as `into` and return b''."""
-        pieces = self._api.get_archive(container, path)[0] if path else ()
+        pieces = ()
+        if path:
+            pieces, _file_status = self._api.get_archive(container, path)
         if into:
             save_file(pieces, into)
             return b""
@@ -313,6 +314,7 @@ class Docker(ImageCalls):
                 docker.errors.create_api_error_from_http_exception(http_error)  # raises
             stdout, stderr = docker_stream.split(response.content)
             exit_code = self._api.exec_inspect(exec_id)["ExitCode"]
+        # Docker has no exit code if the container ended while the command was running.
         status = docker_stream.KILLED if exit_code is None else int(exit_code)
         return docker_stream.decode_result(status, stdout, stderr)
 

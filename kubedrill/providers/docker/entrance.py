@@ -5,8 +5,8 @@ The cluster then gets one extra container, which runs kubedrill's proxy program 
 (images/components/entrance) and publishes its port. Clusters whose nodes are pods use the same
 program.
 
-A `DockerLocation` says why Docker counts as remote (`why`), on which address of its host ports are
-published (`publish`), and at which address this machine reaches them (`host`).
+Docker publishes the port on the address `location.publish` of its host, and this machine connects
+to it at `location.host`.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def generate_url(location: DockerLocation) -> str:
 def ensure(
     docker: Docker, cluster: str, subnet: str, proxy: str, image: str, location: DockerLocation
 ) -> None:
-    """Start the proxy of a cluster unless it exists, and wait until this host reaches it.
+    """Start a cluster's proxy. If it must be created first, wait until this host reaches it.
 
     Args:
         proxy: the proxy's URL, as `generate_url` returned it.

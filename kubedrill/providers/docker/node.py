@@ -3,7 +3,7 @@
 The container runs systemd and acts as one machine of a cluster. Its disk is a Docker volume that is
 mounted at /var. A command runs through a pooled, long-lived shell (`Shells`) if one is available,
 because that is faster, and through Docker's exec API otherwise. Pooled shells do not survive a stop
-or pause, so `Shells.close_shells_of` closes them first.
+or pause, so they are closed first.
 
 Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
 """

@@ -4,10 +4,9 @@ The user can publish ports of nodes in the cluster's configuration. If Docker is
 also has an HTTP proxy with a published port, through which kubedrill reaches the nodes. If Docker
 is reached by ssh://, these ports are forwarded to this machine through an ssh tunnel.
 
-A `DockerLocation` has these fields: `publish` is the address on which Docker's host listens, `host`
-is the address to which this machine connects, `ssh` is Docker's ssh:// address or '', and `why` is
-the reason why Docker counts as remote. `metadata` are the strings stored with a cluster;
-`metadata[PROXY]` is the URL of its proxy.
+`location.publish` is the address on which Docker's host listens, and `location.host` is the address
+to which this machine connects. `metadata` are the strings stored with a cluster; `metadata[PROXY]`
+is the URL of its proxy.
 """
 
 from __future__ import annotations
@@ -24,6 +23,7 @@ from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
 # Metadata key for the host ports that must listen only on the loopback address. Example value:
 # '8080/tcp 53/udp'.
 LOOPBACK_PORTS = "loopback-ports"
+_ALL_ADDRESSES = "0.0.0.0"
 
 
 def list_published_ports(spec: ClusterSpec) -> list[PortMapping]:
@@ -53,10 +53,10 @@ def build_metadata(spec: ClusterSpec, location: DockerLocation) -> dict[str, str
 def locate_cluster(location: DockerLocation, metadata: Mapping[str, str]) -> DockerLocation:
     """Return how an existing cluster is reached, which may differ from how a new one would be."""
     proxy_host = urlsplit(metadata.get(PROXY, "")).hostname or LOCALHOST
-    if location.ssh and proxy_host != LOCALHOST:
+    if location.uses_ssh_tunnel and proxy_host != LOCALHOST:
         # An earlier release created this cluster. It used no ssh tunnel, and published ports on all
         # addresses.
-        return DockerLocation(location.why, proxy_host, "0.0.0.0")
+        return DockerLocation(why=location.why, host=proxy_host, publish=_ALL_ADDRESSES)
     return location
 
 
@@ -71,11 +71,11 @@ def choose_listen_address(
 
 def forward(location: DockerLocation, cluster: str, metadata: Mapping[str, str]) -> None:
     """Forward the proxy's port and the user's TCP ports to this machine, if Docker uses ssh://."""
-    if not locate_cluster(location, metadata).ssh:
+    if not locate_cluster(location, metadata).uses_ssh_tunnel:
         return
-    published = (
-        list_published_ports(ClusterSpec.from_metadata(metadata)) if SPEC in metadata else []
-    )
+    published: list[PortMapping] = []
+    if SPEC in metadata:
+        published = list_published_ports(ClusterSpec.from_metadata(metadata))
     tcp_ports = {port.host_port for port in published if port.protocol == "tcp"}
     proxy_port = urlsplit(metadata[PROXY]).port or 0
     ssh_ports.ensure_tunnel(location.ssh, cluster, {proxy_port, *tcp_ports})
@@ -106,15 +106,15 @@ def _describe_endpoint(
         return f"{location.host}:{number}, open to {_describe_audience(listen_address)}"
     # The port is on the loopback address of Docker's host. This machine reaches it only if Docker
     # is local, or through the ssh tunnel, which forwards only TCP.
-    is_outside_tunnel = location.ssh and port.protocol != "tcp"
+    is_outside_tunnel = location.uses_ssh_tunnel and port.protocol != "tcp"
     if location.publish != LOCALHOST or is_outside_tunnel:
         return f"{LOCALHOST}:{number} of Docker's host, which this machine does not reach"
-    if location.ssh:
+    if location.uses_ssh_tunnel:
         return f"{location.host}:{number}, through ssh"
     return f"{location.host}:{number}"
 
 
 def _describe_audience(listen_address: str) -> str:
-    if listen_address == "0.0.0.0":
+    if listen_address == _ALL_ADDRESSES:
         return "everybody who reaches any address of Docker's host (0.0.0.0)"
     return "all containers of Docker's host"

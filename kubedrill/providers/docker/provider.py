@@ -124,8 +124,7 @@ class DockerProvider:
         """Return the metadata of a new cluster: IPv6, and a proxy if this machine needs one."""
         metadata = {}
         location = daemon_host.locate(self._docker)
-        is_remote = bool(location.why)
-        if is_remote:
+        if location.is_remote:
             metadata[PROXY] = entrance.generate_url(location)
             metadata |= ports.build_metadata(spec, location)
         if spec.ip_family != "ipv4":
@@ -161,14 +160,15 @@ class DockerProvider:
         first_three_octets, _, _ = network.subnet.rpartition(".")
         gateway = f"{first_three_octets}.1"
         options = bridges.options(self._docker.bridges(), host.mtu())
-        subnet6 = str(ipv6.subnet(network.subnet)) if IPV6 in metadata else ""
+        has_ipv6 = IPV6 in metadata
+        subnet6 = str(ipv6.subnet(network.subnet)) if has_ipv6 else ""
         try:
             self._docker.create_network(
                 docker_labels.network(cluster), network.subnet, gateway, labels, options, subnet6
             )
         except KubedrillError as error:
             # Without IPv6, or if Docker is down, the original error is the best explanation.
-            if not subnet6 or isinstance(error, DaemonUnavailable):
+            if not has_ipv6 or isinstance(error, DaemonUnavailable):
                 raise
             raise MissingPrerequisite(
                 "Docker could not create a network with IPv6",
@@ -261,12 +261,11 @@ class DockerProvider:
         labels = {CLUSTER: cluster, ROLE: spec.role, ADDRESS: spec.address}
         if spec.ipv6:
             labels[ADDRESS6] = ipv6.address(spec.address)
-        first_store_version = next(iter(spec.stores), "")
         environment = {
             **spec.environment,
             **limits.environment(),
             "KUBEDRILL_ROLE": spec.role,
-            "KUBEDRILL_STORE": first_store_version,
+            "KUBEDRILL_STORE": spec.first_store_version,
         }
         self._docker.create_container(
             spec.name,
@@ -442,7 +441,8 @@ class _RemovalAttempt:
             # Remove by tag, not by ID, so that Docker keeps layers on which a user's image is
             # based.
             tags = [tag for tag in image["RepoTags"] or () if "<none>" not in tag]
-            for name in tags or [image["Id"]]:
+            names = tags or [image["Id"]]  # an untagged image has only its ID
+            for name in names:
                 self._try_to_remove(f"checkpoint {name}", self._docker.remove_image, name)
 
     def remove_networks(self) -> None:

@@ -1,6 +1,6 @@
 """Create nodes as pods of an existing cluster, for clusters that are larger than one machine.
 
-The existing cluster is the "host cluster". The cluster whose nodes are its pods is a "lab".
+The existing cluster is the "host cluster". The cluster whose nodes are its pods is "nested" in it.
 
 Each node is a privileged pod. The script images/pod/computer.sh boots a machine inside the pod,
 which can be killed, frozen and started again while the pod keeps running. The pods share a private

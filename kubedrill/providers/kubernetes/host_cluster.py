@@ -1,11 +1,11 @@
 """Run kubectl against the existing cluster that hosts a kubedrill cluster as pods.
 
 With `--provider kubernetes`, each node is a pod in an existing Kubernetes cluster, the "host
-cluster". The nested cluster is called a "lab" here, and occupies one namespace. This machine
-reaches the lab's nodes through an HTTP proxy behind a NodePort Service.
+cluster". The nested cluster occupies one namespace. This machine reaches its nodes through an HTTP
+proxy behind a NodePort Service.
 
 `HostCluster` holds the access to a host cluster, and `ClusterLocation` adds the namespace of one
-lab.
+nested cluster.
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ _NODE_PORTS = range(30000, 32768)
 
 @dataclass(frozen=True)
 class HostCluster:
-    """Access to the cluster that runs a lab.
+    """Access to the cluster that runs a nested cluster.
 
     Args:
         context: the kubeconfig context of the host cluster.
         files: the kubeconfig files, in the order in which kubectl merges them.
-        image: the image of the lab's nodes.
+        image: the image of the nested cluster's nodes.
     """
 
     context: str
@@ -95,7 +95,7 @@ class HostCluster:
         return list(response["items"]) if response["kind"] == "List" else [response]
 
     def choose_proxy_url(self) -> str:
-        """Choose the URL at which this machine will reach the proxy of a new lab.
+        """Choose the URL at which this machine will reach the proxy of a new nested cluster.
 
         Returns:
             A URL with a random NodePort, which is probably free, on a reachable node (or on any
@@ -158,17 +158,21 @@ def _responds(address: str) -> bool:
 
 @dataclass(frozen=True)
 class ClusterLocation:
-    """Host cluster, namespace and subnet of a lab, which are saved in a file on this machine.
+    """Host cluster, namespace and subnet of a nested cluster, saved in a file on this machine.
 
     Args:
-        slow: how many times slower than real hardware the lab's nodes are; 0 until that has been
-            measured.
+        slow: how many times slower than real hardware the nodes are; 0 until that is measured.
     """
 
     host: HostCluster
     namespace: str
     subnet: str
     slow: float = 0.0
+
+    @property
+    def is_speed_measured(self) -> bool:
+        """Whether `slow` holds a measurement."""
+        return bool(self.slow)
 
     def kubectl(
         self,
@@ -177,13 +181,13 @@ class ClusterLocation:
         check: bool = True,
         timeout: float | None = 90,
     ) -> Result:
-        """Run kubectl in the lab's namespace. See `HostCluster.kubectl`."""
+        """Run kubectl in the nested cluster's namespace. See `HostCluster.kubectl`."""
         return self.host.kubectl(
             f"--namespace={self.namespace}", *arguments, stdin=stdin, check=check, timeout=timeout
         )
 
     def get(self, *arguments: str) -> list[dict[str, Any]]:
-        """Return objects in the lab's namespace. See `HostCluster.get`."""
+        """Return objects in the nested cluster's namespace. See `HostCluster.get`."""
         return self.host.get(f"--namespace={self.namespace}", *arguments)
 
     def delete_pod(self, name: str) -> None:
@@ -219,7 +223,7 @@ class ClusterLocation:
 
 
 def load(file: Path) -> ClusterLocation:
-    """Read a lab's location from a file that `ClusterLocation.save` wrote."""
+    """Read a nested cluster's location from a file that `ClusterLocation.save` wrote."""
     try:
         stored = json.loads(file.read_text())
     except FileNotFoundError:
@@ -229,7 +233,7 @@ def load(file: Path) -> ClusterLocation:
 
 
 def require_reachable_proxy(proxy: str) -> None:
-    """Wait until the lab's proxy, given by its URL, accepts connections. Raise if it does not."""
+    """Wait until a cluster's proxy, given by its URL, accepts connections. Raise if it does not."""
     unreachable = KubedrillError(
         "your machine does not reach node ports of the host cluster",
         todo=["open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"],

@@ -91,6 +91,7 @@ class PodNode(NamedNode):
         began = time.monotonic()
         command = self._inside_node(with_timeout(argv, timeout))
         result = self._run_in_pod(command, stdin=stdin, check=False)
+        # The command itself could exit with the same status, so also check who wrote the error.
         if result.status == _WRONG_STATE_STATUS and result.stderr.startswith("computer: "):
             raise self._build_wrong_state_error(result)
         if has_timed_out(result.status, timeout, began):
@@ -218,10 +219,10 @@ class PodNode(NamedNode):
         Args:
             script: optional shell code to run instead, in which "$@" stands for the subcommand.
         """
-        wrapper = ["sh", "-c", script, "sh"] if script else []
-        result = self._run_in_pod(
-            [*wrapper, *_COMPUTER_SH, action], check=False, timeout=_ACTION_SECONDS
-        )
+        command = [*_COMPUTER_SH, action]
+        if script:
+            command = ["sh", "-c", script, "sh", *command]
+        result = self._run_in_pod(command, check=False, timeout=_ACTION_SECONDS)
         if result.status == _WRONG_STATE_STATUS:
             raise self._build_wrong_state_error(result)
         if result.status != 0:
@@ -252,7 +253,8 @@ class PodNode(NamedNode):
             "exec", *flags, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout
         )
         exit_code_line = _EXIT_CODE_LINE.format(result.status)
-        if result.status != 0 and not result.stderr.endswith(exit_code_line):
+        has_kubectl_failed = result.status != 0 and not result.stderr.endswith(exit_code_line)
+        if has_kubectl_failed:
             raise self._build_kubectl_error(result)
         result = Result(result.status, result.stdout, result.stderr.removesuffix(exit_code_line))
         if check and result.status != 0:
@@ -267,7 +269,8 @@ class PodNode(NamedNode):
         """Run a command in the pod, with stdin from the file `source` or stdout to `sink`."""
         flags = ["--stdin"] if source else []
         result = shell.pipe(self._exec_argv(flags, command), source=source, sink=sink)
-        if result.stderr.endswith(_EXIT_CODE_LINE.format(result.status)):
+        has_command_failed = result.stderr.endswith(_EXIT_CODE_LINE.format(result.status))
+        if has_command_failed:
             raise CommandFailed(
                 format_command_line(command), result.status, result.stderr, self._name
             )
@@ -290,6 +293,7 @@ class PodNode(NamedNode):
                 evidence=evidence,
                 todo=["see: invoke status"],
             )
+        # In the hint, show the plain name of kubectl instead of its path.
         _kubectl_path, *arguments = self._kubectl_argv("get", "pods")
         get_pods = format_command_line(["kubectl", *arguments])
         return KubedrillError(

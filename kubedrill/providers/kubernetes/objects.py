@@ -1,10 +1,12 @@
 """Build and interpret the Kubernetes objects of a cluster whose nodes are pods.
 
 With `--provider kubernetes`, each node is a privileged pod in an existing cluster, the "host
-cluster". The nested cluster is called a "lab" here. Its namespace contains the nodes' pods, an HTTP
-proxy named `entrance` through which users reach the nodes, a ConfigMap with the lab's metadata (its
-stored settings), and a ConfigMap with the script computer.sh, which is the entrypoint of all these
-pods.
+cluster". The nested cluster has a namespace there, which contains:
+
+- the nodes' pods;
+- an HTTP proxy named `entrance`, through which users reach the nodes;
+- a ConfigMap with the nested cluster's metadata (its stored settings);
+- a ConfigMap with the script computer.sh, which is the entrypoint of all these pods.
 
 The functions here do not call the API.
 """
@@ -30,7 +32,7 @@ Object = dict[str, Any]
 CLUSTER = "kubedrill.cluster"
 ROLE = "kubedrill.role"
 ADDRESS = "kubedrill.address"
-# Name of the Deployment and Service of the proxy through which users reach a lab, and its port.
+# Name of the Deployment and Service of the proxy through which users reach nodes, and its port.
 ENTRANCE = "entrance"
 PORT = 3128
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
@@ -57,7 +59,7 @@ _DO_NOT_EVICT = {
 
 
 def build_namespace(cluster: str, namespace: str) -> Object:
-    """Return the Namespace object of a lab, labeled to allow privileged pods."""
+    """Return the Namespace object of a nested cluster, labeled to allow privileged pods."""
     labels = {CLUSTER: cluster, "pod-security.kubernetes.io/enforce": "privileged"}
     return {
         "apiVersion": "v1",
@@ -67,13 +69,13 @@ def build_namespace(cluster: str, namespace: str) -> Object:
 
 
 def build_network_config_map(network: NetworkSpec) -> Object:
-    """Return the ConfigMap that holds a lab's subnet and metadata."""
+    """Return the ConfigMap that holds a nested cluster's subnet and metadata."""
     metadata = json.dumps(dict(network.metadata))
     return _build_config_map(NETWORK, {"subnet": network.subnet, "metadata": metadata})
 
 
 def parse_network_config_map(found: Mapping[str, Any]) -> NetworkSpec:
-    """Return the lab's subnet and metadata from a ConfigMap of `build_network_config_map`."""
+    """Return the subnet and metadata from a ConfigMap of `build_network_config_map`."""
     data = found["data"]
     return NetworkSpec(data["subnet"], json.loads(data["metadata"]))
 
@@ -87,14 +89,14 @@ def namespace_objects(
     *,
     constraints: bool = False,
 ) -> list[Object]:
-    """Return everything that a lab needs besides its nodes.
+    """Return everything that a nested cluster needs besides its nodes.
 
     Args:
         script: the text of computer.sh.
         image: the node image, which also contains the proxy program.
         node_port: the NodePort of the proxy; None lets Kubernetes choose.
-        constraints: whether the host cluster has OpenShift's SecurityContextConstraints. The lab's
-            pods then get permission to use the one that lets them be privileged.
+        constraints: whether the host cluster has OpenShift's SecurityContextConstraints. The pods
+            then get permission to use the one that lets them be privileged.
     """
     return [
         build_network_config_map(network),
@@ -106,7 +108,7 @@ def namespace_objects(
 
 
 def _build_role_with_binding(namespace: str, *, constraints: bool) -> list[Object]:
-    """Return the objects that let the pods of a lab find each other."""
+    """Return the objects that let the pods of a nested cluster find each other."""
     name = "pods"
     rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch"]}]
     if constraints:
@@ -179,7 +181,7 @@ def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
     container["env"] += [
         {"name": "KUBEDRILL_ROLE", "value": spec.role},
         # The Kubernetes version whose preloaded container images the node uses.
-        {"name": "KUBEDRILL_STORE", "value": next(iter(spec.stores), "")},
+        {"name": "KUBEDRILL_STORE", "value": spec.first_store_version},
     ]
     container["resources"] = {"requests": {"cpu": f"{1000 * cores:.0f}m", "memory": f"{memory}Mi"}}
     container["volumeMounts"] += [
@@ -202,7 +204,7 @@ def node_pod(namespace: str, subnet: str, spec: NodeSpec) -> Object:
 
 
 def requests(spec: ClusterSpec) -> tuple[float, float]:
-    """Return the total resource requests of a lab's nodes, as (cores, GiB)."""
+    """Return the total resource requests of a nested cluster's nodes, as (cores, GiB)."""
     counts = {
         "control-plane": spec.control_planes,
         "worker": spec.workers,
@@ -268,15 +270,15 @@ def _build_container(
     namespace: str, subnet: str, address: str, image: str, subcommand: str
 ) -> Object:
     """Return a privileged container that runs computer.sh with a subcommand."""
-    # The ID of the lab's overlay network is 24 bits of a hash of the namespace, and never 0. With
-    # separate IDs, the traffic of two labs never mixes, even if a pod IP is reused by another lab.
+    # The ID of the nodes' overlay network is 24 bits of a hash of the namespace, and never 0. With
+    # separate IDs, the traffic of two nested clusters never mixes, even if a pod IP is reused.
     digest = hashlib.sha256(namespace.encode()).hexdigest()
-    wire_id = max(int(digest[:6], 16), 1)
+    overlay_id = max(int(digest[:6], 16), 1)
     variables = {
         "ADDRESS": address,
         "SUBNET": subnet,
         "GATEWAY": _host_address(subnet, _GATEWAY_HOST_NUMBER),
-        "WIRE_ID": str(wire_id),
+        "WIRE_ID": str(overlay_id),
     }
     variables_from_pod = {"POD_IP": "status.podIP", "NAMESPACE": "metadata.namespace"}
     env: list[Object] = [{"name": name, "value": value} for name, value in variables.items()]

@@ -1,11 +1,11 @@
 """Implement the `Provider` protocol (providers/base.py) with pods as nodes.
 
 With `--provider kubernetes`, `up` creates each node as a privileged pod in an existing cluster, the
-"host cluster". The nested cluster is called a "lab" here, and has its own namespace. This machine
-reaches the lab's nodes through an HTTP proxy, the Deployment `entrance`.
+"host cluster". Each nested cluster has its own namespace there. This machine reaches the nodes
+through an HTTP proxy, the Deployment `entrance`.
 
-A lab's metadata (key-value strings with its settings and state) are stored in a ConfigMap. A small
-JSON file on this machine records the lab's host cluster and namespace.
+A nested cluster's metadata (key-value strings with its settings and state) are stored in a
+ConfigMap. A small JSON file on this machine records its location: host cluster and namespace.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from kubedrill.system import paths
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 
-# Metadata key of a lab: its host cluster, as HostCluster.to_json writes it.
+# Metadata key of a nested cluster: its host cluster, as HostCluster.to_json writes it.
 HOST = "host-cluster"
 # Seconds to wait for a pod to run. Its node may have to pull an image of more than a gigabyte.
 _START_SECONDS = 900
@@ -69,8 +69,8 @@ class KubernetesProvider:
 
     Args:
         observer: callback that logs each command in a node for --show-commands.
-        home: the directory that holds the JSON file of each lab.
-        host: the default host cluster, for labs whose metadata do not name a host cluster.
+        home: the directory that holds the JSON file of each cluster.
+        host: the default host cluster, for nested clusters whose metadata name none.
         files: function that returns the paths of the user's kubeconfigs.
     """
 
@@ -90,54 +90,55 @@ class KubernetesProvider:
         self._abort_waits = threading.Event()
 
     def check(self) -> None:
-        """Do nothing: there is no host cluster to check until a lab names one."""
+        """Do nothing: there is no host cluster to check until a nested cluster names one."""
 
     def check_for(self, spec: ClusterSpec) -> None:
         """Do nothing: `create_network` detects problems with the host cluster."""
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the metadata of a new lab: its host cluster, and the URL of its proxy."""
+        """Return the metadata of a new cluster: its host cluster, and the URL of its proxy."""
         kubeconfigs = tuple(file.absolute() for file in self._list_kubeconfigs())
         host = HostCluster(spec.host_cluster.context, kubeconfigs, image)
         return {HOST: host.to_json(), PROXY: host.choose_proxy_url()}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the lab's Kubernetes version, mapped to a placeholder.
+        """Return the cluster's Kubernetes version, mapped to a placeholder.
 
-        Other providers map each version to a volume with its container images. A lab has no such
-        volume, because these images are built into the image of its pods.
+        Other providers map each version to a volume with its container images. Pods need no such
+        volume, because these images are built into the pods' own image.
         """
         network = self.network(cluster)
         return {network.metadata[VERSION]: "in the image"} if network else {}
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all labs that this host knows."""
+        """Return the names of all nested clusters that this machine knows."""
         return sorted(file.stem for file in self._home.glob("*.json"))
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
-        """Create the lab's namespace, its proxy, and all that its nodes will need."""
+        """Create the cluster's namespace, its proxy, and all that its nodes will need."""
         host = self._choose_host_cluster(cluster, network)
         self._require_unused_name_and_subnet(cluster, network.subnet)
-        lab = ClusterLocation(host, f"kubedrill-{cluster}-{secrets.token_hex(3)}", network.subnet)
+        namespace = f"kubedrill-{cluster}-{secrets.token_hex(3)}"
+        location = ClusterLocation(host, namespace, network.subnet)
         # Save the file first, so that `remove_cluster` can clean up if this process is killed.
-        lab.save(self._file(cluster))
-        port = urlsplit(network.metadata.get(PROXY, "")).port
+        location.save(self._file(cluster))
+        proxy_port = urlsplit(network.metadata.get(PROXY, "")).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
-            _create_object(lab, objects.build_namespace(cluster, lab.namespace))
+            _create_object(location, objects.build_namespace(cluster, namespace))
             # On OpenShift, the pods need permission to use a SecurityContextConstraint.
-            constraints = kubectl.has_openshift_constraints(host.kubectl)
+            is_openshift = kubectl.has_openshift_constraints(host.kubectl)
             manifests = objects.namespace_objects(
-                lab.namespace, network, script, host.image, port, constraints=constraints
+                namespace, network, script, host.image, proxy_port, constraints=is_openshift
             )
             for manifest in manifests:
-                _create_object(lab, manifest)
+                _create_object(location, manifest)
         except BaseException as error:
             self._clean_up_failed_creation(cluster, error)
             raise
 
     def _choose_host_cluster(self, cluster: str, network: NetworkSpec) -> HostCluster:
-        """Return the host cluster that a new lab's metadata name, or else the default."""
+        """Return the host cluster that a new cluster's metadata name, or else the default."""
         if HOST in network.metadata:
             return HostCluster.from_json(network.metadata[HOST])
         if self._host is None:
@@ -165,14 +166,14 @@ class KubernetesProvider:
             self.remove_cluster(cluster)
 
     def network(self, cluster: str) -> NetworkSpec | None:
-        """Return the lab's network, or None if it is missing."""
+        """Return the cluster's network, or None if it is missing."""
         if cluster not in self.clusters():
             return None
         config_maps = self._load(cluster).get("configmap", objects.NETWORK)
         return objects.parse_network_config_map(config_maps[0]) if config_maps else None
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
-        """Replace all metadata of a lab."""
+        """Replace all metadata of a cluster."""
         network = self.network(cluster)
         if network is None:
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
@@ -180,13 +181,14 @@ class KubernetesProvider:
         self._load(cluster).kubectl("replace", "--filename=-", stdin=json.dumps(config_map))
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the lab's first node was."""
+        """Return how many times slower than real hardware the cluster's first node was."""
         if cluster not in self.clusters():
             return 1.0
-        return self._load(cluster).slow or 1.0
+        location = self._load(cluster)
+        return location.slow if location.is_speed_measured else 1.0
 
     def used_subnets(self) -> Sequence[str]:
-        """Return the subnets of all labs."""
+        """Return the subnets of all nested clusters."""
         subnets = []
         for cluster in self.clusters():
             with contextlib.suppress(NotFound):  # removed meanwhile
@@ -215,13 +217,13 @@ class KubernetesProvider:
             if network is None:
                 raise KubedrillError(f"there is no network of {cluster}")
             self._require_free_address(cluster, network, spec.address)
-            lab = self._load(cluster)
-            _create_pod(lab, network, spec)
+            location = self._load(cluster)
+            _create_pod(location, network, spec)
             try:
-                return self._boot(cluster, lab, network, spec)
+                return self._boot(cluster, location, network, spec)
             except KubedrillError:
                 with contextlib.suppress(KubedrillError):  # report the original error instead
-                    lab.delete_pod(spec.name)
+                    location.delete_pod(spec.name)
                 raise
         except KubedrillError as error:
             raise KubedrillError(
@@ -238,47 +240,47 @@ class KubernetesProvider:
                 raise KubedrillError(f"{node.name} already has the address {address}")
 
     def _boot(
-        self, cluster: str, lab: ClusterLocation, network: NetworkSpec, spec: NodeSpec
+        self, cluster: str, location: ClusterLocation, network: NetworkSpec, spec: NodeSpec
     ) -> Node:
-        """Wait for a node's pod and for the lab's proxy, then start the node."""
-        _await_pod(lab, f"--field-selector=metadata.name={spec.name}", self._abort_waits)
-        _await_pod(lab, f"--selector=app={objects.ENTRANCE}", self._abort_waits)
+        """Wait for a node's pod and for the cluster's proxy, then start the node."""
+        _await_pod(location, f"--field-selector=metadata.name={spec.name}", self._abort_waits)
+        _await_pod(location, f"--selector=app={objects.ENTRANCE}", self._abort_waits)
         if PROXY in network.metadata:
             host_cluster.require_reachable_proxy(network.metadata[PROXY])
-        node = PodNode(lab, spec.name, spec.role, spec.address, self._observer)
+        node = PodNode(location, spec.name, spec.role, spec.address, self._observer)
         node.start()
-        # Measure the lab's slowdown once, on its first node.
-        if not lab.slow:
-            measured_lab = replace(lab, slow=speed.measure_processor(node))
-            measured_lab.save(self._file(cluster))
+        # Measure the cluster's slowdown once, on its first node.
+        if not location.is_speed_measured:
+            measured_location = replace(location, slow=speed.measure_processor(node))
+            measured_location.save(self._file(cluster))
         return node
 
     def nodes(self, cluster: str) -> Sequence[Node]:
         """Return the nodes, running or not, in the order of their roles and numbers."""
         if cluster not in self.clusters():
             return []
-        lab = self._load(cluster)
+        location = self._load(cluster)
         nodes = []
-        for pod in lab.get("pods", f"--selector={objects.ROLE}"):
+        for pod in location.get("pods", f"--selector={objects.ROLE}"):
             name = pod["metadata"]["name"]
             role = pod["metadata"]["labels"][objects.ROLE]
             address = pod["metadata"]["labels"][objects.ADDRESS]
             if not objects.is_lost(pod):
-                nodes.append(PodNode(lab, name, role, address, self._observer))
+                nodes.append(PodNode(location, name, role, address, self._observer))
         return sort_by_role_and_number(nodes)
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
-        """Remove the lab's namespace, with everything in it."""
+        """Remove the cluster's namespace, with everything in it."""
         if cluster not in self.clusters():
             return []
         file = self._file(cluster)
-        lab = host_cluster.load(file)
+        location = host_cluster.load(file)
         try:
             removed = [f"node {node.name}" for node in self.nodes(cluster)]
-            lab.remove()
+            location.remove()
         except CommandFailed as error:
             raise KubedrillError(
-                f"{lab.host.context} does not let go of {cluster}",
+                f"{location.host.context} does not let go of {cluster}",
                 evidence=error.evidence,
                 todo=[
                     "run the command again",
@@ -286,7 +288,7 @@ class KubernetesProvider:
                 ],
             ) from error
         file.unlink(missing_ok=True)
-        return [*removed, f"network {lab.namespace} in {lab.host.context}"]
+        return [*removed, f"network {location.namespace} in {location.host.context}"]
 
     def _file(self, cluster: str) -> Path:
         return self._home / f"{cluster}.json"
@@ -295,25 +297,25 @@ class KubernetesProvider:
         return host_cluster.load(self._file(cluster))
 
 
-def _create_pod(lab: ClusterLocation, network: NetworkSpec, spec: NodeSpec) -> None:
+def _create_pod(location: ClusterLocation, network: NetworkSpec, spec: NodeSpec) -> None:
     """Create the pod of a node, after deleting an evicted or terminating pod of the same name."""
-    namesakes = lab.get("pods", f"--field-selector=metadata.name={spec.name}")
+    namesakes = location.get("pods", f"--field-selector=metadata.name={spec.name}")
     if any(objects.is_lost(pod) for pod in namesakes):
-        lab.delete_pod(spec.name)
-    # Always use the image with which the lab was created. The image of a newer kubedrill may lack
-    # container images that the lab needs.
-    spec = replace(spec, image=lab.host.image or spec.image)
-    _create_object(lab, objects.node_pod(lab.namespace, network.subnet, spec))
+        location.delete_pod(spec.name)
+    # Always use the image with which the cluster was created. The image of a newer kubedrill may
+    # lack container images that the cluster needs.
+    spec = replace(spec, image=location.host.image or spec.image)
+    _create_object(location, objects.node_pod(location.namespace, network.subnet, spec))
 
 
-def _create_object(lab: ClusterLocation, manifest: Object) -> None:
-    """Create the namespace of a lab, or an object in it."""
+def _create_object(location: ClusterLocation, manifest: Object) -> None:
+    """Create the namespace of a cluster, or an object in it."""
     kind = manifest["kind"]
-    flags = [] if kind == "Namespace" else [f"--namespace={lab.namespace}"]
+    flags = [] if kind == "Namespace" else [f"--namespace={location.namespace}"]
 
     def create() -> Result:
         text = json.dumps(manifest)
-        return lab.host.kubectl(*flags, "create", "--filename=-", stdin=text, check=False)
+        return location.host.kubectl(*flags, "create", "--filename=-", stdin=text, check=False)
 
     # Retry while the namespace has no ServiceAccount. Any other result ends the wait.
     result = until(
@@ -321,34 +323,35 @@ def _create_object(lab: ClusterLocation, manifest: Object) -> None:
         lambda attempt: (_NO_SERVICE_ACCOUNT_YET not in attempt.stderr, attempt.stderr),
         within=60,
         every=0.2,
-        what=f"the namespace {lab.namespace}",
+        what=f"the namespace {location.namespace}",
     )
     if result.status == 0:
         return
     evidence = result.output.splitlines()[-5:]
     timed_out = "imeout" in result.stderr  # "Timeout" or "timeout"
-    if timed_out or "Error from server" not in result.stderr:
+    has_server_responded = "Error from server" in result.stderr
+    if timed_out or not has_server_responded:
         raise KubedrillError(
-            f"{lab.host.context} does not respond",
+            f"{location.host.context} does not respond",
             evidence=evidence,
             todo=["see whether kubectl reaches it, then run the command again"],
         )
     raise _ObjectRefused(
         kind,
-        f"{lab.host.context} refuses the {kind} {manifest['metadata']['name']}",
+        f"{location.host.context} refuses the {kind} {manifest['metadata']['name']}",
         evidence=evidence,
         todo=[_SEE_DOCTOR_HINT],
     )
 
 
-def _await_pod(lab: ClusterLocation, selector: str, abort: threading.Event) -> None:
+def _await_pod(location: ClusterLocation, selector: str, abort: threading.Event) -> None:
     """Wait until a pod runs. Give up early if the same obstacle lasts too long.
 
     Args:
         selector: the flag of kubectl that selects the pod.
         abort: an event that aborts the wait when it is set.
     """
-    watcher = _PodStartWatcher(lab, selector, abort)
+    watcher = _PodStartWatcher(location, selector, abort)
     until(
         watcher.read_pods,
         watcher.check_running,
@@ -363,8 +366,8 @@ def _await_pod(lab: ClusterLocation, selector: str, abort: threading.Event) -> N
 class _PodStartWatcher:
     """Tracks why a pod does not run yet, and for how long the same obstacle has lasted."""
 
-    def __init__(self, lab: ClusterLocation, selector: str, abort: threading.Event) -> None:
-        self._lab = lab
+    def __init__(self, location: ClusterLocation, selector: str, abort: threading.Event) -> None:
+        self._location = location
         self._selector = selector
         self._abort = abort
         self._waiting_reason = ""
@@ -374,7 +377,7 @@ class _PodStartWatcher:
     def read_pods(self) -> list[Object]:
         if self._abort.is_set():
             raise KubedrillError("given up, since another step failed")
-        return self._lab.get("pods", self._selector)
+        return self._location.get("pods", self._selector)
 
     def check_running(self, pods: list[Object]) -> CheckResult:
         self._waiting_reason = objects.why_waiting(pods[0]) if pods else _NO_POD_YET
@@ -383,7 +386,8 @@ class _PodStartWatcher:
 
     def explain_delay(self) -> KubedrillError | None:
         """Return an error that describes the current obstacle; None if no obstacle is known."""
-        refusal = _find_refusal(self._lab) if self._waiting_reason == _NO_POD_YET else ""
+        # If the pod does not exist, the API may have refused the controller that creates it.
+        refusal = _find_refusal(self._location) if self._waiting_reason == _NO_POD_YET else ""
         obstacle = "refusal" if refusal else objects.classify_obstacle(self._waiting_reason)
         if obstacle != self._obstacle:
             self._obstacle = obstacle
@@ -392,7 +396,7 @@ class _PodStartWatcher:
         if not obstacle:
             return None
         reason = refusal or self._waiting_reason
-        return _build_obstacle_error(self._lab.host, obstacle, reason, seconds)
+        return _build_obstacle_error(self._location.host, obstacle, reason, seconds)
 
 
 def _build_obstacle_error(
@@ -420,7 +424,7 @@ def _build_obstacle_error(
             "invoke build --pod-image node.tar",
             "then load this file into each host: docs/nodes-as-pods.md",
         ]
-        is_hopeless = True
+        is_hopeless = True  # no registry has the image, so a later pull cannot succeed
     else:
         headline = f"{host.context} lacks the image of nodes"
         todo = [f"push it: invoke build --pod-image {host.image}"]
@@ -429,10 +433,10 @@ def _build_obstacle_error(
     return error_class(headline, evidence=[reason], todo=todo)
 
 
-def _find_refusal(lab: ClusterLocation) -> str:
+def _find_refusal(location: ClusterLocation) -> str:
     """Return why a controller could not create a pod; '' if no readable event says so."""
     with contextlib.suppress(CommandFailed):
-        for event in lab.get("events", "--field-selector=reason=FailedCreate"):
+        for event in location.get("events", "--field-selector=reason=FailedCreate"):
             return str(event.get("message", ""))
     return ""
 

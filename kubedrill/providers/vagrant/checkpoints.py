@@ -113,7 +113,7 @@ class CheckpointFiles:
 
         Without this check, a restore would destroy the current nodes and then fail.
         """
-        cluster = self.cluster_directory.name
+        cluster = self.cluster_directory.name  # the directory is named after its cluster
         if not self.index.exists():
             names = [checkpoint.name for checkpoint in list_checkpoints(self.cluster_directory)]
             raise NotFound(

@@ -4,7 +4,7 @@ Commands and file transfers use ssh. Starting, pausing and powering off go direc
 hypervisor (libvirt or VirtualBox), where the VM's name is its `domain`, and 'destroy' means "power
 off". Files of a stopped VM are read from a copy of its disk.
 
-`Ssh.disconnect` closes the shared ssh connection, which must happen whenever the VM goes down.
+All commands share one ssh connection, which must be closed whenever the VM goes down.
 Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
 """
 
@@ -37,6 +37,7 @@ from kubedrill.system.wait import until
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
 # gives one service.
 _STOP_SECONDS = 180
+# Seconds that ssh waits beyond a command's own timeout, in case the VM has stopped responding.
 _SSH_MARGIN_SECONDS = 90
 _JOURNAL_FLAGS = ["--no-pager", "--output=short-precise"]
 # Command that sets a VM's system clock from its hardware clock (RTC), which libvirt keeps at UTC.
@@ -82,8 +83,6 @@ class VagrantNode(NamedNode):
         self._require_running()
         began = time.monotonic()
         command = with_timeout(argv, timeout)
-        # `with_timeout` enforces the caller's timeout inside the VM. The longer timeout of ssh is
-        # for a VM that stops responding.
         ssh_timeout = None if timeout is None else timeout + _SSH_MARGIN_SECONDS
         with self._translating_ssh_failures():
             result = self._ssh.command(

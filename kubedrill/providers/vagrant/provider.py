@@ -170,10 +170,9 @@ class VagrantProvider:
             raise _build_creation_error(spec, error) from error
         try:
             self._boot(directory, vm, Path(spec.image))
-            first_store_version = next(iter(spec.stores), "")
             environment = {
                 "KUBEDRILL_ROLE": spec.role,
-                "KUBEDRILL_STORE": first_store_version,
+                "KUBEDRILL_STORE": spec.first_store_version,
                 **spec.environment,
             }
             node.apply_identity(environment)
@@ -206,6 +205,8 @@ class VagrantProvider:
         vm_cluster = state.load(directory)
         hypervisor = self._hypervisor(vm_cluster)
         had_network = hypervisor.remove_network(vm_cluster.network)
+        # With VirtualBox, Vagrant keeps the host-only network for reuse. The cluster has given it
+        # up, so it is reported as removed.
         if had_network or vm_cluster.driver == "virtualbox":
             removed.append(f"network {vm_cluster.network}")
         hypervisor.release_directory(directory)
@@ -322,6 +323,7 @@ class VagrantProvider:
                 raise
 
     def _measure_speed_once(self, directory: Path, node: Node) -> None:
+        """Measure the slowdown on the cluster's first node, and store it for `slowness`."""
         file = directory / "slowness"
         with file_lock(f"{file}.lock"):
             if not file.exists():

@@ -127,7 +127,9 @@ class Ssh:
             raise KubedrillError(
                 f"{directory} belongs to another user", todo=["remove it, or set XDG_RUNTIME_DIR"]
             )
-        return directory / hashlib.sha256(f"{self.known}".encode()).hexdigest()[:16]
+        # Each VM has its own known_hosts file, so that file's path identifies the VM.
+        vm_id = hashlib.sha256(f"{self.known}".encode()).hexdigest()[:16]
+        return directory / vm_id
 
     def _ssh_argv(self) -> list[str]:
         settings = {

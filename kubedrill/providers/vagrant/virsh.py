@@ -119,6 +119,9 @@ class Virsh:
         """Return the names of all networks, active or not."""
         return self._virsh("net-list", "--all", "--name").stdout.split()
 
+    def _list_active_networks(self) -> Sequence[str]:
+        return self._virsh("net-list", "--name").stdout.split()
+
     def create_network(self, xml: str, name: str) -> None:
         """Create a network and start it. If the start fails, the network is removed."""
         with tempfile.NamedTemporaryFile("w", suffix=".xml") as file:
@@ -136,14 +139,14 @@ class Virsh:
 
         After a boot of this machine, none is active.
         """
-        if name not in self._virsh("net-list", "--name").stdout.split():
+        if name not in self._list_active_networks():
             self._virsh("net-start", name)
 
     def remove_network(self, name: str) -> bool:
         """Remove a network. Return whether the network existed."""
         if name not in self.networks():
             return False
-        if name in self._virsh("net-list", "--name").stdout.split():
+        if name in self._list_active_networks():
             self._virsh("net-destroy", name)
         self._virsh("net-undefine", name)
         return True
@@ -167,6 +170,7 @@ class Virsh:
             messages = without_prefixes.splitlines()
             # These words are virsh's own. The rest of an error may be in libvirtd's language.
             if any("failed to get domain" in line for line in messages):
-                raise NotFound(f"there is no VM {arguments[-1]}", evidence=messages)
+                domain = arguments[-1]
+                raise NotFound(f"there is no VM {domain}", evidence=messages)
             raise KubedrillError(f"libvirt refused: virsh {' '.join(arguments)}", evidence=messages)
         return result

@@ -118,8 +118,10 @@ class Relay:
             # Wake up each second: a signal handler may have called `end_within`, or this process
             # may have come to the foreground.
             readable, writable, _ = select.select(reads, writes, [], _WAKE_UP_SECONDS)
-            if self._stream.fileno() in readable and not self._receive_output():
-                return True
+            if self._stream.fileno() in readable:
+                may_print_more = self._receive_output()
+                if not may_print_more:
+                    return True
             if self._source in readable:
                 self._read_input()
             if writable:
@@ -163,6 +165,7 @@ class Relay:
             self._unsent = self._unsent[sent:]
 
     def _end_input(self) -> None:
+        """Stop reading input, and send the command an end of file."""
         self._source = None
         with contextlib.suppress(OSError):
             self._stream.shutdown(socket.SHUT_WR)
@@ -338,12 +341,12 @@ def _forwarding_signals(
 
     A second Ctrl-C stops waiting for the command.
     """
-    follows_ctrl_c = False
+    follows_ctrl_c = False  # whether the previous signal was SIGINT
 
     def forward(number: int, frame: FrameType | None) -> None:
         nonlocal follows_ctrl_c
         if number == signal.SIGINT and follows_ctrl_c:
-            signal.default_int_handler(number, frame)
+            signal.default_int_handler(number, frame)  # raises KeyboardInterrupt
         follows_ctrl_c = number == signal.SIGINT
         if number != signal.SIGINT:
             relay.end_within(_GRACE_SECONDS)

@@ -121,12 +121,14 @@ class Shell:
             if stdout and stderr:
                 # Output after the end mark comes from a background process that the command left
                 # behind. That process may print more, so do not reuse this shell.
-                self._is_usable = not (stdout["extra"] or stderr["extra"])
+                has_stray_output = bool(stdout["extra"] or stderr["extra"])
+                self._is_usable = not has_stray_output
                 return decode_result(int(stdout["status"]), stdout["output"], stderr["output"])
         self._is_usable = False
         return _interrupted_result(received[STDOUT], received[STDERR], mark)
 
     def _receive(self, on_silence: Callable[[], object]) -> bytes:
+        """Wait for the next bytes from the shell. Return b"" if the connection has ended."""
         while True:
             try:
                 return self._stream.recv(_READ_SIZE)
@@ -154,6 +156,11 @@ class Shells:
         self._booted_containers: set[str] = set()
         self._idle_shells: dict[str, list[Shell]] = {}
 
+    @property
+    def _is_enabled(self) -> bool:
+        """Whether at least one `keeping_open` context is active."""
+        return self._open_contexts > 0
+
     @contextlib.contextmanager
     def keeping_open(self) -> Iterator[None]:
         """Enable the pool in this context. The last context to exit closes all idle shells."""
@@ -164,10 +171,10 @@ class Shells:
         finally:
             with self._lock:
                 self._open_contexts -= 1
-                container_names = (
-                    [] if self._open_contexts else [*self._booted_containers, *self._idle_shells]
-                )
-            for name in container_names:
+                containers_to_close = []
+                if not self._is_enabled:
+                    containers_to_close = [*self._booted_containers, *self._idle_shells]
+            for name in containers_to_close:
                 self.close_shells_of(name)
 
     def mark_booted(self, name: str) -> None:
@@ -178,7 +185,7 @@ class Shells:
         processes.
         """
         with self._lock:
-            if self._open_contexts:
+            if self._is_enabled:
                 self._booted_containers.add(name)
 
     def close_shells_of(self, name: str) -> None:

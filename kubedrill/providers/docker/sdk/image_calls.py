@@ -1,12 +1,10 @@
 """Wrap the Docker SDK's calls that build, pull, push, import and remove images.
 
 `ImageCalls` is a base class of kubedrill's Docker client, `Docker` in `docker_client.py`.
-`self._api` is the SDK's low-level client, and `with translating_errors()` converts the SDK's
-exceptions into kubedrill's errors. A parameter named `tag` is a full image reference, such as
-'kubedrill/node:abc'.
+`self._api` is the SDK's low-level client. A parameter named `tag` is a full image reference, such
+as 'kubedrill/node:abc'.
 
-If the user's registry login could not be read, `login.add_problem_to(error)` adds the reason to an
-error.
+If the user's registry login could not be read, the error of a pull or push also says why.
 """
 
 from __future__ import annotations
@@ -67,8 +65,9 @@ class ImageCalls(Connection):
 
         The user's login is looked up only if the pull fails without it.
         """
+        anonymous = logins.RegistryLogin()
         try:
-            self._transfer("pull", tag, logins.RegistryLogin())
+            self._transfer("pull", tag, anonymous)
         except DaemonUnavailable:
             raise
         except KubedrillError as error:

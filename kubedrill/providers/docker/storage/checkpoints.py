@@ -70,7 +70,8 @@ class DockerCheckpoints:
         nodes = docker_labels.nodes(self._docker, cluster)
         if not nodes:
             raise NotFound(f"the cluster {cluster} has no nodes", todo=["see: invoke status"])
-        if self._read_index(cluster, checkpoint) is not None:
+        is_name_taken = self._read_index(cluster, checkpoint) is not None
+        if is_name_taken:
             raise KubedrillError(
                 f"{cluster} already has a checkpoint '{checkpoint}'; nothing was changed",
                 todo=[
@@ -200,7 +201,7 @@ class DockerCheckpoints:
         return sorted(checkpoints, key=lambda checkpoint: checkpoint.taken)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
-        """Remove a checkpoint, or what is left of an incomplete one.
+        """Remove a checkpoint, or what is left of an incomplete one. Return whether it had volumes.
 
         Raises:
             KubedrillError: a restore from this checkpoint was interrupted. The checkpoint is then

@@ -52,9 +52,10 @@ def read_user_mounts(host_config: Mapping[str, Any]) -> list[Mount]:
     for bind in host_config.get("Binds") or ():
         if not bind.startswith("/"):  # a named volume, not a host path
             continue
-        host_path, node_path, *mode = bind.split(":")
+        host_path, node_path, *options = bind.split(":")  # HOST_PATH:NODE_PATH[:ro]
+        is_read_only = options == ["ro"]
         if host_path not in STANDARD_HOST_PATHS:
-            mounts.append((host_path, node_path, mode == ["ro"]))
+            mounts.append((host_path, node_path, is_read_only))
     for mount in host_config.get("Mounts") or ():
         mounts.append((mount["Source"], mount["Target"], bool(mount.get("ReadOnly"))))
     return mounts
@@ -159,11 +160,10 @@ def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:
     host_kind = _read_path_kind(host_path)
     if host_kind not in ("file", "directory"):
         return ""
-    # `mismatch` returns the kind of the path in the node if that kind differs, and '' otherwise.
-    node_kind = node_paths.find_type_mismatch(node_path, directory=host_kind == "directory")
-    if not node_kind:
+    conflicting_kind = node_paths.find_type_mismatch(node_path, directory=host_kind == "directory")
+    if not conflicting_kind:
         return ""
-    return f"{host_path} is a {host_kind}, but {node_path} is a {node_kind} in the node"
+    return f"{host_path} is a {host_kind}, but {node_path} is a {conflicting_kind} in the node"
 
 
 def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence[Mount]) -> str:
@@ -184,7 +184,8 @@ def _describe_missing_mount_point(docker: Docker, mount: Mount, mounts: Sequence
         return ""
     closest = max(outer_mounts, key=len)
     mount_point = str(outer_mounts[closest] / PurePosixPath(inner_path).relative_to(closest))
-    if not _describe_missing_path(docker, mount_point):
+    has_mount_point = not _describe_missing_path(docker, mount_point)
+    if has_mount_point:
         return ""
     return f"{inner_path} is inside the mount at {closest}, so {mount_point} must exist"
 

@@ -42,7 +42,10 @@ def find_set_aside_disks(docker: Docker, cluster: str) -> dict[str, str]:
 def copy_back(
     docker: Docker, cluster: str, node: str, kept: str, paths: Sequence[str]
 ) -> list[str]:
-    """Copy directories below /var from the volume `kept` to a node that lacks them.
+    """Copy directories below /var from a set-aside volume to a node that lacks them.
+
+    Args:
+        kept: the name of the set-aside volume.
 
     Returns:
         The directories that were copied.
