@@ -4,7 +4,7 @@
 gets more nodes.
 
 A "hollow node" is a Node object that kwok simulates, without a machine behind it. A node's `key` is
-its role and number, such as 'worker-1'. `spec.kind.is_vm` means that the nodes are VMs.
+its role and number, such as 'worker-1'.
 """
 
 from __future__ import annotations

@@ -87,8 +87,8 @@ class Jump(NamedTuple):
 class RunClock:
     """The clock of a run. It begins when it is created, and runs on while the host sleeps.
 
-    A "second of the run" is a time on this clock. Each sleep of the host, and each step of its wall
-    clock, begins a new `Stretch`, so that times of other clocks can be converted later.
+    Each sleep of the host, and each step of its wall clock, begins a new `Stretch`, so that times
+    of other clocks can be converted later.
     """
 
     def __init__(self, read: Callable[[], ClockReading] = read) -> None:
@@ -101,6 +101,11 @@ class RunClock:
     def started(self) -> float:
         """When the run began, in seconds since 1970."""
         return self._first_reading.wall
+
+    @property
+    def _has_jumped(self) -> bool:
+        """Whether the host has slept, or its wall clock was set, during the run."""
+        return len(self._stretches) > 1
 
     def zero(self) -> float:
         """Return the Unix timestamp of the run's start, according to the current wall clock."""
@@ -145,7 +150,7 @@ class RunClock:
             second = wall - stretch.zero
             return max(stretch.since - second, second - stretch.until, 0.0)
 
-        # Use the stretch that contains the time, or else the nearest stretch.
+        # Use the stretch that contains the time, or else the nearest. In a tie, the latest wins.
         nearest = min(reversed(self._stretches), key=distance_from)
         return wall - nearest.zero
 
@@ -172,7 +177,7 @@ class RunClock:
             return median(errors)
 
         start_stretch = self._stretches[0]
-        if len(self._stretches) > 1 and lines:
+        if self._has_jumped and lines:
             start_stretch = min(self._stretches, key=mismatch_if_begun_in)
         return lambda process_time: self._process_time_to_second(process_time, start_stretch)
 
@@ -184,7 +189,7 @@ class RunClock:
         Returns None if this host's clocks have not jumped, or if the process's log does not show
         the same jumps, in which case the process does not share this host's clocks.
         """
-        if len(self._stretches) == 1 or not lines:
+        if not self._has_jumped or not lines:
             return None
         to_second = self.build_process_converter(lines)
         for wall_time, process_time in (lines[0], lines[-1]):

@@ -83,7 +83,7 @@ def read(*, proc: Path = Path("/proc")) -> CpuTime | None:
 def parse(text: str) -> CpuTime:
     """Return the CPU time in the text of /proc/stat."""
     first_line = text.splitlines()[0]
-    _label, *counters = first_line.split()
+    _label, *counters = first_line.split()  # "cpu", then the sums over all cores
     times = [int(counter) for counter in counters[:8]]
     _user, nice, _system, idle, iowait, _irq, _softirq, stolen = times
     return CpuTime(total=sum(times), idle=idle + iowait + nice, stolen=stolen)
@@ -188,7 +188,7 @@ class Stopwatch:
 
 
 class CpuLog:
-    """Time series of CPU readings ("notes") during a run. The caller calls `note` each second.
+    """Time series of CPU readings during a run. The caller adds one each second, with `note`.
 
     Args:
         now: returns the seconds since the start of the run.
@@ -205,7 +205,8 @@ class CpuLog:
         self._now = now
         self._read = read
         self.cores = cores or facts.cores()
-        self._notes: list[tuple[float, CpuTime]] = []
+        # Pairs of (second of the run, CPU time). Stays empty if the CPU time cannot be read.
+        self._readings: list[tuple[float, CpuTime]] = []
         self.note()
 
     @classmethod
@@ -213,19 +214,19 @@ class CpuLog:
         """Return a log of saved readings, whose clock is frozen at the last reading."""
         second, cpu_time = notes[-1] if notes else (0.0, None)
         log = cls(lambda: second, lambda: cpu_time, cores=1)
-        log._notes = list(notes)
+        log._readings = list(notes)
         return log
 
     def notes(self) -> tuple[tuple[float, CpuTime], ...]:
         """Take a new reading, and return all readings as (second of the run, CPU time)."""
         self.note()
-        return tuple(self._notes)
+        return tuple(self._readings)
 
     def note(self) -> None:
         """Add the current CPU time to the log."""
         reading = self._read()
         if reading is not None:
-            self._notes.append((self._now(), reading))
+            self._readings.append((self._now(), reading))
 
     def rest(self, since: float) -> CpuSettling:
         """Decide whether the CPU has settled, so that a wait for it can end.
@@ -236,11 +237,11 @@ class CpuLog:
             since: start of the wait, in seconds of the run.
         """
         self.note()
-        if not self._notes:
+        if not self._readings:
             return CpuSettling(has_settled=True, idle_share=1.0)
-        readings = [reading for second, reading in self._notes if second >= since]
+        during_wait = [reading for second, reading in self._readings if second >= since]
         busy_shares = []
-        for before, after in pairwise(readings):
+        for before, after in pairwise(during_wait):
             load = compute_shares(before, after)
             if load is not None:
                 busy_shares.append(load.busy)
@@ -254,9 +255,12 @@ class CpuLog:
                 run. Empty if they are unknown.
         """
         first_reading = None
-        if self._notes:
-            _, first_reading = self._notes[0]
-        return excuse_if_saturated(first_reading, self._read()) or self.taken(moments)
+        if self._readings:
+            _, first_reading = self._readings[0]
+        whole_run_excuse = excuse_if_saturated(first_reading, self._read())
+        if whole_run_excuse:
+            return whole_run_excuse
+        return self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
         """Return an excuse if the hypervisor or other processes took the CPU in all `moments`.
@@ -271,7 +275,7 @@ class CpuLog:
         smallest = min(taken_shares, default=0.0)
         if smallest < TAKEN_SHARE:
             return ""
-        _, last_reading = self._notes[-1]
+        _, last_reading = self._readings[-1]
         culprit = "the hypervisor or other processes" if last_reading.others else "the hypervisor"
         return (
             f"just then {smallest:.0%} or more of the host's CPU was taken by {culprit}: {TOO_BUSY}"
@@ -282,12 +286,12 @@ class CpuLog:
 
         The period is widened to the nearest readings before and after it.
         """
-        if not self._notes:
+        if not self._readings:
             return 0.0
-        earlier = [reading for second, reading in self._notes if second <= start]
-        later = [reading for second, reading in self._notes if second >= end]
-        _, first_reading = self._notes[0]
-        _, last_reading = self._notes[-1]
+        earlier = [reading for second, reading in self._readings if second <= start]
+        later = [reading for second, reading in self._readings if second >= end]
+        _, first_reading = self._readings[0]
+        _, last_reading = self._readings[-1]
         before = earlier[-1] if earlier else first_reading
         after = later[0] if later else last_reading
         load = compute_shares(before, after)

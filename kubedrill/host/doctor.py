@@ -101,6 +101,11 @@ class Facts:
     confined: tuple[str, ...] = ()
     uses_virtualbox: bool = False
 
+    @property
+    def lacks_base_image(self) -> bool:
+        """Whether the base images were checked, and none is usable."""
+        return self.base_image == ""
+
     # Alias for code that was written against earlier releases.
     engine = OldName("docker")
 
@@ -258,7 +263,8 @@ def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if info is None:
         return _unavailable_docker_row("Docker does not respond")
     version = info.get("ServerVersion", "?")
-    if "BuildahVersion" in info:
+    is_podman = "BuildahVersion" in info
+    if is_podman:
         advice = "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
         return DoctorFinding("engine", f"Podman {version}", "warn", advice)
 
@@ -382,7 +388,7 @@ def _go_row(facts: Facts) -> DoctorFinding:
 def _mmdebstrap_row(facts: Facts) -> DoctorFinding:
     if facts.mmdebstrap:
         return DoctorFinding("mmdebstrap", "installed", "ok")
-    if facts.base_image == "":  # checked, and none is usable; None would mean "not checked"
+    if facts.lacks_base_image:
         advice = (
             "a build needs ubuntu:24.04 or debian:bookworm with its archive; "
             "else install mmdebstrap and uidmap"
@@ -393,27 +399,37 @@ def _mmdebstrap_row(facts: Facts) -> DoctorFinding:
 
 
 def _source_rows(facts: Facts) -> list[DoctorFinding]:
-    """Return a row for each download source that was checked, that is, whose fact is not None."""
+    """Return a row for each download source that was checked. The fact of any other is None."""
     rows = []
-    if facts.go_proxy:
-        advice = "only modules in Go's cache can be built; see: go env GOPROXY"
-        rows.append(DoctorFinding("Go modules", facts.go_proxy, "warn", advice))
-    elif facts.go_proxy is not None:
-        rows.append(DoctorFinding("Go modules", "can be fetched", "ok"))
-
-    if facts.apt:
-        rows.append(DoctorFinding("apt", "the archive offers systemd", "ok"))
-    elif facts.apt is not None:
-        advice = "run: apt-get update; a node's files come from it"
-        rows.append(DoctorFinding("apt", "the archive offers no systemd", "warn", advice))
-
-    if facts.official:
-        summary = f"cannot be reached: {', '.join(facts.official)}"
-        consequence = "nodes are made of prebuilt or compiled binaries"
-        rows.append(DoctorFinding("Kubernetes sites", summary, "warn", consequence))
-    elif facts.official is not None:
-        rows.append(DoctorFinding("Kubernetes sites", "can be reached", "ok"))
+    if facts.go_proxy is not None:
+        rows.append(_go_modules_row(failure=facts.go_proxy))
+    if facts.apt is not None:
+        rows.append(_apt_row(offers_systemd=facts.apt))
+    if facts.official is not None:
+        rows.append(_kubernetes_sites_row(unreachable_sites=facts.official))
     return rows
+
+
+def _go_modules_row(failure: str) -> DoctorFinding:
+    if not failure:
+        return DoctorFinding("Go modules", "can be fetched", "ok")
+    advice = "only modules in Go's cache can be built; see: go env GOPROXY"
+    return DoctorFinding("Go modules", failure, "warn", advice)
+
+
+def _apt_row(*, offers_systemd: bool) -> DoctorFinding:
+    if offers_systemd:
+        return DoctorFinding("apt", "the archive offers systemd", "ok")
+    advice = "run: apt-get update; a node's files come from it"
+    return DoctorFinding("apt", "the archive offers no systemd", "warn", advice)
+
+
+def _kubernetes_sites_row(unreachable_sites: Sequence[str]) -> DoctorFinding:
+    if not unreachable_sites:
+        return DoctorFinding("Kubernetes sites", "can be reached", "ok")
+    summary = f"cannot be reached: {', '.join(unreachable_sites)}"
+    consequence = "nodes are made of prebuilt or compiled binaries"
+    return DoctorFinding("Kubernetes sites", summary, "warn", consequence)
 
 
 def _try_go_proxy(go: go_toolchain.Choice) -> str:

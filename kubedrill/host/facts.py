@@ -267,7 +267,12 @@ def host_networks(*, proc: Path = PROC) -> tuple[ipaddress.IPv4Network, ...]:
     """Return the IPv4 networks to which this host has routes, without default routes."""
     networks = [route.network for route in _routes(proc)] + _policy_networks(proc)
     unique_networks = dict.fromkeys(networks)
-    return tuple(network for network in unique_networks if network.prefixlen > 0)
+    return tuple(network for network in unique_networks if not _is_default_network(network))
+
+
+def _is_default_network(network: ipaddress.IPv4Network) -> bool:
+    """Return whether a network is 0.0.0.0/0, the destination of a default route."""
+    return network.prefixlen == 0
 
 
 def default_route(*, proc: Path = PROC) -> DefaultRoute | None:
@@ -275,7 +280,7 @@ def default_route(*, proc: Path = PROC) -> DefaultRoute | None:
 
     None if there is no default route.
     """
-    routes = [route for route in _routes(proc) if route.network.prefixlen == 0]
+    routes = [route for route in _routes(proc) if _is_default_network(route.network)]
     best = min(routes, key=lambda route: route.metric, default=None)
     return None if best is None else DefaultRoute(best.interface, best.gateway)
 
@@ -293,14 +298,14 @@ def kvm(*, device: Path = Path("/dev/kvm"), run: Callable[..., shell.Result] = s
     The check takes a few tens of milliseconds, and at most 10 s.
     """
     if not device.exists():
-        return Kvm(False, f"there is no {device}")
+        return Kvm(works=False, reason=f"there is no {device}")
     argv = [sys.executable, "-m", "kubedrill.host.vms.kvm_probe"]
     try:
         result = run(argv, check=False, timeout=_KVM_PROBE_SECONDS)
     except CommandFailed:
-        return Kvm(False, f"a tiny machine did not end within {_KVM_PROBE_SECONDS} s")
+        return Kvm(works=False, reason=f"a tiny machine did not end within {_KVM_PROBE_SECONDS} s")
     lines = result.output.strip().splitlines() or [f"the probe ended with status {result.status}"]
-    return Kvm(result.status == 0, lines[-1])
+    return Kvm(works=result.status == 0, reason=lines[-1])
 
 
 @dataclass(frozen=True)
@@ -315,7 +320,7 @@ def _routes(proc: Path) -> list[_Route]:
     """Return the usable routes of the main table."""
     text = _read(proc / "net/route") or ""
     routes = []
-    for line in text.splitlines()[1:]:
+    for line in text.splitlines()[1:]:  # the first line has the columns' names
         columns = line.split()
         if len(columns) < 8:
             continue

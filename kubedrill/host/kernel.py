@@ -53,40 +53,46 @@ class _FeatureSigns:
 
 _SIGNS_BY_FEATURE = {
     "netem": _FeatureSigns(
-        "NET_SCH_NETEM", "sch_netem", trials=("tc qdisc add dev lo root netem delay 1ms",)
+        option="NET_SCH_NETEM",
+        module="sch_netem",
+        trials=("tc qdisc add dev lo root netem delay 1ms",),
     ),
     "tbf": _FeatureSigns(
-        "NET_SCH_TBF",
-        "sch_tbf",
+        option="NET_SCH_TBF",
+        module="sch_tbf",
         trials=("tc qdisc add dev lo root tbf rate 1mbit burst 32kbit latency 400ms",),
     ),
     "xt_statistic": _FeatureSigns(
-        "NETFILTER_XT_MATCH_STATISTIC",
-        "xt_statistic",
+        option="NETFILTER_XT_MATCH_STATISTIC",
+        module="xt_statistic",
         trials=("iptables -w -A INPUT -m statistic --mode random --probability 0.5 -j ACCEPT",),
     ),
     "vxlan": _FeatureSigns(
-        "VXLAN", "vxlan", trials=("ip link add kd0 type vxlan id 1 dstport 4789",)
+        option="VXLAN", module="vxlan", trials=("ip link add kd0 type vxlan id 1 dstport 4789",)
     ),
     "br_netfilter": _FeatureSigns(
-        "BRIDGE_NETFILTER", "br_netfilter", trace="net/bridge/bridge-nf-call-iptables"
+        option="BRIDGE_NETFILTER", module="br_netfilter", trace="net/bridge/bridge-nf-call-iptables"
     ),
     "nftables": _FeatureSigns(
-        "NF_TABLES", "nf_tables", trials=("nft add table inet kd", "iptables-nft -w -N kd")
+        option="NF_TABLES",
+        module="nf_tables",
+        trials=("nft add table inet kd", "iptables-nft -w -N kd"),
     ),
-    "nft_ct": _FeatureSigns("NFT_CT", "nft_ct"),
-    "nft_numgen": _FeatureSigns("NFT_NUMGEN", "nft_numgen"),
-    "inet_diag_destroy": _FeatureSigns("INET_DIAG_DESTROY", ""),
+    "nft_ct": _FeatureSigns(option="NFT_CT", module="nft_ct"),
+    "nft_numgen": _FeatureSigns(option="NFT_NUMGEN", module="nft_numgen"),
+    "inet_diag_destroy": _FeatureSigns(option="INET_DIAG_DESTROY", module=""),
     "nfqueue": _FeatureSigns(
-        "NETFILTER_XT_TARGET_NFQUEUE",
-        "xt_NFQUEUE",
+        option="NETFILTER_XT_TARGET_NFQUEUE",
+        module="xt_NFQUEUE",
         trials=("iptables -w -A INPUT -j NFQUEUE --queue-num 100",),
     ),
-    "ip_set": _FeatureSigns("IP_SET", "ip_set", trials=("ipset create kd hash:ip",)),
-    "dummy": _FeatureSigns("DUMMY", "dummy", trials=("ip link add kd0 type dummy",)),
-    "ipvs": _FeatureSigns("IP_VS", "ip_vs", trace="net/ipv4/vs", trials=("ipvsadm -L -n",)),
+    "ip_set": _FeatureSigns(option="IP_SET", module="ip_set", trials=("ipset create kd hash:ip",)),
+    "dummy": _FeatureSigns(option="DUMMY", module="dummy", trials=("ip link add kd0 type dummy",)),
+    "ipvs": _FeatureSigns(
+        option="IP_VS", module="ip_vs", trace="net/ipv4/vs", trials=("ipvsadm -L -n",)
+    ),
     "wireguard": _FeatureSigns(
-        "WIREGUARD", "wireguard", trials=("ip link add kd0 type wireguard",)
+        option="WIREGUARD", module="wireguard", trials=("ip link add kd0 type wireguard",)
     ),
 }
 FEATURES = tuple(_SIGNS_BY_FEATURE)
@@ -129,7 +135,7 @@ def features_in_copy(proc: Path) -> tuple[Feature, ...]:
     if config is not None:
         config = _Config("/proc/config.gz of Docker's host", config.text)
     module_lists = _Modules(_loaded_modules(proc), builtin=None, on_disk=None)
-    return tuple(_find_feature(name, proc, config, module_lists, None) for name in FEATURES)
+    return tuple(_find_feature(name, proc, config, module_lists, trial=None) for name in FEATURES)
 
 
 @dataclass(frozen=True)
@@ -197,7 +203,8 @@ def _find_in_module_lists(
 ) -> Feature:
     """Look for a feature among the built-in and the loadable modules, or else try it."""
     signs = _SIGNS_BY_FEATURE[name]
-    if not signs.module:
+    can_be_module = bool(signs.module)
+    if not can_be_module:
         return Feature(name, "unknown", "only the kernel's configuration tells, and it is missing")
     if modules.builtin is not None and signs.module in modules.builtin:
         return Feature(name, "present", "built into the kernel (modules.builtin)")

@@ -41,7 +41,8 @@ def program() -> str:
     if processor.can_run_node_binaries():
         for pattern in _CACHED_KUBECTLS:
             cached += paths.cache().glob(pattern)
-    # The cache may also hold a build for the nodes of another Docker host.
+    # The cache may also hold a build for the nodes of another Docker host, so leave out binaries
+    # that are known to have another architecture.
     usable = [path for path in cached if _architecture(path) in (None, facts.architecture())]
     if not usable:
         todo = ["install it: https://kubernetes.io/docs/tasks/tools/"]

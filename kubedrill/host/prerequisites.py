@@ -67,7 +67,9 @@ class Prerequisite:
         """Return whether this host has the package, or its programs and files from elsewhere."""
         if not all(which(program) for program in self.programs):
             return False
-        return not self.files or any(exists(file) for file in self.files)
+        if not self.files:
+            return True
+        return any(exists(file) for file in self.files)
 
 
 CLIENT = "docker-cli"

@@ -98,7 +98,8 @@ def is_loopback(proxies: Mapping[str, str]) -> bool:
 def _effective_proxies(dockers_proxies: Mapping[str, str] | None) -> Mapping[str, str]:
     """Return the proxy of this process's environment, or else that of Docker."""
     from_environment = getproxies()
-    if dockers_proxies is None or any(scheme in from_environment for scheme in _SCHEMES):
+    has_own_proxy = any(scheme in from_environment for scheme in _SCHEMES)
+    if has_own_proxy or dockers_proxies is None:
         return from_environment
     return dockers_proxies
 

@@ -113,7 +113,8 @@ def find_missing_packages(
         offers: returns whether apt can install a package.
     """
     offers = offers or _apt_offers
-    # These two packages are needed only in some cases. All others are always needed.
+    # Docker's package is needed only if no local daemon responds, and uidmap only for a user who is
+    # not root. All other packages are always needed.
     is_needed = {DOCKER: docker == "silent", "uidmap": unprivileged}
     missing = [
         prerequisite.package
@@ -132,7 +133,8 @@ def inspect_machine(answers: Callable[[], bool] = docker_responds) -> Machine:
     distribution = facts.distribution()
     docker = _docker_state(answers)
     can_install = root and distribution.has_apt
-    packages = find_missing_packages(docker=docker, unprivileged="SUDO_UID" in os.environ)
+    is_run_with_sudo = "SUDO_UID" in os.environ
+    packages = find_missing_packages(docker=docker, unprivileged=is_run_with_sudo)
     # Without the ability to install, skip the optional packages instead of failing over them.
     if not can_install:
         packages = tuple(package for package in packages if package == DOCKER)
@@ -234,8 +236,9 @@ def setup(
         dry_run.stop_before_change("set up your machine with these commands:", commands)
     report: list[str] = []
     # Update apt's lists first and plan again, since the lists decide which packages exist.
-    if steps and steps[0].kind == "update":
-        run_apt(steps[0].argv, run)
+    update_step = next((step for step in steps if step.kind == "update"), None)
+    if update_step:
+        run_apt(update_step.argv, run)
         report.append("updated apt's lists")
         machine = replace(look(answers), lists_fresh=True)
         steps = plan(machine)
@@ -315,7 +318,7 @@ def _perform(
             return "loaded br_netfilter"
         return "br_netfilter could not be loaded: see invoke doctor"
     run_apt(step.argv, run)
-    packages = step.argv[len(INSTALL) :]
+    packages = step.argv[len(INSTALL) :]  # the command is INSTALL, followed by the packages
     return f"installed {', '.join(packages)}"
 
 
@@ -366,7 +369,8 @@ def _should_load_bridge_filter() -> bool:
     if is_loaded or not program_path("modprobe"):
         return False
     # If Docker lacks no capability, nodes are privileged and load the module themselves.
-    if capabilities.missing_docker_capabilities() == ():
+    has_all_capabilities = capabilities.missing_docker_capabilities() == ()  # None means unknown
+    if has_all_capabilities:
         return False
     bridge_filter = next(
         feature for feature in kernel.kernel_features() if feature.name == "br_netfilter"

@@ -64,7 +64,10 @@ BASES = (UBUNTU, DEBIAN)
 def find_usable_base() -> Base | None:
     """Return the first base whose image is available and whose archive, if known, responds."""
     for base in BASES:
-        if is_available(base.image) and (not base.archive or archive_responds(base)):
+        if not is_available(base.image):
+            continue
+        must_check_archive = bool(base.archive)
+        if not must_check_archive or archive_responds(base):
             return base
     return None
 

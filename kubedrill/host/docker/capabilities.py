@@ -63,9 +63,10 @@ NAMES = (
 
 def kernel_capabilities(*, proc: Path = PROC) -> tuple[str, ...]:
     """Return the names of all capabilities of this kernel, in the order of their numbers."""
-    last = int((proc / "sys/kernel/cap_last_cap").read_text())
+    last_number = int((proc / "sys/kernel/cap_last_cap").read_text())
     return tuple(
-        NAMES[number] if number < len(NAMES) else f"CAP_{number}" for number in range(last + 1)
+        NAMES[number] if number < len(NAMES) else f"CAP_{number}"
+        for number in range(last_number + 1)
     )
 
 
@@ -112,7 +113,7 @@ def missing_docker_capabilities(
     if pid is not None and process_name(pid, proc=proc) in ("systemd", "init"):
         pid = pid_from(pid_file)
         if pid is not None and process_name(pid, proc=proc) != "dockerd":
-            pid = None
+            pid = None  # the pid file is stale
     return None if pid is None else missing_capabilities(pid, proc=proc)
 
 
@@ -123,6 +124,7 @@ def process_name(pid: int, *, proc: Path = PROC) -> str | None:
     """
     try:
         status = proc / str(pid) / "status"
+        # The state Z means zombie, and X means dead.
         if status.exists() and re.search(r"^State:\s*[ZX]", status.read_text(), flags=re.MULTILINE):
             return None
         return (proc / str(pid) / "comm").read_text().strip()

@@ -48,7 +48,7 @@ class DockerLocation:
 
     Args:
         why: the reason why this process cannot reach containers at their own IP addresses. Empty
-            if it can, so callers also use this field as "Docker is remote".
+            if it can.
         host: the address at which this process reaches ports that Docker publishes. Empty if it
             cannot reach them.
         publish: the address of Docker's host on which these ports are published.
@@ -60,6 +60,21 @@ class DockerLocation:
     host: str = _LOOPBACK
     publish: str = _LOOPBACK
     ssh: str = ""
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether this process must use published ports, since it cannot reach containers."""
+        return bool(self.why)
+
+    @property
+    def are_ports_reachable(self) -> bool:
+        """Whether this process reaches the ports that Docker publishes."""
+        return bool(self.host)
+
+    @property
+    def uses_ssh_tunnel(self) -> bool:
+        """Whether published ports must be forwarded to this machine through ssh."""
+        return bool(self.ssh)
 
 
 def suggest_how_to_start_docker() -> tuple[str, ...]:
@@ -110,10 +125,13 @@ def locate(
     """
     if host is None:
         host = docker_socket.real_host()
-    if host and not mine(host):
+    is_on_other_host = bool(host) and not mine(host)
+    if is_on_other_host:
         return _locate_on_other_host(host)
 
     gateways = list(gateways)
+    # A daemon without bridges has no addresses to compare with ours, so assume that it is local.
+    has_no_bridges = not gateways
     has_same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
     is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
     is_in_container = contained or _is_in_container
@@ -124,7 +142,7 @@ def locate(
         return any(mine(gateway) for gateway in gateways)
 
     if is_in_container():  # a CI job with Docker's socket, for example
-        if not gateways or (has_same_kernel and has_dockers_bridges()):
+        if has_no_bridges or (has_same_kernel and has_dockers_bridges()):
             return DockerLocation()  # the container shares the network of Docker's host
         return _locate_from_container(find_default_gateway, is_desktop=is_desktop)
 
@@ -133,10 +151,10 @@ def locate(
         # same default gateway address. So also check the host name, or who serves the socket.
         has_same_host_name = info.get("Name", platform.node()) == platform.node()
         is_local_daemon = has_same_host_name or is_socket_served_here()
-        if not gateways or (is_local_daemon and has_dockers_bridges()):
+        if has_no_bridges or (is_local_daemon and has_dockers_bridges()):
             return DockerLocation()  # Docker is local
     # Docker Desktop, colima and others forward Docker's ports to this host.
-    return DockerLocation("Docker runs in a VM")
+    return DockerLocation(why="Docker runs in a VM")
 
 
 def _locate_from_container(
@@ -206,7 +224,7 @@ def require_usable(
             "this Docker daemon cannot run nodes", evidence=[why], todo=UNSUITABLE_DAEMON_HINTS
         )
     location = found or locate(info, gateways)
-    if not location.host:
+    if not location.are_ports_reachable:
         raise MissingPrerequisite(
             "the cluster's API could not be reached from here",
             evidence=[location.why],

@@ -38,11 +38,9 @@ def socket_path(environ: Mapping[str, str] | None = None) -> Path | None:
     None if Docker has another kind of address.
     """
     docker_address = address(environ)
-    return (
-        Path(docker_address.removeprefix(_UNIX_SCHEME))
-        if docker_address.startswith(_UNIX_SCHEME)
-        else None
-    )
+    if not docker_address.startswith(_UNIX_SCHEME):
+        return None
+    return Path(docker_address.removeprefix(_UNIX_SCHEME))
 
 
 def address(environ: Mapping[str, str] | None = None) -> str:
@@ -86,7 +84,8 @@ def local_socket() -> Path:
 
 def last_connection_failure() -> tuple[str, ...]:
     """Return why the latest connection to a remote Docker daemon failed, such as a TLS error."""
-    if socket_path():
+    is_local = socket_path() is not None
+    if is_local:
         return ()
     from kubedrill.host.docker import relay
 

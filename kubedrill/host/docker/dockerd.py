@@ -64,7 +64,7 @@ def ensure_docker(
     if answers():
         return "Docker responds"
     path = docker_socket.socket_path()
-    if path is None:
+    if path is None:  # Docker has a tcp:// or ssh:// address
         raise DaemonUnavailable(
             "the Docker daemon that DOCKER_HOST names does not respond",
             todo=["start that daemon, or unset DOCKER_HOST to use one on this machine"],
@@ -152,7 +152,7 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
     pid = capabilities.pid_from(file)
     systemd = facts.systemd_runs() if systemd is None else systemd
-    can_start_again = not systemd and docker_socket.socket_path() is not None
+    can_start_again = not systemd and _is_docker_local()
     if not can_start_again or pid is None or capabilities.process_name(pid) != "dockerd":
         raise MissingPrerequisite(
             "`invoke setup` did not start Docker, so kubedrill does not stop it",
@@ -168,6 +168,10 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
     if not facts.is_root():
         raise MissingPrerequisite("only root may stop Docker", todo=["run the command as root"])
     return pid
+
+
+def _is_docker_local() -> bool:
+    return docker_socket.socket_path() is not None
 
 
 def clear_pid_files(files: dict[Path, str], *, proc: Path = facts.PROC) -> tuple[list[str], bool]:

@@ -86,6 +86,7 @@ def open_relay(address: str, certificates: Path | None = None, verify: bool = Tr
         _forward_by_ssh(url, path, _find_remote_socket(url))
     elif url.scheme in ("tcp", "http", "https") and url.hostname:
         target = (url.hostname, port or _DEFAULT_PORT)
+        # A request to skip the verification implies TLS, even without certificates.
         uses_tls = certificates or url.scheme == "https" or not verify
         tls = _tls_context(certificates, verify) if uses_tls else None
         serve(path, lambda: _connect(target, tls))

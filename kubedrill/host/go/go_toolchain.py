@@ -108,7 +108,9 @@ def parse(text: str) -> Version:
 def name(version: Version) -> str:
     """Return the name of a release: (1, 26, 0) gives 'go1.26.0'."""
     major, minor, patch = version
-    return f"go{major}.{minor}.{max(patch, 0)}"
+    if patch < 0:  # a release candidate is named after its release
+        patch = 0
+    return f"go{major}.{minor}.{patch}"
 
 
 def find_installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
@@ -156,20 +158,20 @@ def choose(
     """
     for toolchain in found:
         if toolchain.version >= required:
-            return Choice("enough", toolchain)
+            return Choice("enough", found=toolchain)
     newest = max(found, key=lambda toolchain: toolchain.version, default=None)
     package = max(offered, key=lambda package: offered[package], default="")
     package_version = offered.get(package, _NO_VERSION)
     if may_install and package_version >= required:
-        return Choice("package", newest, package)
+        return Choice("package", found=newest, package=package)
     # No toolchain is new enough, so an older Go must fetch the required release. Prefer a Go that
     # does so by itself.
     for minimum in (MIN_TO_SWITCH_TOOLCHAIN, MIN_TO_DOWNLOAD_MODULES):
         if newest and newest.version >= minimum:
-            return Choice("fetches", newest)
+            return Choice("fetches", found=newest)
         if package_version >= minimum:
-            return Choice("package", newest, package)
-    return Choice("nothing", newest)
+            return Choice("package", found=newest, package=package)
+    return Choice("nothing", found=newest)
 
 
 def command_for(choice: Choice, required: Version) -> tuple[list[str], dict[str, str]]:
@@ -234,7 +236,7 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
     A host without a usable Go toolchain gets one in kubedrill's cache.
     """
     required = required_version()
-    choice = choose(required, find_installed(), {}, may_install=False)
+    choice = choose(required, find_installed(), offered={}, may_install=False)
     if choice.is_usable:
         return command_for(choice, required)
     path = str(go_release.ensure(say))
@@ -249,13 +251,14 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
 def compiler() -> str:
     """Return the `go version` of `go_command`, such as 'go version go1.26.8 linux/amd64'."""
     argv, env = go_command()
-    return read_version_line(argv[0], env["GOTOOLCHAIN"])
+    go_path = argv[0]
+    return read_version_line(go_path, env["GOTOOLCHAIN"])
 
 
 def is_at_hand() -> bool:
     """Return whether `go_command` can return without downloading Go into kubedrill's cache."""
     required = required_version()
-    choice = choose(required, find_installed(), {}, may_install=False)
+    choice = choose(required, find_installed(), offered={}, may_install=False)
     return choice.is_usable or go_release.is_cached()
 
 
@@ -282,6 +285,7 @@ def read_version_line(path: str, toolchain: str = _LOCAL) -> str:
 
 @functools.cache
 def _run_go_version(path: str, toolchain: str, *_cache_key: int) -> str:
+    """Run `go version`. `_cache_key` only makes the cache miss once the binary has changed."""
     # Run in '/': in another directory, a go.mod nearby could make the go command name or fetch
     # another release.
     timeout = 30 if toolchain == _LOCAL else _FETCH_SECONDS

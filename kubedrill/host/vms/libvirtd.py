@@ -107,18 +107,19 @@ def _start_daemon(
     systemd: bool,
     conf: Path,
 ) -> str:
-    wait = partial(
+    """Start libvirtd and wait until it responds. Return a line that says what was done."""
+    wait_until_responding = partial(
         daemon.wait_for, "libvirt", "libvirtd", lambda: responds(run), within=_START_SECONDS
     )
     if systemd:
         run(["systemctl", "start", "libvirtd"])
-        wait()
+        wait_until_responding()
         return "started libvirt (systemctl start libvirtd)"
     old_settings = conf.read_text() if conf.exists() else ""
     conf.write_text(with_settings(old_settings))
     log = paths.state() / "libvirtd.log"
     poll = start(["libvirtd"], log)
-    wait(poll, log)
+    wait_until_responding(poll, log)
     return f"started libvirtd; its log is {log}"
 
 
