@@ -41,7 +41,7 @@ def raising_interrupts() -> Iterator[None]:
             handler = signal.getsignal(number)
             if handler in (signal.SIG_DFL, signal.default_int_handler):
                 old_handlers[number] = handler
-    if old_handlers:
+    if old_handlers:  # empty in a nested context, which must not reset the outer one's state
         _first_signal = None
         _is_output_lost = False
     for number in old_handlers:
@@ -62,7 +62,8 @@ def interrupt(number: int, _frame: FrameType | None) -> None:
     """
     global _first_signal
     is_second_ctrl_c = _first_signal == signal.SIGINT and number == signal.SIGINT
-    if _first_signal is not None and not is_second_ctrl_c:
+    is_already_ending = _first_signal is not None
+    if is_already_ending and not is_second_ctrl_c:
         return
     _first_signal = number
     if number == signal.SIGHUP:
@@ -95,7 +96,8 @@ def handle_lost_output(stream: TextIO) -> None:
     """
     global _is_output_lost
     redirect_to_dev_null(stream)
-    if _is_output_lost or _first_signal is not None:
+    is_already_ending = _is_output_lost or _first_signal is not None
+    if is_already_ending:
         return
     _is_output_lost = True
     # If the caller is handling an unrelated exception, do not mask it with an interrupt.

@@ -35,18 +35,20 @@ _QUIET_SECONDS_IN_PIPE = 25.0
 
 @dataclass(eq=False)
 class _Activity:
-    """What a thread is doing (`words`), and the latest state that it observed (`present`)."""
+    """What a thread is doing, and the latest state that it observed."""
 
-    words: str
+    description: str
     thread: int
-    present: str = ""
+    observed_state: str = ""
 
 
 _lock = threading.RLock()
 _activities: list[_Activity] = []
+# A temporary message that is shown instead of the activities; '' if there is none.
 _note = ""
-# Whether `enabled` is active, and whether the line is on the screen at this moment.
+# Whether `enabled` is active on a terminal.
 _is_shown = False
+# Whether the line is on the screen at this moment.
 _is_drawn = False
 # The number of active `suspended` contexts.
 _suspensions = 0
@@ -162,7 +164,7 @@ def showing(words: str) -> Iterator[None]:
     try:
         yield
     finally:
-        note("")
+        note("")  # a note belongs to the activity that has just ended
         with _lock:
             _activities.remove(activity)
 
@@ -176,7 +178,7 @@ def show_observed_state(present: str) -> None:
     with _lock:
         thread_activities = [activity for activity in _activities if activity.thread == thread]
         if thread_activities:
-            thread_activities[-1].present = present
+            thread_activities[-1].observed_state = present
 
 
 def note(text: str) -> None:
@@ -192,8 +194,10 @@ def _compose_text() -> str:
         return "working"
     newest = _activities[-1]
     other_threads = len({activity.thread for activity in _activities}) - 1
-    words = f"{newest.words} (and {other_threads} more)" if other_threads else newest.words
-    return wait_words.append_observed_state(words, newest.present)
+    description = newest.description
+    if other_threads:
+        description += f" (and {other_threads} more)"
+    return wait_words.append_observed_state(description, newest.observed_state)
 
 
 def _may_draw() -> bool:

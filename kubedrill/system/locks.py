@@ -88,7 +88,7 @@ def _keep_note(stack: contextlib.ExitStack, file: Path, text: str) -> None:
 
 def _has_command_ended(command_file: Path) -> bool:
     """Return whether a lock is held for a command that no longer runs."""
-    with contextlib.suppress(ValueError, TypeError):
+    with contextlib.suppress(ValueError, TypeError):  # the note is missing or malformed
         command = Owner(**json.loads(_read_note(command_file)))
         return not command.is_alive()
     return False
@@ -202,7 +202,7 @@ def _read_process(pid: int, proc: Path) -> _ProcessStat | None:
         # The program's name is in parentheses, and may itself contain blanks and parentheses.
         _, _, after_name = stat.rpartition(")")
         fields = after_name.split()
-        # After the name come fields 3 (state) and onward of proc(5); index 19 is field 22.
+        # After the name come fields 3 (state) and onward of proc(5); index 19 is field 22 (start).
         return _ProcessStat(state=fields[0], started=int(fields[19]))
     return None
 

@@ -133,7 +133,9 @@ def build_chown_command() -> str:
 def _xdg_directory(variable: str, fallback: str) -> Path:
     base = os.environ.get(variable, "")
     # The XDG specification says to ignore a relative path.
-    return (Path(base) if base.startswith("/") else home() / fallback) / "kubedrill"
+    if base.startswith("/"):
+        return Path(base) / "kubedrill"
+    return home() / fallback / "kubedrill"
 
 
 def _ensure_xdg_directory(variable: str, fallback: str) -> Path:

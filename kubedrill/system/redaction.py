@@ -52,10 +52,10 @@ _HARMLESS_PATH_SEGMENT = re.compile(
     r"|index\.html|info|live|liveness|livez|metrics|ping|readiness|ready|readyz|startup|status|up"
     r"|version)_{0,2})"
 )
-# Splits a URL. The group `place` is what precedes the path: SCHEME://HOST:PORT, a Service as
+# Splits a URL. The group `address` is what precedes the path: SCHEME://HOST:PORT, a Service as
 # NAMESPACE/NAME:PORT, or a bare HOST.
 _URL_PARTS = re.compile(
-    r"(?P<place>[^/?#]*://[^/?#]*|[^/?#.:]+/[^/?#]*|[^/?#]*)"
+    r"(?P<address>[^/?#]*://[^/?#]*|[^/?#.:]+/[^/?#]*|[^/?#]*)"
     r"(?P<path>[^?#]*)(?P<query>\?[^#]*)?(?P<fragment>#.*)?",
     re.DOTALL,
 )
@@ -71,10 +71,14 @@ def redact_value(name: str, text: str) -> str:
     Args:
         name: the name of the flag or field, which may mark the whole value as a secret.
     """
-    # Under a secret's name, an empty value, a boolean or a file's path is still harmless.
-    if _SECRET_NAME.search(name) and text not in ("", "true", "false") and not text.startswith("/"):
+    if _SECRET_NAME.search(name) and not _is_harmless_value(text):
         return HIDDEN
     return scrub(text)
+
+
+def _is_harmless_value(text: str) -> bool:
+    """Return whether a value is empty, a boolean or a file's path, and so is never a secret."""
+    return text in ("", "true", "false") or text.startswith("/")
 
 
 def holds_secret(name: str, text: str) -> bool:
@@ -126,7 +130,7 @@ def shorten_url(text: str) -> str:
     NAMESPACE/NAME:PORT/PATH counts as a URL, too.
     """
     parts = _split_url(text)
-    address = re.sub(r"[^/]*@", "", parts["place"])
+    address = re.sub(r"[^/]*@", "", parts["address"])
     segments = parts["path"].split("/")
     path = "/".join(
         segment if _HARMLESS_PATH_SEGMENT.fullmatch(segment) else OMITTED for segment in segments

@@ -6,8 +6,8 @@
 - `run_tied_child` starts a child that exchanges messages with this process, and exits with it.
 - `start_daemon` starts a process that outlives this one.
 
-The "ending signals" are SIGINT, SIGTERM and SIGHUP. `live_line.suspended()` hides kubedrill's
-status line while a child uses the terminal.
+The "ending signals" are SIGINT, SIGTERM and SIGHUP. The "live line" is kubedrill's status line,
+which is hidden while a child uses the terminal.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ def run(
                 status = _run_to_end(argv, full_env, cwd, stdin, timeout, sink).status
             result = Result(status, log.read_text(errors="replace"), "")
         else:
-            result = _run_to_end(argv, full_env, cwd, stdin or "", timeout, None)
+            result = _run_to_end(argv, full_env, cwd, stdin or "", timeout, sink=None)
     except FileNotFoundError as error:
         if error.filename != argv[0]:  # cwd or the directory of log is missing
             raise
@@ -103,6 +103,7 @@ def run(
             output = log.read_text(errors="replace")
         else:
             output = _decode(error.stdout) + _decode(error.stderr)
+        # An exit status of None means "timed out".
         raise CommandFailed(command_line, None, output, "this machine") from error
     if check and result.status != 0:
         raise CommandFailed(command_line, result.status, result.output, "this machine")
@@ -302,7 +303,7 @@ def run_tied_child(
             while True:
                 on_reply(replies.recv())
         status = process.wait()
-        is_request_sent = False
+        is_request_sent = False  # from here on, `with` closes the pipe; the handler must not
     return TerminalExit(status, is_interrupted)
 
 

@@ -20,6 +20,7 @@ _DIAGNOSE_EVERY_SECONDS = 5.0
 _HOPELESS_AFTER_SECONDS = 10.0
 
 T = TypeVar("T")
+# Whether a check has passed, and its explanation.
 CheckResult = tuple[bool, str]
 
 
@@ -118,6 +119,7 @@ class _ConditionPoller(Generic[T]):
         self._diagnose = diagnose
         self._clock = clock
         self._diagnosed_at = started_at
+        # When the current series of Hopeless diagnoses began; None if the latest was not Hopeless.
         self._hopeless_since: float | None = None
         self.last_state: T | None = None
         self.last_explanation = "nothing was read yet"
