@@ -202,7 +202,7 @@ class Console:
         self._hidden_words: list[str] = []
         self._command_file: TextIO | None = None
         self._log: Path | None = None
-        self._folds_steps = False
+        self._folds_steps = False  # True inside `folded_step`, whose inner steps are only details
 
     @property
     def on_terminal(self) -> bool:
@@ -221,9 +221,8 @@ class Console:
                 return
         with self._lock:
             now = time.monotonic()
-            if isinstance(text, Passing) and (
-                not text or now - self._printed_at < _PASSING_AFTER_SECONDS
-            ):
+            has_printed_recently = now - self._printed_at < _PASSING_AFTER_SECONDS
+            if isinstance(text, Passing) and (not text or has_printed_recently):
                 return
             self._printed_at = now
             prefix = f"{now - self._started:7.1f} s  "
@@ -267,7 +266,7 @@ class Console:
             if not self._show_commands:
                 return
             if self._terminal is None:
-                _print(_OUT, None, line, f"           {node} # ")
+                _print(_OUT, terminal=None, text=line, prefix=f"           {node} # ")
                 return
             with live_line.erased():  # not wrapped: users paste commands
                 self._terminal.print(f"           {node} # ", style="cyan", end="")
@@ -347,7 +346,8 @@ class Console:
     def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
         """Print a table. Cells wrap only if it is wider than the terminal."""
         cells = [list(map(adapt_hints, row)) for row in rows]
-        lines = [list(columns), *cells] if any(columns) else cells
+        has_header = any(columns)
+        lines = [list(columns), *cells] if has_header else cells
         widths = _measure_columns(lines)
         if self._terminal is None and _fits_without_wrapping(lines, widths):
             self._print_plain_rows(lines, widths)
@@ -365,7 +365,7 @@ class Console:
                 return
             if sum(widths) > self._terminal.width:
                 _leave_room_for_last_column(headers, widths, word_widths)
-        self._print_rich_table(headers, cells, show_header=any(columns))
+        self._print_rich_table(headers, cells, show_header=has_header)
 
     def _print_rich_table(
         self, headers: Sequence[Column], rows: Sequence[Sequence[str]], *, show_header: bool
@@ -390,7 +390,7 @@ class Console:
                 cell + " " * (width - terminal_text.width_of(cell))
                 for cell, width in zip(row, widths, strict=False)
             )
-            _print(_OUT, None, "  ".join(padded))
+            _print(_OUT, terminal=None, text="  ".join(padded))
 
 
 def _measure_columns(lines: Sequence[Sequence[str]]) -> list[int]:
@@ -445,6 +445,7 @@ def fail(error: KubedrillError) -> None:
 
 def _format_command(argv: Sequence[str], stdin: str | None) -> str:
     """Return a command as a person would type it, with its input as a here document."""
+    # Of `sh -c SCRIPT`, show only the script.
     is_script = len(argv) == 3 and list(argv[:2]) == ["sh", "-c"]
     line = argv[2] if is_script else format_command_line(argv)
     if not stdin:

@@ -103,6 +103,7 @@ def set_hinted_cluster(cluster: str) -> None:
     """Set the cluster that later hints name with --name. '' or the default cluster adds no flag."""
     global _cluster
     cluster_of_variable = os.environ.get(CLUSTER_VARIABLE, "")
+    # If the variable names another cluster, a command without --name would act on that one.
     is_default = cluster == DEFAULT_CLUSTER and cluster_of_variable in ("", cluster)
     is_valid_name = re.fullmatch(r"[a-z0-9][a-z0-9-]*", cluster)
     _cluster = cluster if is_valid_name and not is_default else ""
@@ -117,11 +118,14 @@ def adapt_hints(text: str, *, keep_names: bool = False) -> str:
     Args:
         keep_names: leave --name in commands for the default cluster, as output for programs does.
     """
-    if _cluster:
+    needs_name_flag = bool(_cluster)
+    if needs_name_flag:
         text = _COMMAND_WITHOUT_NAME.sub(rf"\g<0> --name {_cluster}", text)
     if not keep_names and "--name" in text:
         text = _without_default_name(text)
-    return _INVOKE_BEFORE_TASK.sub(f"{NAME} ", text) if program() == NAME else text
+    if program() == NAME:
+        text = _INVOKE_BEFORE_TASK.sub(f"{NAME} ", text)
+    return text
 
 
 def _without_default_name(text: str) -> str:
