@@ -84,6 +84,11 @@ class _State:
         """The first control plane."""
         return self.nodes[self.first_key].result()
 
+    @property
+    def has_further_control_planes(self) -> bool:
+        """Whether the leader is not the only control plane."""
+        return bool(self.further_keys)
+
 
 @dataclass(frozen=True)
 class BringUpStep:
@@ -233,7 +238,9 @@ class BringUp:
 
     def _boot_first_control_plane(self, state: _State) -> None:
         """Start booting the leader, the load balancer and external etcd; with VMs, all nodes."""
-        keys = [BALANCER, state.first_key] if state.further_keys else [state.first_key]
+        keys = [state.first_key]
+        if state.has_further_control_planes:
+            keys = [BALANCER, *keys]
         # VMs boot slowly and use one CPU each, so start them all together.
         if self.spec.kind.is_vm:
             keys += [*state.further_keys, *state.worker_keys]
@@ -252,7 +259,7 @@ class BringUp:
         """
         are_slow = self._context.has_slow_nodes()
         keys = list(state.further_keys)
-        if are_slow or not state.further_keys:
+        if are_slow or not state.has_further_control_planes:
             keys += state.worker_keys
         new_keys = [key for key in keys if key not in state.nodes]
         state.nodes |= self._begin_boots(state.pool, new_keys, after=state.may_boot_other_nodes)
@@ -300,7 +307,7 @@ class BringUp:
 
     def _start_new_cluster(self, state: _State) -> StartingCluster:
         """Run `kubeadm init` until the API serves, then begin the work that needs only the API."""
-        balancer = state.nodes[BALANCER].result() if state.further_keys else None
+        balancer = state.nodes[BALANCER].result() if state.has_further_control_planes else None
         cluster = self._first_control_plane.begin(
             state.leader, state.may_boot_other_nodes, balancer
         )
@@ -321,7 +328,7 @@ class BringUp:
         command.
         """
         cluster = state.new_cluster
-        if cluster is None:
+        if cluster is None:  # an existing cluster has all of that already
             return
         if self._context.has_slow_nodes():
             cluster.init.result()
@@ -340,7 +347,7 @@ class BringUp:
 
     def _join_control_planes(self, state: _State) -> None:
         """Join the further control planes in the background, each once it has booted."""
-        if not state.further_keys:
+        if not state.has_further_control_planes:
             return
         boots = {key: state.nodes[key] for key in state.further_keys}
         joins = state.pool.submit(
@@ -354,7 +361,7 @@ class BringUp:
 
     def _await_second_etcd_member(self, state: _State) -> None:
         """Delay the workers until etcd has a second member, so that control planes get the CPUs."""
-        if not state.further_keys or self._context.has_slow_nodes():
+        if not state.has_further_control_planes or self._context.has_slow_nodes():
             return
         (joins,) = state.control_plane_joins
         cluster = state.new_cluster
@@ -380,9 +387,9 @@ class BringUp:
         api_ready = threading.Event()
         new_keys = [key for key in state.worker_keys if key not in state.nodes]
         state.nodes |= self._begin_boots(state.pool, new_keys)
-        if cluster is None:
+        if cluster is None:  # the cluster existed before, and its API is ready
             api_ready.set()
-        elif state.further_keys or self._context.has_slow_nodes():
+        elif state.has_further_control_planes or self._context.has_slow_nodes():
             # Wait for the controller manager, which signs the certificates; a kubelet that asks
             # earlier becomes Ready 10 to 20 s later. With several control planes it is running by
             # now anyway. On slow nodes, concurrent joins would delay its start.
@@ -441,9 +448,8 @@ class BringUp:
         leader = state.leader
         for join in state.worker_joins:
             join.result()
-        # READY_MARKER_FILE is a marker file: the cluster was complete once. The phase must not run
-        # twice, because kubeadm would try to migrate the Corefile from a version that it does not
-        # know.
+        # The phase must not run twice, because kubeadm would try to migrate the Corefile from a
+        # version that it does not know. A cluster that was ready once has run it.
         if context.has_joined(leader) and (
             has_file(leader, READY_MARKER_FILE) or state.api.coredns()
         ):
@@ -478,8 +484,7 @@ class BringUp:
         user_settings.await_kubelets(self._context, state.api, state.leader)
         hosts_files.result()
         host_name.add_to_running_coredns(state.api)
-        # Write the marker file READY_MARKER_FILE to every control plane, because any of them may be
-        # lost.
+        # Mark every control plane, because any of them may be lost.
         keys = (state.first_key, *state.further_keys)
         control_planes = [state.nodes[key].result() for key in keys]
         losses.write_ready_markers({node.name: node for node in control_planes})

@@ -109,7 +109,8 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
     Only the flags in _COMPONENTS_BY_PART change. Regenerating the manifest with `kubeadm init
     phase` would lose the user's edits, and etcd's `--initial-cluster`, which must not change.
     """
-    component, defaults = _COMPONENTS_BY_PART[part]
+    component = _COMPONENTS_BY_PART[part]
+    defaults = component.kubeadm_flags
     section = _find_section(yaml.safe_load(configuration), part) or {}
     wanted_flags = []
     for argument in section.get("extraArgs") or []:
@@ -120,7 +121,7 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
         if value and name not in configured_names:
             wanted_flags.append((name, value))
 
-    old_manifest = Manifest(component, manifest)
+    old_manifest = Manifest(component.name, manifest)
     old_flags = [(name, value) for name, value in old_manifest.flags if name in defaults]
     if sorted(wanted_flags) == sorted(old_flags):
         return manifest
@@ -138,7 +139,7 @@ def apply(node: Node, configuration: str, slow: float) -> None:
         node: the control plane. No other node may run a controller manager or a scheduler.
     """
     node.run(["sh", "-c", _RESTORE_MANIFESTS])
-    within = speed.stretch_timeout(_RUN_SECONDS, slow)  # stretched for slow nodes
+    within = speed.stretch_timeout(_RUN_SECONDS, slow)
     new_manifests = {}
     for part, component in _COMPONENTS_BY_PART.items():
         manifest = static_manifest.find(node, component.name)
@@ -161,9 +162,8 @@ def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: 
     starts the new etcd.
     """
     node.write([File(_STAGED_ETCD_MANIFEST, manifest, 0o600)])
-    node.run(
-        ["mv", _STAGED_ETCD_MANIFEST, f"{MANIFESTS}/etcd.yaml"]
-    )  # the kubelet must not read half a file
+    # Move it into place, because the kubelet must not read half a file.
+    node.run(["mv", _STAGED_ETCD_MANIFEST, f"{MANIFESTS}/etcd.yaml"])
     _await_new_flags(node, "etcd", run_seconds)
     await_api_server(node, serve_seconds)
 

@@ -77,12 +77,11 @@ class Members:
             list(pool.map(_prepare_kubelet, self.nodes.values()))
         _run_phase(first, "certs", "apiserver-etcd-client")
         for member_count, key in enumerate(self.nodes, start=1):
-            running_member = None if member_count == 1 else first
+            is_first_member = member_count == 1
+            running_member = None if is_first_member else first
             self._start_member(key, running_member, member_count, wait)
         for node in self.nodes.values():
-            node.write(
-                [File(JOINED_MARKER_FILE, "")]
-            )  # a marker file: the node's setup is complete
+            node.write([File(JOINED_MARKER_FILE, "")])
 
     def replace(self, key: str, wait: Wait) -> None:
         """Start a new member on a new node in place of a lost one.
@@ -142,8 +141,8 @@ class Members:
         node = self.nodes[key]
         if running_member is not None:
             url = peer_url(self.addresses, key)
-            is_member = f"{ETCDCTL} member list | grep -qF ' {url},'"
-            add_member = f"{is_member} || {ETCDCTL} member add {node.name} --peer-urls={url}"
+            find_member = f"{ETCDCTL} member list | grep -qF ' {url},'"
+            add_member = f"{find_member} || {ETCDCTL} member add {node.name} --peer-urls={url}"
             # Retry: etcd refuses a new member ('unhealthy cluster') until the previous one has been
             # connected for some seconds.
             wait(partial(running_member.run, ["sh", "-c", add_member], check=False), _has_succeeded)

@@ -124,6 +124,11 @@ class NodeFacts:
     slow: float = 1.0
     can_lower_oom_score: bool = True
 
+    @property
+    def has_full_speed(self) -> bool:
+        """Whether the nodes are as fast as real hardware."""
+        return self.slow == 1
+
     # Alias under the name that earlier releases used. `old_parameters` does the same for keywords.
     shields = OldName("can_lower_oom_score")
 
@@ -308,7 +313,9 @@ def patches_of(spec: ClusterSpec, address: str, slow: float) -> Mapping[str, str
 
 
 def _choose_timeouts(machine: NodeFacts) -> dict[str, Any]:
-    return {} if machine.slow == 1 else {"timeouts": slow_nodes.kubeadm_timeouts(machine.slow)}
+    if machine.has_full_speed:
+        return {}
+    return {"timeouts": slow_nodes.kubeadm_timeouts(machine.slow)}
 
 
 def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
@@ -346,7 +353,7 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
 
 
 def _choose_election_flags(spec: ClusterSpec, machine: NodeFacts) -> dict[str, str]:
-    is_single_and_fast = spec.control_planes == 1 and machine.slow == 1
+    is_single_and_fast = spec.control_planes == 1 and machine.has_full_speed
     quick_flags = _QUICK_ELECTION_FLAG if is_single_and_fast else {}
     return {**quick_flags, **slow_nodes.election_flags(machine.slow, spec.control_planes)}
 
@@ -513,7 +520,8 @@ def _choose_kubelet_flags(
 ) -> dict[str, str | list[str]]:
     settings = spec.settings(key)
     address = addresses.node(key)
-    evictions = _MEMORY_EVICTION_FLAG if settings.memory else {}
+    has_memory_limit = bool(settings.memory)
+    evictions = _MEMORY_EVICTION_FLAG if has_memory_limit else {}
     kubelet_flags = {
         "node-ip": ",".join(spec.select_by_ip_family(address, ipv6.address(address))),
         **evictions,
@@ -521,9 +529,10 @@ def _choose_kubelet_flags(
         **spec.extra_args.get("kubelet", {}),
     }
     for flag, threshold in evictions.items():
-        # If the user has set --eviction-hard without a memory threshold, append the default
-        # threshold. An empty flag, which turns eviction off, stays empty.
-        if "memory.available" not in str(kubelet_flags[flag]) and kubelet_flags[flag]:
+        # The user may have replaced the flag with other thresholds, or with an empty value.
+        has_memory_threshold = "memory.available" in str(kubelet_flags[flag])
+        is_eviction_off = not kubelet_flags[flag]
+        if not has_memory_threshold and not is_eviction_off:
             kubelet_flags[flag] = ",".join([*as_list(kubelet_flags[flag]), threshold])
     if settings.labels:
         labels = [label for label in as_list(kubelet_flags.get("node-labels", "")) if label]

@@ -23,6 +23,10 @@ NODE_GRACE = 50
 _API_CALL_SECONDS = 60
 
 
+def _has_full_speed(slow: float) -> bool:
+    return slow == 1
+
+
 def kubeadm_timeouts(slow: float) -> dict[str, str]:
     """Return kubeadm's `timeouts` (v1beta4): its defaults times `slow`, but at most 25 minutes."""
     defaults = {
@@ -51,7 +55,7 @@ def etcd_flags(slow: float, members: int) -> dict[str, str]:
     A single member keeps its election timeout: it has no peers, and would only wait for itself at
     each start.
     """
-    if slow == 1:
+    if _has_full_speed(slow):
         return {}
     # Hide warnings: etcd logs two for each operation over 100 ms, which made 2,600 lines in ten
     # minutes. Raising that threshold would need different flags for etcd 3.5 and 3.6.
@@ -73,7 +77,7 @@ def api_server_flags(slow: float) -> dict[str, str]:
     For priority and fairness, the API server would create and watch thirty objects before it is
     ready.
     """
-    if slow == 1:
+    if _has_full_speed(slow):
         return {}
     # The default of both timeouts is 2 s.
     seconds = f"{min(30, math.ceil(2 * slow))}s"
@@ -91,7 +95,7 @@ def election_flags(slow: float, control_planes: int) -> dict[str, str]:
     would make the process exit and its successor wait for the Lease to expire. With several, the
     default durations are stretched.
     """
-    if slow == 1:
+    if _has_full_speed(slow):
         return {}
     if control_planes == 1:
         return {"leader-elect": "false"}
@@ -105,7 +109,7 @@ def election_flags(slow: float, control_planes: int) -> dict[str, str]:
 
 def node_grace_flag(slow: float) -> dict[str, str]:
     """Return the controller manager's flag for late heartbeats: 50 s times `slow`, up to 180 s."""
-    if slow == 1:
+    if _has_full_speed(slow):
         return {}
     seconds = min(180, round(NODE_GRACE * slow))
     return {"node-monitor-grace-period": f"{seconds}s"}
@@ -117,7 +121,7 @@ def kubelet_fields(slow: float) -> dict[str, Any]:
     The interval of heartbeats is left alone, because a failure test or the user may have set a
     short node grace period.
     """
-    if slow == 1:
+    if _has_full_speed(slow):
         return {}
     return {
         "runtimeRequestTimeout": "15m0s",
@@ -142,7 +146,7 @@ def kubelet_gates(slow: float, kubernetes: str) -> dict[str, bool]:
 
 def kubelet_flags(slow: float) -> dict[str, str]:
     """Return the kubelet's flags, with which it measures the usage of each container less often."""
-    return {} if slow == 1 else {"housekeeping-interval": "60s"}
+    return {} if _has_full_speed(slow) else {"housekeeping-interval": "60s"}
 
 
 def patches(slow: float) -> dict[str, dict[str, Any]]:
@@ -154,7 +158,7 @@ def patches(slow: float) -> dict[str, dict[str, Any]]:
 
     On slow nodes, the probes are made so tolerant that the kubelet does not kill slow components.
     """
-    if slow == 1:
+    if _has_full_speed(slow):
         rare_probe = {"readinessProbe": {"periodSeconds": 10}}
         return {
             name: {"spec": {"containers": [{"name": name, **rare_probe}]}}
@@ -188,7 +192,7 @@ def apply_arguments(slow: float) -> list[str]:
 
     For validation, the API server would have to render the OpenAPI schema of all its resources.
     """
-    return ["apply"] if slow == 1 else ["apply", "--validate=false"]
+    return ["apply"] if _has_full_speed(slow) else ["apply", "--validate=false"]
 
 
 def coredns_probes(slow: float) -> dict[str, Any]:
@@ -196,7 +200,7 @@ def coredns_probes(slow: float) -> dict[str, Any]:
 
     Unless nodes are slow, readiness is probed every second, which costs nothing there.
     """
-    if slow == 1:
+    if _has_full_speed(slow):
         return {"readinessProbe": {"periodSeconds": 1}}
     patient_probe = {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60}
     return {

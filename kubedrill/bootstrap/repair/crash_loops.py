@@ -79,7 +79,7 @@ def parse(text: str) -> list[Crash]:
     for block in blocks:
         heading, *lines = block.splitlines()
         component, _, restart_count = heading.partition(" ")
-        if restart_count.isdigit() and int(restart_count):
+        if restart_count.isdigit() and int(restart_count) > 0:
             crashes.append(Crash(component, int(restart_count), _find_reason(lines)))
     return sorted(crashes, key=lambda crash: -crash.times)
 

@@ -65,7 +65,7 @@ def register_again(
     ]
     if not deleted_nodes and not unmarked_nodes:
         return
-    # Any control plane with an admin.conf can run kubectl.
+    # The "leader" runs kubectl. Any control plane with an admin.conf will do.
     leader = next(node for node in control_planes if has_file(node, "/etc/kubernetes/admin.conf"))
 
     def kubectl(*words: str) -> None:
@@ -85,7 +85,6 @@ def register_again(
 def _find_deleted(nodes: Sequence[Node], node_objects: Sequence[NodeSnapshot]) -> list[Node]:
     """Return the nodes that have no Node object, and whose kubelets could register again."""
     known_names = {node.name for node in node_objects}
-    # KUBERNETES_ROLES holds the roles that have a Node object: control-plane and worker.
     unknown_nodes = [
         node for node in nodes if node.role in KUBERNETES_ROLES and node.name not in known_names
     ]

@@ -97,11 +97,10 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
         kubeadm_config.node_name(spec, "control-plane-1") not in joined_nodes
     )
     was_cluster = bool(reset) or losses.was_cluster(provider, spec, nodes, joined_nodes)
+    has_half_joined_member = any(node.role in ("control-plane", "etcd") for node in unjoined_nodes)
     if was_cluster:
         losses.require_quorum(provider, spec, joined_nodes, reset)
-    elif lacks_first_control_plane or any(
-        node.role in ("control-plane", "etcd") for node in unjoined_nodes
-    ):
+    elif lacks_first_control_plane or has_half_joined_member:
         # Start from scratch. A control plane that joined halfway may hold half of etcd's votes, and
         # the cluster has no data to lose yet.
         guard(nodes)
@@ -153,9 +152,8 @@ def prepare_repair(
     _remove_unjoined(spec, existing.unjoined, existing.joined.values(), console)
     for node in existing.vanished:
         node.remove()  # the VM is gone; this deletes the provider's record of it
-    losses.set_lost_disks_aside(
-        provider, spec.name, console
-    )  # new nodes must not reuse the old disks
+    # New nodes must not reuse the old disks.
+    losses.set_lost_disks_aside(provider, spec.name, console)
 
 
 def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> None:
@@ -166,7 +164,8 @@ def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> N
         harmless_tasks.append("upgrade")
     # `up` can finish an interrupted add-node if the stored settings already include the new node.
     # They do not yet while add-node is still building the load balancer.
-    if stored.unfinished.get("add-node") in stored.spec.node_keys():
+    key_being_added = stored.unfinished.get("add-node")
+    if key_being_added in stored.spec.node_keys():
         harmless_tasks.append("add-node")
     require_finished(stored.spec.name, stored.unfinished, but=harmless_tasks)
 
@@ -245,7 +244,7 @@ def _suggest_upgrade(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> l
 def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:
     """Return the nodes that are part of their cluster, by host name.
 
-    A node gets the marker file JOINED_MARKER_FILE at the end of its join. The load balancer never
+    A node gets a marker file at the end of its join. The load balancer never
     joins, and always counts. Nodes that were reset afterwards are left out.
     """
     once_joined_nodes = [

@@ -52,7 +52,6 @@ def was_cluster(
     # it before all others, and they could not have joined without it.
     first_name = kubeadm_config.node_name(spec, "control-plane-1")
     has_first = any(node.name == first_name for node in nodes)
-    # KUBERNETES_ROLES holds the roles control-plane and worker.
     have_others_joined = any(node.role in KUBERNETES_ROLES for node in joined.values())
     if not has_first and have_others_joined:
         return True
@@ -100,6 +99,7 @@ def require_quorum(
             have the keys of the cluster's CAs.
     """
     control_plane_keys = _list_control_plane_keys(spec)
+    # Without nodes of its own, etcd runs on the control planes.
     member_keys = spec.etcd_keys() or control_plane_keys
     joined_members, missing_members = _split_by_joined(spec, member_keys, joined)
     joined_control_planes, _ = _split_by_joined(spec, control_plane_keys, joined)
@@ -111,7 +111,8 @@ def require_quorum(
         # node's member if it can. If the survivors could be a quorum of the smallest possible size,
         # ask etcd.
         reset_members = set(missing_members) & set(reset)
-        smallest_size = max(1, len(member_keys) - 1 - len(reset_members))
+        size_before_add_node = len(member_keys) - 1
+        smallest_size = max(1, size_before_add_node - len(reset_members))
         could_be_quorum = len(joined_members) > smallest_size // 2
         if could_be_quorum and _have_quorum([joined[name] for name in joined_members]):
             return
@@ -138,7 +139,8 @@ def _explain_fatal_loss(
     todo = _suggest_restore(provider, spec.name)
     has_two_members = len(control_plane_keys) == 2 and not spec.etcd_keys()
     last_key = control_plane_keys[-1]
-    if has_two_members and missing_control_planes == [kubeadm_config.node_name(spec, last_key)]:
+    is_only_last_missing = missing_control_planes == [kubeadm_config.node_name(spec, last_key)]
+    if has_two_members and is_only_last_missing:
         remove_node = f"invoke remove-node {last_key} --name {spec.name}"
         todo.append(f"continue with the remaining control plane: {remove_node}")
     todo.append(f"give up the rest, and create the cluster again: invoke down --name {spec.name}")

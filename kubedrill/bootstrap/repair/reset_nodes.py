@@ -1,8 +1,8 @@
 """Detect nodes on which the user has run `kubeadm reset`, so that `invoke up` joins them again.
 
 Such a node is reused, not recreated: it keeps its disk, and its Node object keeps its labels and
-taints. Nothing here resets a node or deletes etcd's data. JOINED_MARKER_FILE is the marker file
-that kubedrill writes into a node at the end of its join; `kubeadm reset` leaves it in place.
+taints. Nothing here resets a node or deletes etcd's data. A reset node is recognized by the
+JOINED_MARKER_FILE from its earlier join, which `kubeadm reset` leaves in place.
 """
 
 from __future__ import annotations

@@ -27,7 +27,10 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
         nodes: the etcd nodes by key; empty if etcd runs on the control planes.
     """
     new_keys = [key for key, node in nodes.items() if not context.has_joined(node)]
-    if not nodes or (context.has_joined(leader) and not new_keys):
+    if not nodes:
+        return
+    is_existing_cluster = context.has_joined(leader)
+    if is_existing_cluster and not new_keys:
         return
     facts = context.read_node_facts()
     members = external_etcd.Members(context.spec, context.addresses, facts, nodes)
@@ -35,7 +38,7 @@ def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], lead
     def wait(read: Callable[[], Result], check: Callable[[Result], CheckResult]) -> None:
         context.wait(read, check, within=API_SECONDS, every=0.3, what="etcd")
 
-    if context.has_joined(leader):  # an existing cluster
+    if is_existing_cluster:
         for key in new_keys:
             with context.step(f"{nodes[key].name}: etcd member added"):
                 if nodes[key].name in context.reset:

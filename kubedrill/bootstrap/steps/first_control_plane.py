@@ -184,7 +184,7 @@ class FirstControlPlane:
         name = self.context.spec.name
         server = f"https://{self.api_host}:{self.api_port}"
         standalone = kubeconfig.create_standalone(name, text, server, self.proxy)
-        timeout = self.context.stretch_timeout(seconds=5)  # stretched for slow nodes
+        timeout = self.context.stretch_timeout(seconds=5)
         return Kube(standalone, timeout=timeout), kubeconfig.read_ca_certificate(name, text)
 
     def await_ready_api(
@@ -273,7 +273,7 @@ class FirstControlPlane:
             # Write the controllers' manifests, but where the kubelet does not see them yet.
             run_part(init_phases.WRITE_HELD_MANIFESTS, "-controllers")
             self._await_static_pods(node)
-            run_part(init_phases.FINALIZE_KUBELET, "-kubelet")  # kubeadm's phase kubelet-finalize
+            run_part(init_phases.FINALIZE_KUBELET, "-kubelet")
             api, ca = self._connect(node, init_phases.SUPER_ADMIN_CONF)
             self._await_system_namespace(node, api)
 
@@ -307,7 +307,6 @@ class FirstControlPlane:
         last_phases = init_phases.last_phases(
             has_further_control_planes=self.context.spec.control_planes > 1
         )
-        # JOINED_MARKER_FILE is the marker file by which later runs know that this node is complete.
         self.context.run_kubeadm(
             node, last_phases, files_on_success=[*logs, File(JOINED_MARKER_FILE, "")]
         )
@@ -331,7 +330,8 @@ class FirstControlPlane:
         """
         spec = self.context.spec
         has_scheduler_settings = "scheduler" in spec.extra_args or "scheduler" in spec.extra_volumes
-        if not has_scheduler_settings and not spec.imported.files:
+        has_users_files = bool(spec.imported.files)  # one of them may be a patch of the scheduler
+        if not has_scheduler_settings and not has_users_files:
             return
         with _add_logs_to_timeout(node, "kube-scheduler"):
             self._wait_unless_crashing(
@@ -469,7 +469,8 @@ class FirstControlPlane:
         spec = self.context.spec
         endpoint = self.context.addresses.endpoint(spec)
         manifest = network.flannel_manifest(spec, self.flannel_image, endpoint)
-        if find(self.parts, VOLUMES):
+        volume_provisioner = find(self.parts, VOLUMES)
+        if volume_provisioner:
             manifest += f"---\n{volumes_manifest(*essentials.list_volume_image_names(self.parts))}"
         # Skip validation, since the manifest is kubedrill's own. Rendering the OpenAPI schema would
         # cost the API server a third of a CPU second, just when CPU is scarcest.

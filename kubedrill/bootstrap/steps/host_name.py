@@ -104,8 +104,8 @@ def add_to_node(node: Node, host: str, *, virtual: bool) -> None:
 class HostName:
     """Lets a cluster's nodes and pods resolve the host's name.
 
-    If the nodes are pods in another cluster, they cannot reach the host. The address is then '',
-    and the methods do nothing.
+    If the nodes are pods in another cluster, they cannot reach the host, and the methods do
+    nothing.
     """
 
     def __init__(self, context: BringUpContext, node: Node, *, is_docker_remote: bool) -> None:
@@ -118,6 +118,10 @@ class HostName:
         is_ipv6_only = context.spec.ip_family == "ipv6"
         self._address_for_pods = ipv6_gateway if is_ipv6_only else self._address
 
+    @property
+    def _is_host_reachable(self) -> bool:
+        return bool(self._address)
+
     def add_to_new_coredns(self, api: Kube, has_kubeadm_ended: Callable[[], bool]) -> None:
         """Add the name as soon as the Corefile exists, so that CoreDNS starts with it."""
 
@@ -125,7 +129,7 @@ class HostName:
             # Read this before the attempt, so that one attempt always follows kubeadm's end.
             is_last_try = has_kubeadm_ended()
             with contextlib.suppress(ApiUnavailable):
-                if not self._address or add_to_coredns(api, self._address_for_pods):
+                if not self._is_host_reachable or add_to_coredns(api, self._address_for_pods):
                     return True
             return is_last_try
 
@@ -142,7 +146,7 @@ class HostName:
 
         A cluster works without the name, so a failure is only reported.
         """
-        if not self._address:
+        if not self._is_host_reachable:
             return
         for node in nodes:
             try:
@@ -159,7 +163,7 @@ class HostName:
         """
         try:
             is_added = self._context.wait(
-                lambda: bool(self._address) and add_to_coredns(api, self._address_for_pods),
+                lambda: self._is_host_reachable and add_to_coredns(api, self._address_for_pods),
                 lambda _: (True, ""),  # any result will do; only API errors are retried
                 within=_UPDATE_SECONDS,
                 every=0.5,

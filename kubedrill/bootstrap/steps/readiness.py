@@ -106,7 +106,8 @@ def _combine_explanations(
     """Return a function that finds why the cluster is not ready. The first cause found counts."""
     namespaces = ("kube-system", FLANNEL_NAMESPACE)
     # Pending pods of a new cluster get a grace period, because its scheduler is still starting.
-    grace_seconds = 0 if context.existing else _READY_SECONDS
+    is_new_cluster = not context.existing
+    grace_seconds = _READY_SECONDS if is_new_cluster else 0
     missing_pods = MissingPods(api, context.spec.name, nodes, namespaces, starting=grace_seconds)
     explanations = [find_known_cause]
     if not context.spec.has_flannel:

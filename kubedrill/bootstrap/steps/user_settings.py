@@ -156,6 +156,7 @@ def _list_pending(api: Kube, nodes: list[str]) -> list[str]:
     """Return the names of these nodes' pending CertificateSigningRequests for serving."""
     users = {f"system:node:{node}" for node in nodes}
     requests = api.items(_SIGNING_REQUESTS_PATH, fieldSelector=_KUBELET_SERVING_SELECTOR)
+    # A request has an empty status until it is approved or denied.
     return [
         item["metadata"]["name"]
         for item in requests

@@ -43,7 +43,7 @@ def allow_health_checks(spec: ClusterSpec) -> ClusterSpec:
     is_off_by_flag = str(flags.get(_ANONYMOUS_FLAG)).lower() in _SPELLINGS_OF_FALSE
     anonymous = {"enabled": False} if is_off_by_flag else config.get("anonymous")
     if not isinstance(anonymous, dict):
-        return spec  # anonymous requests are not restricted
+        return spec  # neither the flag nor the file restricts anonymous requests
     allowed_paths = list(anonymous.get("conditions") or ()) if anonymous.get("enabled") else []
     # `enabled: true` without conditions allows all paths.
     allows_everything = anonymous.get("enabled") and not allowed_paths

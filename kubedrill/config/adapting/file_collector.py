@@ -103,7 +103,7 @@ class FileCollector:
             self._add_patch(directory, patch_name)
 
     def _add_patch(self, directory: Path, patch_name: re.Match[str]) -> None:
-        name = patch_name[0]
+        name = patch_name.string
         target, suffix, patch_type, extension = patch_name.groups(default="")
         text = self._read_local_file(directory / name)
         if target == "kubeletconfiguration":
