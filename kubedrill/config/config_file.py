@@ -62,7 +62,8 @@ class _Loader(yaml.SafeLoader):
         """Return the mapping, or raise an error if a key appears twice."""
         keys = [key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)]
         for key, _ in node.value:
-            if isinstance(key, yaml.ScalarNode) and key.value != "<<" and keys.count(key.value) > 1:
+            is_repeated = isinstance(key, yaml.ScalarNode) and keys.count(key.value) > 1
+            if is_repeated and key.value != "<<":  # YAML's merge key may be repeated
                 raise yaml.constructor.ConstructorError(
                     None, None, f"the key '{key.value}' appears twice", key.start_mark
                 )
@@ -71,7 +72,8 @@ class _Loader(yaml.SafeLoader):
     def construct_scalar(self, node: yaml.ScalarNode | yaml.MappingNode) -> Any:
         """Return a scalar's text. Unicode spaces around an unquoted scalar are stripped."""
         text = super().construct_scalar(node)
-        return text.strip() if isinstance(node, yaml.ScalarNode) and node.style is None else text
+        is_unquoted = isinstance(node, yaml.ScalarNode) and node.style is None
+        return text.strip() if is_unquoted else text
 
 
 def _select_resolvers(is_wanted: Callable[[str], bool]) -> dict[Any, Any]:

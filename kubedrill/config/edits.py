@@ -81,7 +81,7 @@ class Edit(Frozen):
             raise ValueError("the kubelet has fields; the others have flags, volumes and resources")
         if not re.fullmatch(_NAME_PATTERNS[self.type], self.name):
             raise ValueError(f"{self.name!r} is no name of a {self.type}")
-        if self.value is None and self.survives:
+        if self.is_removal and self.survives:
             raise ValueError("only an edit with a value can survive")
         if self.value not in (None, production.WITHHELD) and not self._has_valid_value():
             raise ValueError(f"the {self.type} {self.name} cannot have this value")
@@ -98,13 +98,23 @@ class Edit(Frozen):
         return self.type == "field" or quantities.is_quantity(self.value)
 
     @property
+    def is_removal(self) -> bool:
+        """Whether the node lacks a setting that kubeadm would write."""
+        return self.value is None
+
+    @property
+    def top_level_name(self) -> str:
+        """The name without a field's lower levels: 'logging' for 'logging.verbosity'."""
+        return self.name.partition(".")[0] if self.type == "field" else self.name
+
+    @property
     def key(self) -> SettingKey:
         """The setting that this edit changes."""
         return SettingKey(self.component, self.type, self.name)
 
     def list_texts(self) -> list[str]:
         """Return the value as text, or each value of a repeated flag."""
-        if self.value is None:
+        if self.is_removal:
             return []
         if self.type == "flag" and isinstance(self.value, list):
             return [str(as_text(value)) for value in self.value]
@@ -118,11 +128,9 @@ class Edit(Frozen):
             is_withheld = self.value == production.WITHHELD
             return "only volumes with a hostPath are read" if is_withheld else ""
         component = EXTRA_ARGS_KEYS[self.component]
-        # The rules know only top-level fields: 'logging' for 'logging.verbosity'.
-        name = self.name.partition(".")[0] if self.type == "field" else self.name
         # A removed setting has no value, but its name must still be checked.
         for text in self.list_texts() or [""]:
-            reason = production.why_left_out(component, name, text)
+            reason = production.why_left_out(component, self.top_level_name, text)
             if reason:
                 return reason
         return ""
@@ -131,7 +139,7 @@ class Edit(Frozen):
         """Return the edit in words, without secrets: 'etcd --election-timeout=2500'."""
         names = {"flag": f"--{self.name}", "volume": f"volume {self.name}"}
         name = names.get(self.type, self.name)
-        if self.value is None:
+        if self.is_removal:
             return f"{self.component} without {name}"
         if self.type == "volume" or self.value == production.WITHHELD:
             return f"{self.component} {name}"

@@ -129,9 +129,8 @@ def may_kubelet_set(label: str) -> bool:
 def _check_labels(labels: dict[str, str]) -> dict[str, str]:
     for key, value in labels.items():
         prefix, slash, name = key.rpartition("/")
-        if not _LABEL_NAME_OR_VALUE.fullmatch(name) or (
-            slash and not _LABEL_PREFIX.fullmatch(prefix)
-        ):
+        has_invalid_prefix = bool(slash) and not _LABEL_PREFIX.fullmatch(prefix)
+        if has_invalid_prefix or not _LABEL_NAME_OR_VALUE.fullmatch(name):
             raise ValueError(
                 f"{key!r} is not a label: write name or example.org/name, of letters, digits, "
                 "'-', '_' and '.'"
@@ -247,6 +246,11 @@ class NodeSettings(Frozen):
         """
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
+    @property
+    def has_own_kubelet(self) -> bool:
+        """Whether these settings name a kubelet version, instead of taking the cluster's."""
+        return bool(self.kubernetes)
+
     def over(self, base: NodeSettings) -> NodeSettings:
         """Return these settings on top of others: lists are joined, and other values override."""
         merged = {}
@@ -263,7 +267,7 @@ def _merge_value(base: Any, override: Any) -> Any:
         return {**base, **override}
     if isinstance(override, tuple):
         return (*base, *override)
-    return override or base
+    return override or base  # 0 and '' mean "not set"
 
 
 class HostSettings(Frozen):
@@ -370,7 +374,8 @@ def _check_size(settings: NodeSettings, role: str, kind: NodeKind | None) -> Ite
     least_memory, least_cpus = MINIMUM_SIZES[role]
     memory = settings.memory
     cpus = settings.cpus
-    if kind and not kind.sizes and (cpus or memory):
+    has_size = cpus != 0 or memory != 0
+    if kind and not kind.sizes and has_size:
         yield f"{kind.plural} take no cpus and memory; their host cluster decides"
     if 0 < memory < least_memory:
         yield f"memory: {memory}Mi is too little for a {role}; use {least_memory}Mi or more"
@@ -386,7 +391,7 @@ def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
     oldest = max(newest - MAX_KUBELET_SKEW, _minor_number(versions.OLDEST_MINOR))
     problems = []
     for key, settings in nodes.items():
-        if not settings.kubernetes:
+        if not settings.has_own_kubelet:
             continue
         kubelet = versions.of_worker(settings.kubernetes, cluster)
         if not oldest <= _minor_number(kubelet) <= newest:
@@ -404,7 +409,10 @@ def _minor_number(version: str) -> int:
 
 def provider_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[Problem]:
     """Return an error for each port or mount, if the provider's nodes are not containers."""
-    if provider not in KINDS or KINDS[provider].publishes_ports:
+    if provider not in KINDS:  # the field `provider` reports that mistake
+        return []
+    are_containers = KINDS[provider].publishes_ports
+    if are_containers:
         return []
     kind = KINDS[provider].plural
     problems = []

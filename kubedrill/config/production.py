@@ -99,7 +99,8 @@ def why_left_out(component: str, name: str, value: str) -> str:
     plain_name = name.replace("-", "").lower()
     value = value.strip('"')
     is_listen_address = component != "apiserver" and _LISTEN_ADDRESS_NAME.fullmatch(plain_name)
-    if (is_listen_address and _LOCAL_ADDRESS.fullmatch(value)) or is_created_by_kubeadm(value):
+    listens_locally = is_listen_address and _LOCAL_ADDRESS.fullmatch(value)
+    if listens_locally or is_created_by_kubeadm(value):
         return ""
     for pattern, reason in _REASONS_BY_NAME.items():
         if re.fullmatch(pattern, plain_name):
@@ -150,7 +151,8 @@ def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
         documents = [text]
     if not all(isinstance(document, dict | list | None) for document in documents):
         # The file has no structure, so it stays or goes as a whole.
-        return (None, []) if "://" in text else (text, [])
+        has_url = "://" in text
+        return (None, []) if has_url else (text, [])
     removed: list[str] = []
     kept = [_prune(document, (), is_unwanted, removed) for document in documents]
     if any(document is _REMOVED for document in kept):
@@ -200,4 +202,5 @@ def _prune_list(
         else:
             kept.append(pruned_item)
     is_needed = bool(path) and path[-1] in _NEEDED_LISTS
-    return _REMOVED if is_needed and items and not kept else kept
+    has_lost_all_items = bool(items) and not kept
+    return _REMOVED if is_needed and has_lost_all_items else kept

@@ -186,7 +186,7 @@ def _find_impossible_settings(
     """Return errors for a kubelet version that is not one worker's, and for ports without IPv4."""
     problems = []
     for key, settings in nodes.items():
-        if settings.kubernetes and not key.startswith("worker-"):
+        if settings.has_own_kubelet and not key.startswith("worker-"):
             reason = "only a single worker, such as worker-2, may have its own"
             problems.append((key, f"{key}: kubernetes: {reason}"))
         if settings.ports and ip_family == "ipv6":
@@ -446,7 +446,8 @@ class ClusterSpec(Frozen):
         """Return the settings of a node, such as worker-2, with those of its role and zone."""
         settings = settings_of(self.nodes, key)
         number = key.rpartition("-")[2]
-        if not self.zones or not number.isdecimal():
+        has_zones = self.zones > 0
+        if not has_zones or not number.isdecimal():  # the load balancer's key has no number
             return settings
         # Assign zones round-robin by node number. This keeps each role balanced over the zones when
         # nodes are added or removed.
@@ -534,7 +535,7 @@ class ClusterSpec(Frozen):
         for key in self.nodes.keys() & other.nodes.keys():
             requested_kubelet = self.nodes[key].kubernetes
             existing_kubelet = other.nodes[key].kubernetes
-            if not requested_kubelet:
+            if not self.nodes[key].has_own_kubelet:
                 continue
             # Earlier releases stored 1.37.2 as 1.37.
             if versions.parse(requested_kubelet, oldest=_ANY_VERSION) == existing_kubelet:
@@ -644,10 +645,12 @@ def key_of(name: str) -> str:
 
 def _explain_pydantic_error(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
     """Yield (path of the key, message) for each mistake in one pydantic error."""
-    # TAGS are pydantic's labels for the forms of `network`, not keys that the user wrote.
+    # FORM_TAGS are pydantic's labels for the forms of `network`, not keys that the user wrote.
     keys = [part for part in problem["loc"] if part not in network_plugin.FORM_TAGS]
-    first, *rest = keys or [""]
-    path = (key_of(str(first)), *rest)
+    if not keys:  # the error is about the configuration as a whole
+        keys = [""]
+    top_key, *inner_keys = keys
+    path = (key_of(str(top_key)), *inner_keys)
     location = ".".join(str(part) for part in path)
     if problem["type"] == "extra_forbidden":
         yield path, _describe_unknown_key(path, location)

@@ -112,9 +112,7 @@ def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) ->
         from kubedrill.config.twins import twin_settings
 
         return twin_settings.read(config.expanduser(), flags)
-    file = config_file.read(
-        config, prepared=foreign.expand_k3d_variables
-    )  # expands variables in k3d files
+    file = config_file.read(config, prepared=foreign.expand_k3d_variables)
     # These two keys identify the twin.yaml in a twin's directory.
     if {"format", "source"} <= file.content.keys():
         todo = [f"name its directory: --config {config.parent}"]

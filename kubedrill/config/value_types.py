@@ -149,8 +149,12 @@ def _as_gates(given: object) -> object:
     """
     if not isinstance(given, str):
         return given
-    pairs = [text.partition("=") for text in given.split(",") if text.strip()]
-    return {gate.strip(): value if equals else None for gate, equals, value in pairs}
+    gates = {}
+    for text in given.split(","):
+        if text.strip():
+            gate, equals, value = text.partition("=")
+            gates[gate.strip()] = value if equals else None  # pydantic refuses None
+    return gates
 
 
 # Field types for the settings models.

@@ -56,6 +56,7 @@ class FileCollector:
         self._spec = spec
         self._file = file
         self._directory = directory
+        self._is_from_production = spec.imported.is_kubeadms  # kubeadm files are from real clusters
         # The key path of the setting that is being processed. Messages get their line number from
         # it.
         self._current_setting: tuple[object, ...] = ("patches",)
@@ -152,15 +153,16 @@ class FileCollector:
         self._current_setting = ("extraArgs", component, name)
         value = self.flags[component][name]
         texts = [value] if isinstance(value, str) else list(value)
-        is_production = self._spec.imported.is_kubeadms  # a kubeadm file is from a real cluster
-        reason = self._check_production_flag(component, name, texts) if is_production else ""
+        reason = ""
+        if self._is_from_production:
+            reason = self._check_production_flag(component, name, texts)
         if not reason:
             volumes = self._spec.extra_volumes.get(component, ())
             reason = self.copy_flag_file(component, name, texts, volumes)
         if reason:
             del self.flags[component][name]
             self.note_change(f"left out {name} of {component}: {reason}")
-        elif is_production:
+        elif self._is_from_production:
             kept_texts = self.drop_unwanted_items(component, name, texts)
             if kept_texts != texts:
                 self.flags[component][name] = ",".join(kept_texts)
@@ -206,10 +208,11 @@ class FileCollector:
             The reason why the flag must be removed; '' if it can stay.
         """
         path = ",".join(texts)
-        if not (path.startswith("/") and _FILE_FLAG_NAME.fullmatch(name)):
+        names_a_file = path.startswith("/") and _FILE_FLAG_NAME.fullmatch(name)
+        if not names_a_file:
             return ""
         if component in ("etcd", "kubelet"):
-            return f"{component} gets no files" if self._spec.imported.is_kubeadms else ""
+            return f"{component} gets no files" if self._is_from_production else ""
         return self._copy_file(path, volumes)
 
     def _copy_file(self, path: str, volumes: Sequence[ExtraVolume]) -> str:
@@ -218,11 +221,9 @@ class FileCollector:
         Return why the file is not usable; '' if it is.
         """
         node_path = find_on_node(volumes, path)
-        if (
-            production.is_created_by_kubeadm(node_path)
-            or self._is_mounted(node_path)
-            or node_path in self.contents
-        ):
+        node_has_file = production.is_created_by_kubeadm(node_path) or self._is_mounted(node_path)
+        is_copied = node_path in self.contents
+        if node_has_file or is_copied:
             return ""
         source = self._find_local_file(node_path)
         # A twin was read through the API, which cannot deliver files. So this is not an error.

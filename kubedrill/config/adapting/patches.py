@@ -68,7 +68,8 @@ class CleanPatch:
             index = key_path[position + 1]
             if list_name == "env":  # the operation does not say which variable it changes
                 return self._remove("a variable", _WHY_NO_VARIABLES)
-            if list_name == "initContainers" or (list_name == "containers" and index != "0"):
+            is_sidecar = list_name == "containers" and index != "0"
+            if list_name == "initContainers" or is_sidecar:
                 return self._remove("a change of a further container", _WHY_NO_CONTAINERS)
         value = self._clean(operation["value"], key_path)
         return _REMOVED if value is _REMOVED else {**operation, "value": value}
@@ -82,7 +83,8 @@ class CleanPatch:
             return self._remove(f"the variable {name}", _WHY_NO_VARIABLES)
         if parent == "envFrom":
             return self._remove("envFrom", _WHY_NO_VARIABLES)
-        if parent == "initContainers" or (parent == "containers" and name != self.container):
+        is_sidecar = parent == "containers" and name != self.container
+        if parent == "initContainers" or is_sidecar:
             return self._remove(f"the container {name}", _WHY_NO_CONTAINERS)
         if isinstance(value, str) and _ANONYMOUS_OFF.fullmatch(value):
             self.turns_anonymous_off = True
@@ -93,7 +95,8 @@ class CleanPatch:
             ]
             kept = [item for item in items if item is not _REMOVED]
             # In a merge patch, an empty list would delete kubeadm's own items.
-            return _REMOVED if value and not kept else kept
+            has_lost_all_items = bool(value) and not kept
+            return _REMOVED if has_lost_all_items else kept
         if isinstance(value, dict):
             fields = {key: self._clean(item, (*key_path, str(key))) for key, item in value.items()}
             return {key: item for key, item in fields.items() if item is not _REMOVED}

@@ -37,8 +37,7 @@ def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported
             adapted, reason = _adapt(edit, node_edits, spec, collector)
             if not reason:
                 kept[node] = (*kept.get(node, ()), adapted)
-            # An edit that only restores the default needs no report: the twin has that anyway.
-            elif not edit.is_default:
+            elif not edit.is_default:  # the twin has the default anyway, which needs no report
                 edits_by_node = left_out.setdefault(reason, {})
                 edits_by_node.setdefault(node, []).append(edit)
 
@@ -73,7 +72,7 @@ def remove_overridden_edits(
 
     def is_overridden(edit: Edit) -> bool:
         names = extra_args.get(edits.EXTRA_ARGS_KEYS[edit.component], {})
-        return edit.name in names or (edit.type == "field" and edit.name.partition(".")[0] in names)
+        return edit.name in names or edit.top_level_name in names
 
     kept = {}
     overridden = []
@@ -142,7 +141,8 @@ def _adapt(
 ) -> tuple[Edit, str]:
     """Return the edit adapted to the twin, and the reason to reject it; '' to accept it."""
     reason = edit.why_left_out()
-    if reason or edit.value is None or edit.type in ("resource", "field"):
+    needs_no_adapting = edit.is_removal or edit.type in ("resource", "field")
+    if reason or needs_no_adapting:
         return edit, reason
     siblings = _list_usable_edits(edit.component, node_edits)
     if edit.type == "volume":
@@ -155,7 +155,7 @@ def _list_usable_edits(component: str, node_edits: Sequence[Edit]) -> list[Edit]
     return [
         edit
         for edit in node_edits
-        if edit.component == component and edit.value is not None and not edit.why_left_out()
+        if edit.component == component and not edit.is_removal and not edit.why_left_out()
     ]
 
 

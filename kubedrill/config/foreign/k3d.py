@@ -179,7 +179,8 @@ def _translate_volume(
     host, _, rest = part.take_text("volume").partition(":")
     target, _, mode = rest.partition(":")
     target = mounts.expand_k3d_shortcut(target)
-    if not target or not host.startswith(("/", ".")):
+    is_host_a_path = host.startswith(("/", "."))
+    if not target or not is_host_a_path:
         if target:
             reason = f"{host} is not a path, and Docker's volumes cannot be mounted"
         else:
@@ -201,7 +202,8 @@ def _translate_port(translation: Translation, part: Part, nodes: Sequence[str]) 
         translation.leave_out(part.path, "write one pair of ports, such as 8080:80")
         return
     host_port = ports["host"]
-    if "loadbalancer" in str(part.remaining.get("nodeFilters", "loadbalancer")):
+    node_filters = str(part.remaining.get("nodeFilters", "loadbalancer"))  # with k3d's default
+    if "loadbalancer" in node_filters:
         # k3d's load balancer would forward to all nodes. One node is enough, because a NodePort is
         # open on each of them.
         node = "control-plane-1"
@@ -247,7 +249,7 @@ def _translate_argument(translation: Translation, part: Part, nodes: Sequence[st
     elif name == "flannel-backend":
         translation.put(("flannelBackend",), value, part.path)
     elif name == "kube-proxy-arg" and value in ("proxy-mode=iptables", "proxy-mode=nftables"):
-        translation.put(("proxyMode",), value.partition("=")[2], part.path)
+        translation.put(("proxyMode",), value.removeprefix("proxy-mode="), part.path)
     elif name in _SUBNET_FLAGS:
         translation.put_subnets(_SUBNET_FLAGS[name], value, part.path)
     elif name == "node-label":

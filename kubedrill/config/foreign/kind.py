@@ -154,8 +154,10 @@ def _translate_node_list(translation: Translation, parts: list[Part]) -> dict[st
     """Set the numbers and versions of the nodes, and return each node's `Part` by its key."""
     counts: Counter[str] = Counter()
     nodes = {}
-    # Without nodes, kind creates one control plane. An empty `Part` stands for it.
-    for part in parts or [translation.top.take_part("nodes")]:
+    if not parts:
+        # Without nodes, kind creates one control plane. An empty `Part` stands for it.
+        parts = [translation.top.take_part("nodes")]
+    for part in parts:
         role = part.take_text("role", "control-plane").lower()
         counts[role] += 1
         key = f"{role}-{counts[role]}"
@@ -175,7 +177,8 @@ def _translate_images(translation: Translation, nodes: dict[str, Part]) -> None:
         translation.put_version(first_image, (*nodes[_FIRST_NODE].path, "image"))
     cluster_version = find_version(first_image)
     for key, image in images.items():
-        if image not in ("", first_image):
+        has_own_image = bool(image) and image != first_image
+        if has_own_image:
             origin = (*nodes[key].path, "image")
             _translate_node_version(translation, key, find_version(image), cluster_version, origin)
 
@@ -186,7 +189,8 @@ def _translate_node_version(
     """Give a worker the kubelet of its image's minor version, if Kubernetes allows that."""
     newest = _minor_number(cluster_version or versions.newest_minor())
     oldest = max(newest - MAX_KUBELET_SKEW, _minor_number(versions.OLDEST_MINOR))
-    if key.startswith("worker") and version and oldest <= _minor_number(version) < newest:
+    is_worker_with_version = key.startswith("worker") and bool(version)
+    if is_worker_with_version and oldest <= _minor_number(version) < newest:
         translation.put(("nodes", key, "kubernetes"), versions.minor_of(version), origin)
     else:
         exception = f"only a worker may have an older minor version, from 1.{oldest} on"
@@ -261,7 +265,8 @@ def _translate_patch(
     else:
         patched_nodes = [key for key in nodes if key == _FIRST_NODE]
     if not patched_nodes:
-        if len(nodes) == 1 and nodes[0] != _FIRST_NODE:
+        is_for_one_joining_node = len(nodes) == 1 and nodes[0] != _FIRST_NODE
+        if is_for_one_joining_node:
             translation.leave_out(patch.path, f"kubeadm reads no {kind} on {nodes[0]}")
         return
     if kind in ("InitConfiguration", "JoinConfiguration"):

@@ -181,7 +181,8 @@ def _check_form_of_flags(
 
 def _translate_node(translation: Translation, document: Part, role: str) -> kind.Flags:
     """Translate an InitConfiguration or a JoinConfiguration, and return the kubelet's flags."""
-    role = "control-plane" if document.has("controlPlane") else role
+    if document.has("controlPlane"):  # a JoinConfiguration for a further control plane
+        role = "control-plane"
     registration = document.take_part("nodeRegistration")
     patches = document.take_part("patches")
     flags: dict[str, kind.Flags] = {role: {}}
@@ -247,13 +248,14 @@ def _translate_component(translation: Translation, part: Part, component: str) -
 
 
 def _translate_subnets(translation: Translation, key: str, subnets: str, origin: Keys) -> None:
+    ipv4_subnet = find_ipv4_subnet(subnets)
     if _has_usable_size(key, subnets):
         translation.put_subnets(key, subnets, origin)
-    elif _has_usable_size(key, find_ipv4_subnet(subnets)):
-        translation.put_subnets(key, find_ipv4_subnet(subnets), origin)
+    elif _has_usable_size(key, ipv4_subnet):
+        translation.put_subnets(key, ipv4_subnet, origin)
         translation.report_difference(
             origin,
-            f"of {key}, only {find_ipv4_subnet(subnets)} stays: "
+            f"of {key}, only {ipv4_subnet} stays: "
             "kubedrill's nodes need another size of IPv6 subnet",
         )
     else:

@@ -5,7 +5,7 @@ directory for PersistentVolumes, and mean nothing in kubedrill's. Those mounts a
 dropped with an explanation.
 
 Throughout, `host` is the path on the user's machine, and `target` the path in the node.
-VOLUME_DIRECTORY is the directory in which kubedrill's nodes keep PersistentVolumes.
+kubedrill's nodes keep PersistentVolumes in VOLUME_DIRECTORY.
 """
 
 from __future__ import annotations

@@ -146,14 +146,16 @@ class Translation:
     def put(self, path: Sequence[str], value: object, origin: Keys) -> None:
         """Set the kubedrill setting at a key path, such as ("extraArgs", "kubelet", "v")."""
         parent = self._find_parent(path)
+        key = path[-1]
         earlier_origin = self._origins.get(tuple(path))
+        is_node_setting = path[0] == "nodes"
         # Report if the file sets one setting twice. Node settings are overwritten on purpose.
-        if earlier_origin and parent[path[-1]] != value and path[0] != "nodes":
+        if earlier_origin and parent[key] != value and not is_node_setting:
             line = self.file.line(origin)
             self.report_difference(
                 earlier_origin, f"{format_key_path(tuple(path))} is replaced by line {line}"
             )
-        parent[path[-1]] = value
+        parent[key] = value
         self._origins[tuple(path)] = origin
 
     def put_default(self, key: str, value: object, origin: Keys) -> None:
@@ -175,9 +177,10 @@ class Translation:
         self.put((key,), written, origin)
         if ":" not in written:  # IPv4 only
             return
-        self.put(("ipFamily",), "dual" if find_ipv4_subnet(written) else "ipv6", origin)
+        has_ipv4 = bool(find_ipv4_subnet(written))
+        self.put(("ipFamily",), "dual" if has_ipv4 else "ipv6", origin)
         is_ipv6_first = ":" in written.partition(",")[0]
-        if find_ipv4_subnet(written) and is_ipv6_first:
+        if has_ipv4 and is_ipv6_first:
             self.report_difference(origin, IPV4_FIRST_REMARK)
 
     def add(self, path: Sequence[str], value: object, origin: Keys) -> None:
@@ -265,7 +268,8 @@ class Translation:
 
         If several nodes have the same setting, it is reported once.
         """
-        # Deduplicate by the last key, so that nodes.0.image and nodes.1.image count as one.
+        # Deduplicate by the last key, so that nodes.0.image and nodes.1.image count as one. A
+        # kubeadm file has no list of nodes, so there the whole path counts.
         key = format_key_path(origin) if self.file.is_kubeadms else origin[-1]
         difference = self._locate(origin, f"left out {format_key_path(origin)}: {why}")
         self._differences.setdefault(f"{key} {why}", difference)

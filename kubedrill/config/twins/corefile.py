@@ -80,7 +80,8 @@ def clean(text: str) -> tuple[str, list[str]]:
 def _clean_plugin(plugin: _Directive, changes: list[str]) -> _Directive | None:
     name, *arguments = plugin.words
     # A `forward` for all names is redirected. One for a particular zone is dropped below.
-    if name == "forward" and arguments[:1] == ["."]:
+    is_for_all_names = arguments[:1] == ["."]
+    if name == "forward" and is_for_all_names:
         if plugin.words != _FORWARD_TO_NODE:
             changes.append("CoreDNS forwards to the resolver of its node, and not to your servers")
         return _Directive(_FORWARD_TO_NODE, _clean_options(plugin, changes))
@@ -115,15 +116,18 @@ def _parse(text: str) -> list[_Directive]:
     # A stack with the directives of each block that is still open. The first is the top level.
     open_blocks: list[list[_Directive]] = [[]]
     for number, line in enumerate(text.splitlines(), 1):
-        directive = None
+        directive = None  # None means that the next word begins a new directive
         for word in _WORD.findall(line):
             if word.startswith("#"):
                 break
-            if word == "{" and open_blocks[-1] and len(open_blocks) < _MAX_NESTING:
-                last_directive = open_blocks[-1][-1]
+            current_block = open_blocks[-1]
+            can_open_block = bool(current_block) and len(open_blocks) < _MAX_NESTING
+            can_close_block = len(open_blocks) > 1
+            if word == "{" and can_open_block:
+                last_directive = current_block[-1]
                 open_blocks.append(last_directive.block)
                 directive = None
-            elif word == "}" and len(open_blocks) > 1:
+            elif word == "}" and can_close_block:
                 open_blocks.pop()
                 directive = None
             elif word in ("{", "}"):
@@ -134,7 +138,7 @@ def _parse(text: str) -> list[_Directive]:
                 directive.words.append(word)
             else:
                 directive = _Directive([word])
-                open_blocks[-1].append(directive)
+                current_block.append(directive)
     if len(open_blocks) > 1:
         raise InvalidSpec("the Corefile lacks a closing brace", todo=[_HOW_TO_CORRECT])
     return open_blocks[0]

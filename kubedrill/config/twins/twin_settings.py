@@ -60,7 +60,10 @@ def _combine(
         **_assign_nodes("control-plane", twin.control_planes, counts["controlPlanes"]),
         **_assign_nodes("worker", twin.workers, counts["workers"]),
     }
-    clean_corefile, dns_changes = corefile.clean(corefile_text) if corefile_text else ("", [])
+    clean_corefile = ""
+    dns_changes: list[str] = []
+    if corefile_text:
+        clean_corefile, dns_changes = corefile.clean(corefile_text)
     network = _choose_network(twin, flags)
     effective_settings = {**network, **flags}
     has_flannel = effective_settings.get("network", "flannel") == "flannel"
@@ -75,10 +78,11 @@ def _combine(
         *dns_changes,
         *kubeadm_settings["imported"]["changes"],
     ]
+    is_plugin_replaced = has_flannel and twin.plugin != "flannel"
     imported = {
         **kubeadm_settings["imported"],
         "like": twin.source,
-        "missingPlugin": twin.plugin if has_flannel and twin.plugin != "flannel" else "",
+        "missingPlugin": twin.plugin if is_plugin_replaced else "",
         "unread": twin.unread,
         "changes": changes,
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},
