@@ -79,7 +79,7 @@ def without_plugin(nodes: Collection[NodeSnapshot], wanted: Collection[str]) -> 
 def _is_still_tainted(node: NodeSnapshot) -> bool:
     for taint in node.taints:
         if taint == _NOT_READY_TAINT and _CONTROL_PLANE_TAINT in node.taints:
-            continue
+            continue  # ordinary pods cannot run on this control plane anyway
         key_and_value, _, _effect = taint.partition(":")
         key, _, _value = key_and_value.partition("=")
         if key in _TEMPORARY_TAINTS:
@@ -244,7 +244,9 @@ def started_since(pods: Sequence[PodSnapshot], since: float) -> CheckResult:
     not_restarted = []
     for pod in live_pods:
         is_static = pod.owner.startswith("Node/")
-        if pod.started < int(since) or not (pod.ready or is_static):
+        has_restarted = pod.started >= int(since)
+        is_working = pod.ready or is_static
+        if not has_restarted or not is_working:
             not_restarted.append(pod.name)
     if not_restarted:
         return False, f"not restarted yet: {', '.join(not_restarted)}"

@@ -130,9 +130,8 @@ def _take_fingerprint(identity: Identity, item: Object) -> Fingerprint:
     content["metadata"] = [metadata.get("labels"), metadata.get("annotations")]
     # An empty object has no managedFields at all. Attribute it to the user, unless it is a
     # ServiceAccount that Kubernetes creates automatically.
-    is_written_by_user = bool(user_writes) or not (
-        cluster_writes or _is_automatic_service_account(identity)
-    )
+    is_from_cluster = bool(cluster_writes) or _is_automatic_service_account(identity)
+    is_written_by_user = bool(user_writes) or not is_from_cluster
     if identity.kind == "Node":  # ignore the spec: drills cordon and taint nodes themselves
         content = {"labels": metadata.get("labels")}
     if identity.kind == CLAIM_KIND:  # even a claim that a StatefulSet created holds the user's data

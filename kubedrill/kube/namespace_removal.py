@@ -143,7 +143,8 @@ class NamespaceRemover:
         # Give up early on anything that has been terminating for too long. That includes the
         # namespace itself if a dead API blocks it and we may not finalize it.
         blockers = list(contents.items)
-        if contents.list_dead_apis_with_storage() or (contents.dead_apis and not is_ours):
+        may_finalize = is_ours and not contents.list_dead_apis_with_storage()
+        if contents.dead_apis and not may_finalize:
             blockers.append(namespace)
         if any(map(self._is_overdue, blockers)):
             raise error
@@ -231,13 +232,17 @@ def _explain_stuck_deletion(namespace: Object, contents: _Contents) -> Namespace
     todo = []
     if any(item["metadata"].get("finalizers") for item in items):
         todo.append("start or fix the controller that handles the finalizer")
-    for api in contents.list_dead_apis_with_storage() or contents.dead_apis:
+    # Dead metrics APIs are named only if no other API is dead.
+    blocking_apis = contents.list_dead_apis_with_storage() or contents.dead_apis
+    for api in blocking_apis:
         causes.append(_describe_dead_api(api))
         todo.append(f"fix the server of that API; to find it: kubectl describe apiservice {api}")
     causes += [f"{kind}: {message}" for kind, message in _read_conditions(namespace).items()]
-    first, *others = causes or ["the controller manager has not removed it"]
+    if not causes:
+        causes.append("the controller manager has not removed it")
+    main_cause, *other_causes = causes
     return NamespaceStuck(
-        f"the namespace {name} stays Terminating: {first}",
-        evidence=others,
+        f"the namespace {name} stays Terminating: {main_cause}",
+        evidence=other_causes,
         todo=[*todo, f"see what it still waits for: kubectl describe namespace {name}"],
     )

@@ -165,13 +165,15 @@ def _read_daemon_set(item: Object) -> PluginWorkload:
 
 
 def _read_deployment(item: Object, node_count: int) -> PluginWorkload:
-    replicas = item["spec"].get("replicas", 0)
+    desired = item["spec"].get("replicas", 0)
+    if node_count > 0:  # the count is 0 until the plugin has agents
+        # Expect at most one pod per node: these Deployments use anti-affinity, so surplus replicas
+        # stay Pending in a small cluster.
+        desired = min(desired, node_count)
     return PluginWorkload(
         namespace=item["metadata"]["namespace"],
         name=_name(item),
-        # Expect at most one pod per node: these Deployments use anti-affinity, so surplus replicas
-        # stay Pending in a small cluster.
-        desired=min(replicas, node_count or replicas),
+        desired=desired,
         ready=item.get("status", {}).get("readyReplicas", 0),
     )
 

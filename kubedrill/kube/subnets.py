@@ -52,6 +52,11 @@ class SubnetClash:
     instead: IPv4Network | None
     server: bool
 
+    @property
+    def is_fatal(self) -> bool:
+        """Whether the subnet stays although it would cut pods off from a name server."""
+        return self.server and self.instead is None
+
     def __str__(self) -> str:
         if self.instead:
             return (
@@ -89,9 +94,8 @@ def find_clashes(
             continue
 
         replacement = None
-        if (
-            key in spec.replaceable_subnets()
-        ):  # the user did not choose this subnet, so it may be replaced
+        is_chosen_by_user = key not in spec.replaceable_subnets()
+        if not is_chosen_by_user:
             taken = [*local_routes, POOL]
             taken += [IPv4Network(server) for server in name_servers]
             taken += [other for other_key, other in subnets.items() if other_key != key]
@@ -109,7 +113,7 @@ def apply_replacements(spec: ClusterSpec, found: Iterable[SubnetClash]) -> Clust
         InvalidSpec: the user chose a subnet that has a name server of this host.
     """
     clashes = list(found)
-    fatal_clashes = [clash for clash in clashes if clash.server and not clash.instead]
+    fatal_clashes = [clash for clash in clashes if clash.is_fatal]
     if fatal_clashes:
         raise InvalidSpec(
             "the name server of this machine is among the addresses of the cluster; "
@@ -145,7 +149,8 @@ def free_subnet(
     """
     taken = list(taken)
     local_routes = _without_wide_routes(routes)
-    if not pools and any(POOL.subnet_of(route) for route in local_routes):
+    is_pool_covered = any(POOL.subnet_of(route) for route in local_routes)
+    if not pools and is_pool_covered:
         subnet = _find_last_free(_NODE_PREFIX, [*taken, *local_routes])
         if subnet:
             return subnet
@@ -154,7 +159,8 @@ def free_subnet(
         local_routes = [route for route in local_routes if not POOL.subnet_of(route)]
     occupied = [*taken, *local_routes]
     for pool in pools or [POOL]:
-        if pool.prefixlen > _NODE_PREFIX:
+        is_too_small = pool.prefixlen > _NODE_PREFIX
+        if is_too_small:
             continue
         subnet = _find_first_free(pool.subnets(new_prefix=_NODE_PREFIX), occupied)
         if subnet:

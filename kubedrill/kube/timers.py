@@ -106,6 +106,7 @@ def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
     toleration = flags["kube-apiserver"].get(
         "default-unreachable-toleration-seconds", defaults.toleration
     )
+    # A timer that nothing sets is read as 0, and gets its default.
     return Timers(
         manager=_read_election(flags[CONTROLLER_MANAGER], leases.get(CONTROLLER_MANAGER)),
         scheduler=_read_election(flags[SCHEDULER], leases.get(SCHEDULER)),

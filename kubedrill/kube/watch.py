@@ -39,6 +39,8 @@ _CONNECT_SECONDS = 2
 _LIST_SECONDS = 10
 # Seconds between the end of a stream and the next request.
 _PAUSE_SECONDS = 0.5
+# Stands in place of a resourceVersion when the objects must be listed before the next watch.
+_NEEDS_LIST = ""
 
 
 class Sink(Protocol):
@@ -121,7 +123,7 @@ class _Watch:
 
     def run(self) -> None:
         """List and watch the objects until stopped."""
-        version = ""
+        version = _NEEDS_LIST
         interruptions_seen = 0
         while not self._stop.is_set():
             try:
@@ -129,13 +131,13 @@ class _Watch:
                     # List again after an interruption. The cluster may have been restored to older
                     # data, and a watch from the last version seen would then stay silent until the
                     # API reached that version again.
-                    version = ""
+                    version = _NEEDS_LIST
                     interruptions_seen = self._interruptions
-                if not version:
+                if version == _NEEDS_LIST:
                     version = self._list()
                 version = self._follow(version, interruptions_seen)
             except Gone:
-                version = ""
+                version = _NEEDS_LIST
             except ApiUnavailable as error:
                 if not self._stop.is_set():
                     self._sink.lost(self.kind, "; ".join([error.what, *error.evidence])[:300])

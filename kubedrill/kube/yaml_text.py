@@ -127,10 +127,12 @@ def _line_start(text: str, node: yaml.Node, before: str) -> int:
 
 def _line_end(text: str, node: yaml.Node) -> int:
     """Return where a node's last line ends. PyYAML's own end includes the comments after it."""
-    # Descend to the last scalar. An entry of a mapping is a pair of (key, value).
+    # Descend to the last scalar.
     while isinstance(node, yaml.CollectionNode) and not node.flow_style:
-        last = node.value[-1]
-        node = last[1] if isinstance(node, yaml.MappingNode) else last
+        if isinstance(node, yaml.MappingNode):
+            _last_key, node = node.value[-1]
+        else:
+            node = node.value[-1]
     line_break = text.find("\n", node.end_mark.index - 1)
     return len(text) if line_break == -1 else line_break + 1
 

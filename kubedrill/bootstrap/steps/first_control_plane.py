@@ -330,7 +330,7 @@ class FirstControlPlane:
         """
         spec = self.context.spec
         has_scheduler_settings = "scheduler" in spec.extra_args or "scheduler" in spec.extra_volumes
-        has_users_files = bool(spec.imported.files)  # one of them may be a patch of the scheduler
+        has_users_files = bool(spec.imported.files)  # one of them may be a patch for the scheduler
         if not has_scheduler_settings and not has_users_files:
             return
         with _add_logs_to_timeout(node, "kube-scheduler"):

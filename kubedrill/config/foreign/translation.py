@@ -269,7 +269,7 @@ class Translation:
         If several nodes have the same setting, it is reported once.
         """
         # Deduplicate by the last key, so that nodes.0.image and nodes.1.image count as one. A
-        # kubeadm file has no list of nodes, so there the whole path counts.
+        # kubeadm file has no list of nodes, so in it the whole path counts.
         key = format_key_path(origin) if self.file.is_kubeadms else origin[-1]
         difference = self._locate(origin, f"left out {format_key_path(origin)}: {why}")
         self._differences.setdefault(f"{key} {why}", difference)

@@ -86,10 +86,10 @@ class Credentials:
                 raise LoginEnded(
                     "the token in the kubeconfig has ended", todo=["log in again, as for kubectl"]
                 )
-            if (
-                not self._lifetime.renewable
-                or time.time() < self._loaded_at + _SECONDS_BETWEEN_LOGINS
-            ):
+            if not self._lifetime.renewable:
+                return False
+            has_just_logged_in = time.time() < self._loaded_at + _SECONDS_BETWEEN_LOGINS
+            if has_just_logged_in:
                 return False
             self._load()
             return True

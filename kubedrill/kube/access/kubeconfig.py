@@ -63,13 +63,14 @@ def merge(
     """
     root = kubeconfig_yaml.parse(existing)
     name = PREFIX + cluster
+    makes_context_current = current is None
     current_before = _read_current_context(root) if current is None else current
     history = _extend_history(root, name, current_before)
     namespace = _read_text(find_entry(root, "contexts", name), "namespace") or ""
     new_entries = _create_entries(admin, cluster, server, proxy, history, namespace)
     for key, new_entry in new_entries.items():
         _replace_entry(root, key, name, new_entry)
-    if current is None:
+    if makes_context_current:
         _set_text(root, "current-context", name)
     return kubeconfig_yaml.write(root)
 
@@ -148,7 +149,8 @@ def remove_from(path: Path, cluster: str, current: str | None = None) -> bool:
         KubedrillError: the file cannot be written.
     """
     root = kubeconfig_files.load(path)
-    if cluster not in _list_our_clusters(root) and _read_current_context(root) != PREFIX + cluster:
+    has_entries = cluster in _list_our_clusters(root)
+    if not has_entries and _read_current_context(root) != PREFIX + cluster:
         return False  # a file that need not change may be read-only or locked
     kubeconfig_files.rewrite(path, lambda text: remove_entries(text, cluster, current))
     return True

@@ -43,7 +43,8 @@ def list_paths() -> list[Path]:
     items = os.environ.get("KUBECONFIG", "").split(os.pathsep)
     files = []
     for item in dict.fromkeys(items):
-        if item.startswith("~/") and not _exists(Path(item)):
+        means_home = item.startswith("~/") and not _exists(Path(item))
+        if means_home:
             files.append(paths.home() / item.removeprefix("~/"))
         elif item:
             files.append(Path(item))
@@ -248,7 +249,8 @@ def _remove_leftovers(file: Path) -> None:
 def _read(path: Path) -> str:
     try:
         mode = path.stat().st_mode
-        if not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
+        is_device_or_pipe = not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)
+        if is_device_or_pipe:
             return ""  # reading a pipe would consume its data, or block until somebody writes
         data = path.read_bytes()
         # PowerShell writes UTF-16, and kubectl reads it.

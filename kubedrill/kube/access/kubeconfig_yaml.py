@@ -47,7 +47,8 @@ def parse(text: str) -> MappingNode:
             in place of a list.
     """
     root = _compose_or_raise(text)
-    if root is None or root.tag == _NULL_TAG or (isinstance(root, MappingNode) and not root.value):
+    is_empty_mapping = isinstance(root, MappingNode) and not root.value
+    if root is None or root.tag == _NULL_TAG or is_empty_mapping:
         root = yaml.compose(_EMPTY_KUBECONFIG, Loader=yaml.SafeLoader)
     if not isinstance(root, MappingNode):
         raise _broken_error(f"it is a YAML {_describe_type(root)}, not a mapping")

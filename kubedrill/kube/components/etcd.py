@@ -101,10 +101,12 @@ class DataDirectory:
             SettingsClash: the member's data is not in one directory of the node.
         """
         in_container = manifest.flag("data-dir").rstrip("/")
-        if not in_container.startswith("/") or "$(" in in_container:
+        has_variable = "$(" in in_container
+        if not in_container.startswith("/") or has_variable:
             raise SettingsClash(f"{manifest} has no --data-dir with an absolute path")
         manifest.require_flag("wal-dir", "", "kubedrill needs all data of a member in --data-dir")
         on_node = manifest.find_on_node(in_container)
+        # etcd keeps everything in the subdirectory `member`.
         if manifest.find_on_node(f"{in_container}/member") != f"{on_node}/member":
             raise SettingsClash(f"{manifest} has a volume of its own at {in_container}/member")
         return cls(on_node, in_container)

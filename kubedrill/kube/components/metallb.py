@@ -56,7 +56,8 @@ def announced(api: Kube, namespace: str, service: str) -> Announced:
         labelSelector=f"metallb.io/service-namespace={namespace},metallb.io/service-name={service}",
     )
     nodes = [status["metadata"]["labels"]["metallb.io/node"] for status in statuses]
-    if addresses and len(nodes) == 1:
+    has_one_announcer = len(nodes) == 1
+    if addresses and has_one_announcer:
         return Announced(addresses[0], nodes[0])
     return Announced()
 

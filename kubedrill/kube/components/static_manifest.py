@@ -205,6 +205,7 @@ def find(node: NodeCommandRunner, component: str, *, moved_to: str = "") -> Mani
     locations = [MANIFESTS, moved_to] if moved_to else [MANIFESTS]
     files = text_files.read(node, *locations)
     texts = {path: content.decode(errors="replace") for path, content in files.items()}
+    # Take out the component's own manifest, so that `texts` has only the other files.
     moved_text = texts.pop(moved_to, None)
     text = texts.pop(path_of(component), moved_text)
     # Make sure that no other file in the directory, such as a backup, defines the same pod.

@@ -94,13 +94,14 @@ def _config_map(image: str, helper_image: str) -> dict[str, object]:
     config: dict[str, object] = {
         "nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}]
     }
-    if not helper_image:
+    is_upstream = bool(helper_image)  # only upstream's provisioner needs a separate helper image
+    if not is_upstream:
         config |= {"setupCommand": "/volume", "teardownCommand": "/volume"}
     data = {
         "config.json": json.dumps(config, indent=2) + "\n",
         "helperPod.yaml": to_yaml([_helper_pod(helper_image or image)]),
     }
-    if helper_image:
+    if is_upstream:
         data |= _SCRIPTS
     return {
         "apiVersion": "v1",

@@ -112,12 +112,11 @@ class MissingPods:
         """Return the newest refusal to create a pod, unless a later attempt succeeded."""
         newest_events: dict[str, EventSnapshot] = {}
         for event in self._list_events(namespace):
-            if event.reason in (_REFUSAL_REASON, "SuccessfulCreate") and event.at >= int(
-                self.since
-            ):
+            is_attempt_to_create = event.reason in (_REFUSAL_REASON, "SuccessfulCreate")
+            if is_attempt_to_create and event.at >= int(self.since):
                 newest_events[event.subject] = event
         for event in newest_events.values():
-            controller_name = event.subject.partition(" ")[2]  # the subject is "KIND NAME"
+            _kind, _, controller_name = event.subject.partition(" ")
             if event.reason == _REFUSAL_REASON and _belongs_to(controller_name, workloads):
                 message = _CONTROLLERS_PREFIX.sub("", event.message)
                 # Advice exists only for refusals that last until somebody changes the cluster.
@@ -134,14 +133,16 @@ class MissingPods:
         for pod in self.api.pods(namespace):
             if not pod.deleting and _belongs_to(pod.name, workloads):
                 pod = self._with_reason_from_events(pod)
-                if pod.why:
+                is_waiting = bool(pod.why)  # only a pod that does not run has an explanation
+                if is_waiting:
                     waiting_pods.append(pod)
         if not waiting_pods:
             return None
 
         is_grace_over = time.time() - self.since >= self.starting
         for pod in waiting_pods:
-            if not pod.node:
+            is_scheduled = bool(pod.node)
+            if not is_scheduled:
                 return self._explain_unscheduled(pod, is_grace_over=is_grace_over)
         return self._explain_not_started(waiting_pods[0], is_grace_over=is_grace_over)
 

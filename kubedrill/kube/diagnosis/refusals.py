@@ -107,10 +107,9 @@ def _suggest_removal(api: Kube | None, webhook: str) -> str:
     The error names only the webhook, so search for the configuration object that contains it.
     """
     for kind in _WEBHOOK_CONFIGURATION_KINDS:
+        path = f"/apis/admissionregistration.k8s.io/v1/{kind}"
         try:
-            configurations = (
-                api.items(f"/apis/admissionregistration.k8s.io/v1/{kind}") if api else []
-            )
+            configurations = api.items(path) if api else []
         except ApiUnavailable:
             continue
         for configuration in configurations:

@@ -109,10 +109,9 @@ def find_denying_policies(
     selecting = _policies_selecting(policies, "Ingress", metadata.get("labels") or {})
     for policy in selecting:
         for rule in policy["spec"].get("ingress") or ():
-            peers = rule.get("from")
-            if _rule_covers_port(rule, pod, port) and _peers_include_client(
-                peers, client, metadata["namespace"]
-            ):
+            if not _rule_covers_port(rule, pod, port):
+                continue
+            if _peers_include_client(rule.get("from"), client, metadata["namespace"]):
                 return []
     return selecting
 
@@ -126,7 +125,8 @@ def find_egress_limits(policies: Sequence[Object], client: Client) -> list[Objec
     selecting = _policies_selecting(policies, "Egress", client.labels)
     for policy in selecting:
         for rule in policy["spec"].get("egress") or ():
-            if not rule.get("to") and not rule.get("ports"):
+            allows_everything = not rule.get("to") and not rule.get("ports")
+            if allows_everything:
                 return []
     return selecting
 

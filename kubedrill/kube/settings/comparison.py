@@ -60,12 +60,12 @@ def list_missing_edits(edits: Iterable[Edit], node: NodeState) -> list[Edit]:
 
 
 def _has_edit(live: Settings | None, edit: Edit) -> bool:
-    if live is None:
+    if live is None:  # the component could not be read
         return False
     # The edit removed a kubelet field, so the kubelet should show the default.
-    if edit.value is None and edit.type == "field":
+    if edit.is_removal and edit.type == "field":
         return _is_default(edit.key, live)
-    if edit.value is None or edit.type != "flag":
+    if edit.is_removal or edit.type != "flag":
         return _is_same(edit.key, live.get(edit.key), edit.value)
     # A kubeadm patch appends its flag after kubeadm's own, and the last value wins. So compare only
     # the end of the list of values.

@@ -133,7 +133,8 @@ def _read_resources(component: str, container: Mapping[str, Any]) -> Settings:
         settings[SettingKey(component, "resource", f"limits.{name}")] = amount
     for name, amount in requests.items():
         # The API fills in a missing request with the limit, so such a request is no setting.
-        if name in _DEFAULT_REQUESTS[component] or amount != limits.get(name):
+        is_filled_in = name not in _DEFAULT_REQUESTS[component] and amount == limits.get(name)
+        if not is_filled_in:
             settings[SettingKey(component, "resource", f"requests.{name}")] = amount
     return settings
 
