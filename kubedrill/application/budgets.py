@@ -43,7 +43,8 @@ class Budget:
         """Whether the budget allows no eviction even while all its pods are healthy."""
         if self._count("observedGeneration") < self.item["metadata"].get("generation", 1):
             return False  # the controller has not yet counted the pods
-        return self.allowed == 0 and self._count("expectedPods") <= self._count("desiredHealthy")
+        needs_every_pod = self._count("expectedPods") <= self._count("desiredHealthy")
+        return self.allowed == 0 and needs_every_pod
 
     @property
     def allows_evicting_all(self) -> bool:
@@ -59,7 +60,9 @@ class Budget:
         policy = self.item["spec"].get("unhealthyPodEvictionPolicy")
         if policy == "AlwaysAllow" and not objects.is_ready(pod):
             return False
-        return self.hopeless if hopeless else not self.allowed
+        if hopeless:
+            return self.hopeless
+        return self.allowed == 0
 
     def _count(self, field: str) -> int:
         return int(self.item.get("status", {}).get(field, 0))

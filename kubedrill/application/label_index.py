@@ -24,15 +24,17 @@ class LabelIndex(Generic[_Value]):
         for pod, value in entries:
             namespace = pod["metadata"]["namespace"]
             self._entries.setdefault((namespace,), []).append((pod, value))
-            for label in labels_of(pod).items():
-                self._entries.setdefault((namespace, *label), []).append((pod, value))
+            for label, label_value in labels_of(pod).items():
+                self._entries.setdefault((namespace, label, label_value), []).append((pod, value))
 
     def select(self, namespace: str, selector: Object | None) -> list[_Value]:
         """Return the values of the pods that a selector selects. None selects nothing."""
         if selector is None:
             return []
-        wanted = selector.get("matchLabels") or {}
-        keys = [(namespace,), *((namespace, *label) for label in wanted.items())]
+        required_labels = selector.get("matchLabels") or {}
+        keys: list[tuple[str, ...]] = [(namespace,)]
+        for label, label_value in required_labels.items():
+            keys.append((namespace, label, label_value))
         # A matching pod is filed under all of these keys, so it is enough to test the shortest
         # list.
         candidates = min((self._entries.get(key, []) for key in keys), key=len)

@@ -75,7 +75,7 @@ class Located(dict[str, Any]):
     @property
     def is_derived(self) -> bool:
         """Whether kubedrill predicted this object from one of another kind, as a Pod from a Job."""
-        return bool(self["kind"] != self.written.get("kind", self["kind"]))
+        return "kind" in self.written and self.written["kind"] != self["kind"]
 
     @property
     def has_generated_name(self) -> bool:
@@ -178,7 +178,8 @@ def install(
         if earlier:
             reason = "defined again later, and the last definition counts"
             omissions.append(Omission(reason, f"{title} at {earlier.place()}"))
-            item.replaces = earlier.replaces if earlier == item else [earlier]
+            is_exact_repeat = earlier == item
+            item.replaces = earlier.replaces if is_exact_repeat else [earlier]
         by_identity[identity] = item
     return Installation(list(by_identity.values()), omissions, later_hooks)
 
@@ -231,8 +232,8 @@ def find_differences(old: Any, new: Any, path: FieldPath = ()) -> Iterator[Field
         for key in {**old, **new}:
             yield from find_differences(old.get(key), new.get(key), (*path, key))
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        for number, pair in enumerate(zip(old, new, strict=True)):
-            yield from find_differences(*pair, (*path, number))
+        for index, (old_entry, new_entry) in enumerate(zip(old, new, strict=True)):
+            yield from find_differences(old_entry, new_entry, (*path, index))
     else:
         yield path
 
@@ -290,7 +291,8 @@ def _fill_object(item: Located, written: Any) -> None:
 
 def _find_template(lines: Sequence[str], first_line: int) -> str:
     """Return the chart's file that the comments above a document name; '' if they name none."""
-    for index in reversed(range(min(first_line - 1, len(lines)))):
+    count_above = min(first_line - 1, len(lines))
+    for index in reversed(range(count_above)):
         line = lines[index]
         if line.startswith(_SOURCE):
             return line.removeprefix(_SOURCE).strip()

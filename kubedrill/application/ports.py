@@ -167,9 +167,13 @@ def explain_unsafe_probe(ports: Sequence[Port]) -> str:
         return f"no container declares port {target}, so it is unknown which one serves"
     if container and container != server:
         return f"port {target} belongs to the sidecar {container['name']}, not to the application"
-    if not container and (list_tcp_ports(server) or isinstance(target, str)):
+    # An undeclared port number is plausible only if the container declares no port at all. An
+    # undeclared port name never resolves.
+    is_port_name = isinstance(target, str)
+    if not container and (list_tcp_ports(server) or is_port_name):
         return f"the container {server['name']} does not declare port {target}"
     if "name" in best.port and _DEBUG_WORDS.search(best.port["name"]):
+        # Debug and admin ports are often disabled in production.
         return f"port {target} may be switched off"
     # Even a declared port may be disabled. If other ports rank equally, only an existing probe
     # proves that this port is open.

@@ -14,6 +14,8 @@ from kubedrill.kube.objects import Object
 
 # A kind, a namespace and a name.
 Reference = tuple[str, str, str]
+# In the result of `list_uses`, this key stands for all keys of a ConfigMap or Secret.
+_ALL_KEYS = ""
 _PASSWORD = re.compile(r"pass(word|wd|phrase)?\b|token|(secret|master|encryption|api).?key", re.I)
 # Maps each field that refers to an object to that object's kind, and to the subfield with its name.
 _REFERENCE_FIELDS = {
@@ -98,7 +100,8 @@ def list_uses(spec: Object) -> dict[tuple[str, str], dict[str, bool]]:
         for source in (volume, *projected_sources):
             for kind, name, _ in _find_references(source):
                 used_keys = uses.setdefault((kind, name), {})
-                used_keys[""] = used_keys.get("", False) or volume.get("name") in with_sub_path
+                was_frozen = used_keys.get(_ALL_KEYS, False)
+                used_keys[_ALL_KEYS] = was_frozen or volume.get("name") in with_sub_path
     return uses
 
 
@@ -110,4 +113,4 @@ def _find_references(source: object) -> Iterator[tuple[str, str, str]]:
         if field.startswith(("configMap", "secret")) and isinstance(reference, dict):
             kind = "Secret" if field.startswith("secret") else "ConfigMap"
             name = reference.get("name") or reference.get("secretName")
-            yield kind, str(name), str(reference.get("key", ""))
+            yield kind, str(name), str(reference.get("key", _ALL_KEYS))

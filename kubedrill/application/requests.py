@@ -95,8 +95,8 @@ def _copy_exec_probe(connection: Request, port: Port) -> Request:
     probe = port.server.get("readinessProbe", {})
     command = " ".join(probe.get("exec", {}).get("command", ()))
     if "grpc_health_probe" in command and any(f":{name}" in command for name in port.names):
-        service = re.search(r"-service[= ]([\w.-]+)", command)
-        path = _quote_path(service[1]) if service else ""
+        service = re.search(r"-service[= ](?P<name>[\w.-]+)", command)
+        path = _quote_path(service["name"]) if service else ""
         return replace(connection, protocol="grpc", path=path, tls="-tls" in command)
     url = _LOCAL_URL.search(command)
     # `port.names` has the pod's port both as a number and as a name.

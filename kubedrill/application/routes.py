@@ -1,7 +1,7 @@
 """Find the Services to which an Ingress or a Gateway API route sends requests.
 
-"Route" here means any of KINDS. kubedrill uses the backends to find references to missing Services,
-and the rules to build example requests that test an application through its routes.
+A *route* is an Ingress, an HTTPRoute or a GRPCRoute. kubedrill uses its backends to find references
+to missing Services, and its rules to build example requests that test an application.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kubedrill.application.objects import FieldPath
 from kubedrill.kube.objects import Object
 
 KINDS = ("Ingress", "HTTPRoute", "GRPCRoute")
-# A small schema, in the format of shapes.py, for the fields that only `find_rules` reads.
+# The expected types of the fields that `find_rules` reads. `[X]` stands for a list of X.
 _MATCH = {"path": {"type": str, "value": str}}
 _PATH = {"path": str}
 _SHAPE = {
@@ -33,13 +33,29 @@ class Backend(NamedTuple):
 
     Args:
         port: a number, a name, or None if the reference has no port.
-        field: the path of the reference within the route, such as ('spec', 'rules', 0, ...).
+        field: the path of the reference within the route. It has one of three forms:
+            ('spec', 'defaultBackend', 'service') for the default backend of an Ingress,
+            ('spec', 'rules', RULE, 'http', 'paths', PATH, 'backend', 'service') for its others,
+            ('spec', 'rules', RULE, 'backendRefs', REFERENCE) in an HTTPRoute or GRPCRoute.
     """
 
     namespace: str
     name: str
     port: int | str | None
     field: FieldPath
+
+    @property
+    def is_default(self) -> bool:
+        """Whether this is an Ingress's default backend, for the requests that match no rule."""
+        return "defaultBackend" in self.field
+
+    def index_in(self, list_name: str) -> int:
+        """Return the backend's position in one of the route's lists: 'rules' or 'paths'."""
+        return int(self.field[self.field.index(list_name) + 1])
+
+    def is_inside(self, parent: FieldPath) -> bool:
+        """Return whether the reference is part of the field `parent`."""
+        return self.field[: len(parent)] == parent
 
 
 class RouteRule(NamedTuple):
@@ -65,16 +81,13 @@ def find_rules(route: Object) -> Iterator[RouteRule]:
     for certificate in spec.get("tls", ()):
         tls_hosts += certificate.get("hosts", ())
     for backend in find_backends(route):
-        if backend.field[:2] == ("spec", "defaultBackend"):
-            yield RouteRule("", "/", backend)
+        if backend.is_default:
+            yield RouteRule(host="", path="/", backend=backend)
             continue
-        # The field is spec.rules[N].http.paths[M] in an Ingress, else spec.rules[N].backendRefs.
-        _spec, _rules, rule_index, *field_in_rule = backend.field
-        rule = spec["rules"][rule_index]
+        rule = spec["rules"][backend.index_in("rules")]
         if route["kind"] == "Ingress":
             host = rule.get("host", "")
-            _http, _paths, path_index, *_ = field_in_rule
-            path = rule["http"]["paths"][path_index].get("path")
+            path = rule["http"]["paths"][backend.index_in("paths")].get("path")
             has_tls = host in tls_hosts
             yield RouteRule(_example_host(host), _example_path(path), backend, has_tls)
         else:
@@ -85,6 +98,7 @@ def _find_gateway_rules(
     kind: str, spec: Object, rule: Object, backend: Backend
 ) -> Iterator[RouteRule]:
     """Yield a request for each host and each match of one rule of an HTTPRoute or GRPCRoute."""
+    # Without hostnames a route accepts any host, and without matches a rule accepts any request.
     hosts = spec.get("hostnames") or [""]
     matches = rule.get("matches") or [{}]
     for host, match in product(hosts, matches):
@@ -95,22 +109,31 @@ def _find_gateway_rules(
 
 def count_other_rules(route: Object) -> int:
     """Return how many rules or paths of a route lead to no Service, as redirects do."""
-    # The field path of each Ingress path, or of the whole rule if it has no paths.
-    places: list[FieldPath] = []
-    for number, rule in enumerate(route["spec"].get("rules", ())):
-        paths = rule.get("http", {}).get("paths", ()) if route["kind"] == "Ingress" else ()
-        start = ("spec", "rules", number)
-        places += [(*start, "http", "paths", index) for index in range(len(paths))] or [start]
-    backend_fields = [backend.field for backend in find_backends(route)]
+    rule_fields = _list_rule_fields(route)
+    backends = list(find_backends(route))
     count = 0
-    for place in places:
-        has_backend = any(field[: len(place)] == place for field in backend_fields)
+    for rule_field in rule_fields:
+        has_backend = any(backend.is_inside(rule_field) for backend in backends)
         if not has_backend:
             count += 1
     return count
 
 
+def _list_rule_fields(route: Object) -> list[FieldPath]:
+    """Return where each rule is in a route. Each path of an Ingress counts as its own rule."""
+    fields: list[FieldPath] = []
+    for rule_index, rule in enumerate(route["spec"].get("rules", ())):
+        paths = rule.get("http", {}).get("paths", ()) if route["kind"] == "Ingress" else ()
+        if paths:
+            for path_index in range(len(paths)):
+                fields.append(("spec", "rules", rule_index, "http", "paths", path_index))
+        else:
+            fields.append(("spec", "rules", rule_index))
+    return fields
+
+
 def _describe_condition(match: Object) -> str:
+    """Return what a match requires beyond a plain GET, in words; '' if it requires nothing."""
     if match.get("method", "GET") != "GET":
         return str(match["method"])
     if match.get("path", {}).get("type") == "RegularExpression":
@@ -124,12 +147,14 @@ def _example_host(host: str) -> str:
 
 
 def _example_path(path: object) -> str:
-    literal = _LITERAL_PREFIX.match(str(path or "").removeprefix("^"))
-    return (literal and literal[0]) or "/"
+    """Return a path to request: the literal beginning of a rule's path, or else '/'."""
+    match = _LITERAL_PREFIX.match(str(path or "").removeprefix("^"))
+    literal_prefix = match.group() if match else ""
+    return literal_prefix or "/"
 
 
 def find_backends(route: Object) -> Iterator[Backend]:
-    """Yield the Services that an object of one of KINDS names."""
+    """Yield the Services that a route names."""
     namespace = route["metadata"]["namespace"]
     if route["kind"] != "Ingress":
         yield from _find_gateway_backends(route["spec"], namespace)
@@ -141,8 +166,8 @@ def find_backends(route: Object) -> Iterator[Backend]:
         # The AWS load balancer controller treats a backend with this port as an action, not a
         # Service.
         if port.get("name") != "use-annotation":
-            wanted = port.get("number") or port.get("name")
-            yield Backend(namespace, backend["service"]["name"], wanted, (*path, "service"))
+            number_or_name = port.get("number") or port.get("name")
+            yield Backend(namespace, backend["service"]["name"], number_or_name, (*path, "service"))
 
 
 def is_granted(route: Object, backend: Backend, items: Iterable[Object]) -> bool:
@@ -176,8 +201,10 @@ def _find_ingress_backends(spec: Object) -> Iterator[tuple[Object, FieldPath]]:
 def _find_gateway_backends(spec: Object, own_namespace: str) -> Iterator[Backend]:
     for number, rule in enumerate(spec.get("rules", ())):
         for index, reference in enumerate(rule.get("backendRefs", ())):
-            kind = (reference.get("group", ""), reference.get("kind", "Service"))
-            if kind == ("", "Service") and reference.get("weight") != 0:
+            is_in_core_group = reference.get("group", "") == ""
+            is_service = is_in_core_group and reference.get("kind", "Service") == "Service"
+            gets_requests = reference.get("weight") != 0
+            if is_service and gets_requests:
                 namespace = reference.get("namespace", own_namespace)
                 field = ("spec", "rules", number, "backendRefs", index)
                 yield Backend(namespace, reference["name"], reference.get("port"), field)

@@ -60,6 +60,7 @@ def list_permissions(workload: Workload, inventory: Inventory) -> list[Object]:
     rules: list[Object] = []
     for binding in inventory.bindings_by_account.get((workload.namespace, account), ()):
         role = binding["roleRef"]
+        # A Role is in the namespace of its binding. A ClusterRole has no namespace.
         namespace = binding["metadata"]["namespace"] if role["kind"] == "Role" else ""
         role_object = inventory.others_by_key.get((role["kind"], namespace, role["name"]), {})
         rules += filter(None, role_object.get("rules", ()))

@@ -40,7 +40,7 @@ class VitalObjects(NamedTuple):
 
     Args:
         namespace: '' for cluster-wide objects.
-        labels: None if they are unknown.
+        labels: the objects' labels; {} if they have none, and None if they are unknown.
     """
 
     title: str
@@ -54,8 +54,8 @@ class Deadlock(NamedTuple):
 
     Args:
         what: the problem, as a sentence.
-        unknown: '' if the finding is certain. Otherwise the open question, worded to follow
-            'whether'.
+        unknown: '' if the finding is certain. Otherwise the open question, to complete the sentence
+            'it is unknown whether ...', such as 'their labels exempt them'.
         blocks_own_pods: whether the blocked objects belong to the webhook's own pods.
     """
 
@@ -90,7 +90,8 @@ class Webhook:
     @property
     def namespace(self) -> str:
         """The namespace of the webhook's pods."""
-        return self.service.partition("/")[0]
+        namespace, _, _name = self.service.partition("/")
+        return namespace
 
     def find_deadlocks(self) -> Iterator[Deadlock]:
         """Yield the objects that the webhook blocks while it is down, but needs to come back."""
@@ -103,11 +104,13 @@ class Webhook:
                 continue
             reported_namespaces.add(vital.namespace)
             is_in_own_namespace = vital.namespace == self.namespace
+            # A webhook may run in kube-system, but the leases there are not those of its pods.
+            is_about_leases = vital.requests is _LEASE_REQUESTS
             yield Deadlock(
                 what=f"while the webhook {self.fields['name']} is down, it blocks {vital.title}",
                 fix=_describe_fix(vital),
                 unknown=self._describe_doubt(vital),
-                blocks_own_pods=is_in_own_namespace and vital.requests is not _LEASE_REQUESTS,
+                blocks_own_pods=is_in_own_namespace and not is_about_leases,
             )
 
     def _list_vital_objects(self) -> list[VitalObjects]:
@@ -129,7 +132,7 @@ class Webhook:
         rules = self.fields.get("rules", ())
         scopes = ("*", "Namespaced" if vital.namespace else "Cluster")
         in_scope = [rule for rule in rules if rule.get("scope", "*") in scopes]
-        if not any(_matches(*pair) for pair in product(in_scope, vital.requests)):
+        if not any(_matches(rule, request) for rule, request in product(in_scope, vital.requests)):
             return False
         labels = {**self.namespaces.get(vital.namespace, {}), _NAMESPACE_LABEL: vital.namespace}
         namespace_selector = self.fields.get("namespaceSelector", {}) if vital.namespace else {}
@@ -138,7 +141,7 @@ class Webhook:
         return selects_namespace and match_selector(object_selector, vital.labels or {})
 
     def _describe_doubt(self, vital: VitalObjects) -> str:
-        """Return `Deadlock.unknown`: what cannot be determined from the available objects."""
+        """Return the question that the available objects leave open; '' if there is none."""
         if self.fields.get("matchConditions"):
             return "its matchConditions exempt them"
         if self.pod_labels is None:
@@ -206,8 +209,11 @@ def _matches(rule: Object, request: tuple[str, ...]) -> bool:
     for key, value in (("operations", operation), ("apiGroups", group), ("apiVersions", "v1")):
         if {"*", value}.isdisjoint(rule.get(key, ())):
             return False
-    written = [str(entry).partition("/") for entry in rule.get("resources", ())]
-    return any(name in ("*", resource) and sub in ("*", subresource) for name, _, sub in written)
+    for entry in rule.get("resources", ()):
+        rule_resource, _, rule_subresource = str(entry).partition("/")
+        if rule_resource in ("*", resource) and rule_subresource in ("*", subresource):
+            return True
+    return False
 
 
 def _describe_fix(vital: VitalObjects) -> str:

@@ -282,6 +282,7 @@ class Inventory:
     @property
     def everything(self) -> list[Object]:
         """The `items`, and all other objects that the API may refuse."""
+        # A cluster has accepted its other objects already. In files, `others` has the webhooks.
         if not self.is_from_files:
             return [*self.items, *(webhook.configuration for webhook in self.webhooks)]
         return [*self.items, *self.pods, *self.quotas, *self.cron_jobs, *self.others]

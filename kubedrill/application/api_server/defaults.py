@@ -53,7 +53,7 @@ def inventory(
     unmodelled = []
     for item in items:
         stored = _simulate_storing(item, namespace or "default")
-        if namespace not in ("", stored["metadata"]["namespace"]):
+        if namespace and stored["metadata"]["namespace"] != namespace:
             reason = f"in another namespace than {namespace}"
             omissions.append(Omission(reason, f"{stored['kind']} {namespaced_name(stored)}"))
         elif _find_shape(stored):
@@ -64,17 +64,18 @@ def inventory(
     related_inventory = workloads.inventory(operators.add_created_objects(modelled, unmodelled))
     _fill_in_budgets(related_inventory)
     unmodelled += _list_rollouts_without_template(related_inventory)
-    valid = [item for item in unmodelled if schemas.is_built_in(item) and not item.refusals]
+    built_ins = [item for item in unmodelled if schemas.is_built_in(item)]
+    valid_built_ins = [item for item in built_ins if not item.refusals]
     return replace(
         related_inventory,
         is_from_files=True,
-        others=tuple(filter(schemas.is_built_in, unmodelled)),
+        others=tuple(built_ins),
         operator_resources=tuple(filter(operators.may_create_pods, unmodelled)),
         omissions=(*omissions, *operators.list_omissions(unmodelled)),
         mixed_namespaces=_find_mixed_namespaces(modelled),
         unexamined=tuple(item for item in unmodelled if not schemas.is_built_in(item)),
         later_hooks=tuple(_simulate_storing(hook, namespace or "default") for hook in later_hooks),
-        webhooks=tuple(webhooks.list_webhooks([*modelled, *valid])),
+        webhooks=tuple(webhooks.list_webhooks([*modelled, *valid_built_ins])),
     )
 
 
@@ -104,6 +105,8 @@ def _find_mixed_namespaces(items: Sequence[Located]) -> tuple[str, ...]:
 
 
 def _find_shape(item: Object) -> Any:
+    """Return the shape of an object's spec; None if its kind is not modelled."""
+    # The table files all built-in kinds under the group '', whatever their real group is.
     group = "" if schemas.is_built_in(item) else api_group(item)
     return shapes.SPECS.get((group, item["kind"]))
 

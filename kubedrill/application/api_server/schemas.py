@@ -55,6 +55,7 @@ def _list_versions() -> dict[str, list[str]]:
 
 @functools.cache
 def _list_groups() -> set[str]:
+    """Return the built-in API groups, such as 'apps' for the key 'apps/v1 Deployment'."""
     return {key.rpartition("/")[0] for key in _load()["kinds"]}
 
 
@@ -63,7 +64,9 @@ def list_stable_kinds() -> list[str]:
     kinds = []
     for key in _load()["kinds"]:
         api_version, kind = key.split()
-        if api_version.rpartition("/")[2].removeprefix("v").isdecimal():
+        version = api_version.split("/")[-1]
+        is_stable = version.removeprefix("v").isdecimal()
+        if is_stable:
             kinds.append(f"{api_version}/{kind}")
     return kinds
 
@@ -98,8 +101,9 @@ def _check_value(value: Any, type_name: str, path: FieldPath) -> Iterator[Refusa
         yield path, f"{format_field_path(path)} must be {wanted}"
     elif type_name.startswith(("[]", "{}")):
         entries = enumerate(value) if isinstance(value, list) else value.items()
+        entry_type = type_name[len("[]") :]
         for key, entry in entries:
-            yield from _check_value(entry, type_name[2:], (*path, key))
+            yield from _check_value(entry, entry_type, (*path, key))
     elif isinstance(value, dict):
         yield from _check_structure(value, _load()["types"][type_name], path)
 

@@ -103,6 +103,7 @@ def _as_manifest(item: Located, all_objects: Sequence[Located]) -> Located:
         _remove_generated_metadata(spec.get("template"))
     for field in _ALLOCATED_FIELDS.get(item["kind"], ()):
         spec.pop(field, None)
+    # The clusterIP 'None' is not allocated: the user wrote it to make the Service headless.
     if item["kind"] == "Service" and spec.get("clusterIP") != "None":
         spec.pop("clusterIP", None)
     if not _has_own_replicas(item, all_objects):
@@ -122,9 +123,8 @@ def _remove_generated_metadata(object_or_template: object) -> None:
 def _has_own_replicas(item: Located, all_objects: Sequence[Located]) -> bool:
     """Return whether the number of pods is from a manifest, and not from an autoscaler."""
     try:
-        return "replicas" in _read_mapping(
-            json.loads(annotations_of(item)[LAST_APPLIED_ANNOTATION]), "spec"
-        )
+        last_applied = json.loads(annotations_of(item)[LAST_APPLIED_ANNOTATION])
+        return "replicas" in _read_mapping(last_applied, "spec")
     except (KeyError, TypeError, ValueError):
         # Without a last-applied manifest, the count is the user's unless an autoscaler targets it.
         scalers = [other for other in all_objects if other["kind"] in autoscalers.FIELDS]

@@ -72,7 +72,7 @@ class Revision:
         self._root = self._find_root(_resolve(paths[0]), not_found)
         as_commit = f"{name}^{{commit}}"
         commit = self._run_git(self._root, "rev-parse", "--verify", "--end-of-options", as_commit)
-        if commit.status:
+        if commit.status != 0:
             todo = [f"if your clone is shallow, as in CI, fetch it first: {_advise_fetch(name)}"]
             raise InvalidSpec(not_found, evidence=[f"repository: {self._root}"], todo=todo)
         self._commit = commit.stdout.strip()
@@ -144,7 +144,8 @@ class Revision:
                 continue
             submodule = submodule_path / entry.name
             has_wanted_path = any(prefix.startswith(entry.prefix) for prefix in prefixes)
-            is_wanted = entry.prefix.startswith(prefixes) or has_wanted_path
+            is_below_wanted_path = entry.prefix.startswith(prefixes)
+            is_wanted = is_below_wanted_path or has_wanted_path
             if self._has_commit(submodule, entry.object_id) and (is_wanted or needs_all):
                 self._copy_tree(submodule, entry.object_id, wanted if is_wanted else [submodule])
             elif is_wanted:
@@ -173,10 +174,9 @@ class Revision:
 
     def _has_commit(self, submodule_path: Path, commit: str) -> bool:
         is_cloned = (self._root / submodule_path / ".git").exists()
-        return (
-            is_cloned
-            and not self._run_git(self._root / submodule_path, "cat-file", "-e", commit).status
-        )
+        if not is_cloned:
+            return False
+        return self._run_git(self._root / submodule_path, "cat-file", "-e", commit).status == 0
 
     def _missing_submodule_error(self, submodule_path: Path, commit: str) -> InvalidSpec:
         command = ["git", "-C", str(self._root), "submodule", "update", "--init", "--recursive"]
@@ -189,7 +189,8 @@ class Revision:
 
     def _relative_to_root(self, path: str) -> Path | None:
         resolved = _resolve(path)
-        is_inside = path != "-" and resolved.is_relative_to(self._root)
+        is_standard_input = path == "-"
+        is_inside = not is_standard_input and resolved.is_relative_to(self._root)
         return resolved.relative_to(self._root) if is_inside else None
 
     def _require_git(

@@ -82,7 +82,7 @@ def _differs_from_source(archive: Path, source: Path) -> bool:
     try:
         with tarfile.open(archive) as tar:
             for member in tar:
-                name = member.name.partition("/")[2]
+                _chart_directory, _, name = member.name.partition("/")
                 is_compared = name == "values.yaml" or name.startswith("templates/")
                 file = tar.extractfile(member) if is_compared else None
                 if file:
@@ -114,6 +114,7 @@ def add_subcharts(revision: Revision, chart: Path, depth: int = 0) -> Iterator[s
         if (chart / "charts" / vendored.name / "charts").is_dir():
             yield from add_subcharts(revision, chart / "charts" / vendored.name, depth + 1)
     for subchart in _list_subcharts(old_chart):
+        # A dependency without a repository must be committed in charts/, so nothing can be fetched.
         if not subchart.repository or _is_vendored(subchart, old_chart):
             continue
         (old_chart / "charts").mkdir(exist_ok=True)
@@ -161,9 +162,14 @@ def _list_subcharts(chart: Path) -> list[Subchart]:
     locked = _read_dependencies(chart, "Chart.lock", "requirements.lock")
     subcharts = []
     for name, repository, version in _read_dependencies(chart, "Chart.yaml", "requirements.yaml"):
-        versions = [pinned for locked_name, _, pinned in locked if locked_name == name]
-        exact = version if _EXACT_VERSION.fullmatch(version) else next(iter(versions), "")
-        subcharts.append(Subchart(name, repository, version, exact))
+        locked_versions = [pinned for locked_name, _, pinned in locked if locked_name == name]
+        if _EXACT_VERSION.fullmatch(version):
+            exact_version = version
+        elif locked_versions:
+            exact_version = locked_versions[0]
+        else:
+            exact_version = ""
+        subcharts.append(Subchart(name, repository, version, locked=exact_version))
     return subcharts
 
 
@@ -192,7 +198,7 @@ def _list_archives(subchart: Subchart, chart: Path) -> list[Path]:
 
 def _read_version(archive: Path, subchart: Subchart) -> str:
     """Return VERSION from the file name NAME-VERSION.tgz."""
-    return archive.stem[len(subchart.name) + 1 :]
+    return archive.stem[len(f"{subchart.name}-") :]
 
 
 def _is_vendored(subchart: Subchart, chart: Path) -> bool:

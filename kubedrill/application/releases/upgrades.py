@@ -24,7 +24,7 @@ from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
-_SECRET_DATA_FIELDS = ("data", "stringData")
+# The kind, namespace and name of an object.
 _Key = tuple[str, str, str]
 
 
@@ -41,6 +41,7 @@ def render_upgraded(
     """
     upgraded = _render(chart, namespace, old.objects, revision=1)
     old_objects = _index(old.objects, namespace)
+    # That upgrade has made Helm's revision 2. What a further upgrade would change is random.
     for item, field in _find_random_fields(chart, namespace, upgraded.objects, revision=2):
         old_item = old_objects.get(_identify(item, namespace))
         # Keep a random field of a pod template as a change, because it really restarts the pods.
@@ -88,12 +89,13 @@ def _find_random_fields(
     for item in items:
         next_item = next_objects.get(_identify(item, namespace))
         hooks = objects.list_hooks(item)
-        if next_item is None or (hooks and "upgrade" not in hooks):
+        is_skipped_hook = bool(hooks) and "upgrade" not in hooks
+        if next_item is None or is_skipped_hook:
             continue
         for field in list(objects.find_differences(item, next_item)):
-            # The path of a Secret's value is ('data', KEY) or ('stringData', KEY).
-            if item["kind"] == "Secret" and field[0] in _SECRET_DATA_FIELDS and len(field) == 2:
-                item.random_keys = (*item.random_keys, str(field[1]))
+            match item["kind"], field:
+                case "Secret", ("data" | "stringData", key):
+                    item.random_keys = (*item.random_keys, str(key))
             item.has_random_pods |= _restarts_pods(item, field)
             yield item, field
 

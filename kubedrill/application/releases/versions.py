@@ -68,6 +68,14 @@ class Versions:
     upgraded: Installation | None = None
 
 
+@dataclass(frozen=True)
+class _OldVersion:
+    """The objects of the old version, and its chart if it has one."""
+
+    installation: Installation
+    chart: HelmChart | None
+
+
 def read(sources: Sources) -> Versions:
     """Return the new version, and the old one if `--from` names it."""
     versions = _read_both(sources)
@@ -87,7 +95,8 @@ def _read_both(sources: Sources) -> Versions:
     if not sources.old:
         return _read_new(sources)
     missing = [path for path in sources.old if path != "-" and not Path(path).expanduser().exists()]
-    if "" in missing or (missing and len(sources.old) > 1):
+    may_be_revision = len(sources.old) == 1 and "" not in missing
+    if missing and not may_be_revision:
         todo = ["name files and at most one chart, or a single git revision"]
         raise InvalidSpec(f"--from: there is no file or directory '{missing[0]}'", todo=todo)
     # A single argument that is not an existing path must be a git revision.
@@ -101,7 +110,7 @@ def _read_both(sources: Sources) -> Versions:
     if old_charts:
         versions = _read_new(sources)
         old = _read_old(replace(sources, filename=files, chart=old_charts[0]), versions.chart)
-        return replace(versions, old=old.new, old_chart=old.chart)
+        return replace(versions, old=old.installation, old_chart=old.chart)
     return _read_with_files(sources, files)
 
 
@@ -126,16 +135,18 @@ def _read_new(sources: Sources, release: str = "") -> Versions:
 
 def _read_old(
     sources: Sources, new_chart: HelmChart | None, user_paths: Mapping[str, str] | None = None
-) -> Versions:
-    """Read the old version like a new one, so the result has it in the fields `new` and `chart`.
+) -> _OldVersion:
+    """Read the old version from its own sources. Errors say that they are about the old version.
 
     Args:
         new_chart: its release name is the default for the old chart.
         user_paths: maps each temporary copy to the path that the user wrote, for error messages.
     """
     try:
-        old = _read_new(sources, new_chart.release if new_chart else "")
-        defaults.inventory(old.new.objects, sources.namespace)  # raises if a field has a wrong type
+        versions = _read_new(sources, new_chart.release if new_chart else "")
+        old = _OldVersion(versions.new, versions.chart)
+        # Building an inventory raises if a field has a wrong type.
+        defaults.inventory(old.installation.objects, sources.namespace)
     except InvalidSpec as error:
         raise _blame_old_version(error, user_paths or {}) from error
     return old
@@ -163,7 +174,7 @@ def _read_with_files(sources: Sources, files: Sequence[str]) -> Versions:
     Files exported from production reveal the Helm release name and the namespace. The new version
     then uses the same.
     """
-    as_written = _read_old(Sources(files, namespace=sources.namespace), None).new
+    as_written = _read_old(Sources(files, namespace=sources.namespace), None).installation
     release = exports.find_release_name(as_written.objects) if sources.chart else ""
     # Remove the fields and objects that the production cluster added.
     old = exports.convert_exports(as_written)
@@ -197,15 +208,16 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     notes += [f"{name} lacks {path}, so its objects are new" for path in paths if not copies[path]]
 
     chart = copies.get(sources.chart, "")
-    # `user_paths` has the chart only if it was copied from git. That copy lacks its subcharts.
-    if chart in user_paths:
+    is_chart_from_git = chart in user_paths
+    if is_chart_from_git:  # such a copy lacks its subcharts
         subcharts.require_current(Path(sources.chart).expanduser())
         notes += subcharts.add_subcharts(revision, Path(sources.chart).expanduser().resolve())
     old = _read_old(_point_to_copies(sources, copies), versions.chart, user_paths)
-    _label_with_origin(old.new, name, user_paths)
+    _label_with_origin(old.installation, name, user_paths)
     # The chart holds on to the revision, whose temporary files are deleted when it is collected.
     old_chart = replace(old.chart, owner=revision) if old.chart else None
-    return replace(versions, old=old.new._replace(omissions=[]), old_chart=old_chart, notes=notes)
+    old_installation = old.installation._replace(omissions=[])
+    return replace(versions, old=old_installation, old_chart=old_chart, notes=notes)
 
 
 def _copy_revision(name: str, paths: Sequence[str], sources: Sources) -> Revision:

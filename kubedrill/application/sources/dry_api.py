@@ -23,7 +23,8 @@ from kubedrill.kube.objects import Object
 def name_resource(kind: str) -> str:
     """Return the usual plural of a kind in lower case."""
     name = kind.lower()
-    if name.endswith("y") and name[-2:-1] not in "aeiou":
+    ends_with_consonant_and_y = name.endswith("y") and name[-2:-1] not in "aeiou"
+    if ends_with_consonant_and_y:
         return f"{name[:-1]}ies"
     return f"{name}es" if name.endswith("s") else f"{name}s"
 
@@ -92,6 +93,7 @@ class DryApi:
         if not segments:
             return _build_resource_list(api_version, kinds)
         namespace = ""
+        # A shorter path that begins with 'namespaces' requests the Namespace objects themselves.
         if segments[0] == "namespaces" and len(segments) > 2:
             _, namespace, *segments = segments
         # `names` is empty for a list request, and otherwise has the one name.
@@ -151,7 +153,8 @@ def _group_kinds(api_versions: Sequence[str]) -> dict[str, list[str]]:
     kinds: dict[str, list[str]] = {}
     for text in api_versions:
         api_version, _, kind = text.rpartition("/")
-        if kind[:1].isupper():
+        ends_with_kind = kind[:1].isupper()  # unlike a version, a kind begins with a capital
+        if ends_with_kind:
             kinds.setdefault(api_version, []).append(kind)
         else:
             kinds.setdefault(text, [])
