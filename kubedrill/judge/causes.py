@@ -34,7 +34,9 @@ def explain(
         # The probe that calls the API server of 'control-plane-1' directly is named 'cp-1'.
         if probe.name == node.replace("control-plane", "cp"):
             downtimes = history.list_node_downtimes(node)
-            explanations += [Explanation(*time, f"{node} was down") for time in downtimes]
+            explanations += [
+                Explanation(start, end, f"{node} was down") for start, end in downtimes
+            ]
     if failures.calls_api(probe):
         explanations += quorum.list_losses(history, outages)
     return explanations
@@ -60,7 +62,10 @@ def list_times_without_pod(probe: str, history: ClusterHistory) -> list[Window]:
 def _is_on_its_node(pod: ObservedPod, moment: float) -> bool:
     """Return whether a pod had been ready by `moment`, and was not yet being deleted."""
     has_served = any(start <= moment for start, _ in pod.ready)
-    return has_served and (pod.stopping is None or moment < pod.stopping[0])
+    if pod.stopping is None:
+        return has_served
+    deletion_start, _ = pod.stopping
+    return has_served and moment < deletion_start
 
 
 def _may_hide_change(

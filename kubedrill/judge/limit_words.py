@@ -57,7 +57,8 @@ def as_requirement(
     """
     limit = result.limit
     if limit.window and not when:
-        when = f"from {limit.window[0]:.0f} s to {limit.window[1]:.0f} s of the run"
+        start, end = limit.window
+        when = f"from {start:.0f} s to {end:.0f} s of the run"
     rule = {
         # Reports store DOWNTIME as 'gap', RECOVERY as a limit of 0 failures, and a probe as 'lane'.
         "kind": {DOWNTIME: "gap", RECOVERY: FAILURES}.get(limit.kind, limit.kind),
@@ -126,7 +127,8 @@ def _describe_figure(result: LimitResult) -> str:
     if result.doubt is Doubt.FEW:
         return "unknown"
     if kind == DOWNTIME:
-        bound = _describe_bound(result) if result.limit.at_most else ""
+        # If no outage is allowed, the bounds count failed requests, and are no seconds to show.
+        bound = "" if result.limit.allows_no_failure else _describe_bound(result)
         return f"longest outage {measured:.2f} s{bound}"
     # For RECOVERY, the figure is a flag: 1 if requests did not recover, and 0 if they did.
     if kind == RECOVERY:
@@ -143,7 +145,9 @@ def _describe_bound(result: LimitResult) -> str:
     limit = result.limit.at_most
     if limit < figure.at_least < figure.value:
         return f", at least {figure.at_least:.2f} s"
-    return f", at most {figure.at_most:.2f} s" if figure.value < figure.at_most <= limit else ""
+    if figure.value < figure.at_most <= limit:
+        return f", at most {figure.at_most:.2f} s"
+    return ""
 
 
 def _explain_doubt(result: LimitResult) -> str:

@@ -87,6 +87,11 @@ class RequestLimit:
     fault_in_place: float | None = None
     ignores_refusals: bool = False
 
+    @property
+    def allows_no_failure(self) -> bool:
+        """Whether the limit is 0, so that a single failed request misses it."""
+        return not self.at_most
+
 
 @dataclass(frozen=True)
 class Sampling:
@@ -127,6 +132,11 @@ class Sampling:
     is_seldom: bool = False
     is_secondary: bool = False
     is_settled: bool = False
+
+    @property
+    def waits_for_results(self) -> bool:
+        """Whether the probe may pause until a result arrives, instead of keeping its interval."""
+        return bool(self.max_wait)
 
 
 @dataclass(frozen=True)
@@ -191,8 +201,8 @@ def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampli
     if may_be_missed:
         idle_result = _judge_as_on_idle_host(limit, samples, sampling)
         at_least = min(result.figure.at_least, idle_result.figure.at_least)
-        if idle_result.state not in (result.state, "not met"):
-            # The host's load changed the result, so report it as undecided.
+        has_load_changed_result = idle_result.state != result.state
+        if has_load_changed_result and idle_result.state != "not met":
             return excuse_result(result, at_least, _blame_load(observed.sent, sampling))
         result = replace(result, figure=replace(result.figure, at_least=at_least))
     if result.state == "not met":
@@ -343,19 +353,18 @@ def _observe_window(limit: RequestLimit, samples: Sequence[Sample], sampling: Sa
     gaps: Sequence[Gap] = ()
     if limit.kind == DOWNTIME:
         # If no outage is allowed, a success on another connection makes up for no failure.
-        gap_sampling = sampling if limit.at_most else replace(sampling, others=())
+        gap_sampling = replace(sampling, others=()) if limit.allows_no_failure else sampling
         gaps = outages.select_gaps(find_gaps(ordered, gap_sampling), limit.window)
     if sampling.is_slow:
-        return Observed(window, ordered, len(ordered), gaps, (), (), has_died=False)
+        return Observed(window, ordered, len(ordered), gaps, skipped=(), pauses=(), has_died=False)
 
     sent = outages.select(ordered, (start, end))
     interval = sampling.probe.interval
     allowed_pause = (sampling.max_wait or interval) + sampling.max_pause
     pauses = outages.list_pauses(sent, window, allowed_pause)
     skipped = outages.list_skipped(sent, window, interval, sampling.until)
-    # If the probe may wait for results (`max_wait`), or the limit is 0, a skipped request matters
-    # only within a long pause.
-    if sampling.max_wait or not limit.at_most:
+    if sampling.waits_for_results or limit.allows_no_failure:
+        # A skipped request then matters only within a long pause.
         skipped = [moment for moment in skipped if is_within(moment, pauses)]
     has_died = _has_probe_died(ordered, pauses)
     return Observed(window, sent, len(ordered), gaps, skipped, pauses, has_died)
@@ -383,25 +392,22 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
     """Measure the longest outage. For a limit of 0, the bounds count failed requests instead."""
     gaps = observed.gaps
     figure = outages.measure_longest(gaps)
-    failed_count = sum(gap.bad for gap in gaps)
-    if limit.at_most:
+    failed_count = sum(gap.bad for gap in gaps)  # `bad` is the number of a gap's failed requests
+    if not limit.allows_no_failure:
         proven_lengths = [gap.shortest for gap in gaps if not _may_be_chance(gap, sampling)]
         figure = replace(figure, at_least=max(proven_lengths, default=0))
         doubt, unseen_seconds = _choose_outage_doubt(limit.at_most, gaps)
     else:
         # An outage that began before the window does not count against it, provided it ends soon.
         unseen_seconds = max((gap.longest - gap.silent for gap in gaps), default=0.0)
-        doubt = (
-            Doubt.EARLIER
-            if unseen_seconds > sampling.max_pause and not failed_count
-            else Doubt.LATE
-        )
-        may_hide_failures = bool(observed.pauses) or doubt is Doubt.EARLIER
-        figure = Measurement(
-            figure.value, failed_count, math.inf if may_hide_failures else failed_count
-        )
-    min_requests = 1 if sampling.max_wait else MIN_REQUESTS
-    if observed.total_count < min_requests or observed.window[0] >= sampling.until:
+        has_earlier_outage = unseen_seconds > sampling.max_pause and failed_count == 0
+        doubt = Doubt.EARLIER if has_earlier_outage else Doubt.LATE
+        may_hide_failures = bool(observed.pauses) or has_earlier_outage
+        max_failed_count = math.inf if may_hide_failures else failed_count
+        figure = Measurement(figure.value, at_least=failed_count, at_most=max_failed_count)
+    min_requests = 1 if sampling.waits_for_results else MIN_REQUESTS
+    window_start, _ = observed.window
+    if observed.total_count < min_requests or window_start >= sampling.until:
         figure = replace(figure, at_most=math.inf)
         doubt = Doubt.FEW
     return LimitResult(limit, figure, len(observed.sent), failed_count, doubt, unseen_seconds)
@@ -424,10 +430,12 @@ def _choose_outage_doubt(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, floa
     if any(gap.shortest > limit for gap in gaps):
         return Doubt.CHANCE, 0
     too_long = [gap for gap in gaps if gap.longest > limit]
-    is_close = any(
+    # `gap.silent` is the time in which due requests were not sent. Had they been sent, each bound
+    # could be that much tighter.
+    is_close_anyway = any(
         gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long
     )
-    if is_close:
+    if is_close_anyway:
         return Doubt.CLOSE, 0
     return Doubt.CLOSE, max((gap.silent for gap in too_long), default=0)
 

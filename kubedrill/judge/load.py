@@ -75,6 +75,7 @@ class HostLoad:
 
     def __init__(self, log: LoadLog | None = None) -> None:
         self.log = log or LoadLog()
+        # Each counter starts with 0 at the first reading of the CPUs, if there is one.
         origin = [(time, 0.0) for time, _ in self.log.cpu[:1]]
         # Three cumulative counters: time stolen by the hypervisor, time taken by the hypervisor or
         # by other programs, and time with all cores busy.
@@ -156,9 +157,12 @@ def _interpolate(totals: Totals, time: float) -> float:
     """Return a counter's value at any time, by linear interpolation between its readings."""
     after = bisect_right(totals, time, key=lambda total: total[0])
     # Before the first reading or after the last, use the nearest reading.
-    if after in (0, len(totals)):
-        _, nearest_total = totals[max(after - 1, 0)]
-        return nearest_total
+    if after == 0:
+        _, first_total = totals[0]
+        return first_total
+    if after == len(totals):
+        _, last_total = totals[-1]
+        return last_total
     start, start_total = totals[after - 1]
     end, end_total = totals[after]
     return start_total + (end_total - start_total) * (time - start) / (end - start)

@@ -314,8 +314,11 @@ def list_gaps_in_period(figures: ProbeFigures, between: Window | None) -> tuple[
 
     Reports of older versions have no gaps, so these are derived from the plain outage windows.
     """
-    windows = [Gap(start, start, start, end, end - start, bad=1) for start, end in figures.windows]
-    return select_gaps(figures.gaps or windows, between)
+    derived_gaps = [
+        Gap(since=start, start=start, begun=start, end=end, shortest=end - start, bad=1)
+        for start, end in figures.windows
+    ]
+    return select_gaps(figures.gaps or derived_gaps, between)
 
 
 def select_gaps(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
@@ -331,12 +334,13 @@ def select_gaps(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, .
     for gap in all_gaps:
         overlap_start = max(gap.since, start)
         overlap_end = min(gap.end, end)
-        # `gap.bad` counts the failed requests. The first was open from `gap.start` to `gap.begun`.
-        if gap.bad and gap.start < end and gap.begun >= start:
+        has_failed_requests = gap.bad > 0
+        # The first failed request was in flight from `gap.start` to `gap.begun`.
+        if has_failed_requests and gap.start < end and gap.begun >= start:
             selected.append(gap)
             continue
         overlap = overlap_end - overlap_start
-        has_only_skips = gap.silent > 0 and not gap.bad
+        has_only_skips = gap.silent > 0 and not has_failed_requests
         if overlap >= SHORTEST_LIMIT or (overlap > 0 and has_only_skips):
             silent = min(gap.silent, overlap)
             selected.append(_build_unseen_gap(overlap_start, overlap_end, silent))
@@ -372,7 +376,8 @@ def list_skipped(
     """
     skipped: list[float] = []
     for earlier, later in list_pauses(samples, window, _SKIP_FACTOR * interval):
-        if later < math.inf and (later < until or later - earlier > MAX_PAUSE_SECONDS):
+        is_short_final_pause = later >= until and later - earlier <= MAX_PAUSE_SECONDS
+        if later < math.inf and not is_short_final_pause:
             # One request per interval is missing, with the same tolerance for lateness as above.
             count = math.floor((later - earlier) / interval + 2 - _SKIP_FACTOR) - 1
             skipped += [earlier + number * interval for number in range(1, count + 1)]

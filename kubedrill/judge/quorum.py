@@ -41,6 +41,16 @@ class MemberStop:
     down: Window
     not_back: tuple[str, ...] = ()
 
+    @property
+    def start(self) -> float:
+        """When the member went down."""
+        return self.down[0]
+
+    @property
+    def end(self) -> float:
+        """When the period `down` ended."""
+        return self.down[1]
+
 
 class _Absence(NamedTuple):
     """The downtime of a member's process. `node_back` is when the member's node was up again."""
@@ -94,7 +104,8 @@ def _may_be_lost_unseen(history: ClusterHistory) -> bool:
         return True
     for stop in _list_stops(history):
         up_throughout = [times for times in up_times if not windows.subtract([stop.down], times)]
-        if 2 * len(up_throughout) <= len(up_times):
+        is_quorum_proven = len(up_throughout) > len(up_times) / 2
+        if not is_quorum_proven:
             return True
     return False
 
@@ -116,7 +127,7 @@ def explain_api_outages(
     for stop in stops:
         start, end = stop.down
         # The stops that were in progress when this one began, including this one.
-        concurrent_stops = [other for other in stops if other.down[0] <= start < other.down[1]]
+        concurrent_stops = [other for other in stops if other.start <= start < other.end]
         stopped = sorted({other.member for other in concurrent_stops})
         overlapping = [
             (since, until) for since, until in outages if since <= end and start <= until
@@ -124,7 +135,7 @@ def explain_api_outages(
         # Case 1: at least half of the members were stopped at the same time.
         if 2 * len(stopped) >= members:
             reason = f"etcd had no quorum while {_join_with_verb(stopped)} down"
-            first_back = min(other.down[1] for other in concurrent_stops)
+            first_back = min(other.end for other in concurrent_stops)
             explanations.append(Explanation(start, first_back, reason))
         elif 2 * len({*stopped, *stop.not_back}) < members:
             continue  # The quorum held, even without the members that were still starting.
@@ -141,15 +152,14 @@ def explain_api_outages(
 
 def _explain_early_stop(stop: MemberStop, outages: Sequence[Window]) -> Explanation:
     """Explain the outages during a stop that began before another member had started."""
-    stop_start, _ = stop.down
     first_outage_start, _ = outages[0]
     _, outage_end = outages[-1]
-    outage_start = max(stop_start, first_outage_start)
+    outage_start = max(stop.start, first_outage_start)
     # Clients see only the API servers, which return a little later than etcd, so the length is an
     # upper bound.
     lasted = f"for up to {outage_end - outage_start:.0f} s"
     cause = f"{stop.member} was shut down before {_join_with_verb(stop.not_back)} back"
-    return Explanation(stop_start, outage_end, f"etcd had no quorum {lasted}: {cause}")
+    return Explanation(stop.start, outage_end, f"etcd had no quorum {lasted}: {cause}")
 
 
 def _join_with_verb(members: Sequence[str]) -> str:

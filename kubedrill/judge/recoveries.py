@@ -130,13 +130,16 @@ def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     failed_indexes = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
     episode_starts = failed_indexes[:1]
     for earlier, later in pairwise(failed_indexes):
-        if (
-            later - earlier > SUCCESSES_NEEDED
-            and sent[later].start - sent[earlier].start > _EPISODE_DISTANCE_SECONDS
-        ):
+        successes_between = later - earlier - 1
+        seconds_between = sent[later].start - sent[earlier].start
+        if successes_between >= SUCCESSES_NEEDED and seconds_between > _EPISODE_DISTANCE_SECONDS:
             episode_starts.append(later)
     starts = [sent[index].start for index in episode_starts]
-    return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
+    _, window_end = window
+    return [
+        Period(start, end, in_place=start, after="failure")
+        for start, end in pairwise([*starts, window_end])
+    ]
 
 
 def _list_histories(
@@ -198,7 +201,8 @@ def measure_longest(
 def has_clear_ending(samples: Sequence[Sample]) -> bool:
     """Return whether the state is clear: the newest requests all succeeded, or all failed."""
     newest = outages.sort_by_start(samples)[-SUCCESSES_NEEDED - 1 :]
-    return len({sample.outcome == "ok" for sample in newest}) < 2
+    successes = [sample.outcome == "ok" for sample in newest]
+    return all(successes) or not any(successes)
 
 
 def as_measurement(recovery: Recovery) -> Measurement:
@@ -313,8 +317,9 @@ def _ends_with_lone_timeout(
     previous_index = failed_indexes[-2] if len(failed_indexes) > 1 else -1
     halfway = (period.start + sent[last_index].start) / 2
     recurs = previous_index >= 0 and sent[previous_index].start >= halfway
+    successes_before = last_index - previous_index - 1
     return (
-        last_index - previous_index > SUCCESSES_NEEDED
+        successes_before >= SUCCESSES_NEEDED
         and not recurs
         and failures.is_timeout(probe, sent[last_index])
     )

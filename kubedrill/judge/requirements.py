@@ -101,6 +101,7 @@ def convert_result(
 
 def _store_conditions(limit: RequestLimit, sampling: Sampling) -> dict[str, Any]:
     """Return the keys of a rule with which a saved run can be judged again."""
+    # Saved reports have these keys, so some differ from the names of the fields.
     conditions: dict[str, Any] = {"unseen": sampling.max_pause}
     if sampling.in_a_row:
         conditions["in_a_row"] = sampling.in_a_row
@@ -211,7 +212,7 @@ def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
             # Keep the pair with the longest overlap.
             seconds, pair = max((seconds, pair), (overlap, (probe.lane, other.lane)))
     unsampled = [probe.lane for probe in probes if not probe.samples]
-    measured = f"{pair[0]} and {pair[1]} for {seconds:.2f} s" if seconds else "never two"
+    measured = f"{' and '.join(pair)} for {seconds:.2f} s" if seconds else "never two"
     if unsampled:
         measured += f"; no requests on {', '.join(unsampled)}"
     requirement = Requirement(

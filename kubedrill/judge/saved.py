@@ -116,9 +116,10 @@ def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Re
     if has_old_excuse and is_missed_by_service and _was_refused_too_long(old, figures):
         return new
     # If the old doubt was about the samples, and the new rules can decide, the doubt is obsolete.
-    # NOT_HIT (the fault missed the Service) always stays.
-    came_from_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
-    still_applies = bool(old.excuse) and not new.ok and not came_from_samples
+    # The excuse that the fault missed the Service always stays.
+    was_about_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES)
+    is_obsolete = was_about_samples and new.state != "undecided"
+    still_applies = bool(old.excuse) and not new.ok and not is_obsolete
     if old.excuse == rules.NOT_HIT_EXCUSE or still_applies:
         if doubt:
             new = replace(new, found={**new.found, "doubt": doubt})
@@ -145,9 +146,11 @@ def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
     """
     if saved.verdict != "inconclusive":
         return saved.requirements, False
-    # The report has a stored cause, or the run broke off (`ended` says why): nothing to parse.
-    if saved.cause or saved.reason == saved.ended:
-        return saved.requirements, saved.cause != "busy" or saved.reason == saved.ended
+    has_broken_off = saved.reason == saved.ended  # `ended` is the error that stopped the drill
+    has_stored_excuses = bool(saved.cause)  # older versions stored no cause
+    if has_stored_excuses or has_broken_off:
+        is_final = has_broken_off or saved.cause != "busy"
+        return saved.requirements, is_final
     return _parse_old_excuses(saved)
 
 

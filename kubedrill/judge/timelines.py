@@ -43,12 +43,17 @@ def build_spans_from_polls(
             series[-1].append(poll)
         else:
             series.append([poll])
-    certain: dict[bool, list[Window]] = {True: [], False: []}
+    up: list[Window] = []
+    down: list[Window] = []
     for agreeing_polls in series:
         first = agreeing_polls[0]
         last = agreeing_polls[-1]
-        certain[first.is_up].append((first.answered, last.asked))
-    return build_spans_from_windows(up=certain[True], down=certain[False], until=until)
+        certain_window = (first.answered, last.asked)
+        if first.is_up:
+            up.append(certain_window)
+        else:
+            down.append(certain_window)
+    return build_spans_from_windows(up=up, down=down, until=until)
 
 
 def build_spans_from_windows(
@@ -75,4 +80,5 @@ def build_spans_from_windows(
 def _continues(earlier: Poll, later: Poll, longest_pause: float) -> bool:
     if (earlier.is_up, earlier.identity) != (later.is_up, later.identity):
         return False
-    return bool(later.identity) or later.asked - earlier.answered <= longest_pause
+    saw_same_process = bool(later.identity)
+    return saw_same_process or later.asked - earlier.answered <= longest_pause

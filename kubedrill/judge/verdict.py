@@ -79,7 +79,8 @@ class Ending:
         """Return whether the error makes the result of a requirement unreliable."""
         if not self.untrustworthy or is_proven_failure(requirement):
             return False
-        return self.spoils == "all" or (self.spoils == "samples" and "lane" in requirement.rule)
+        is_based_on_probe = "lane" in requirement.rule
+        return self.spoils == "all" or (self.spoils == "samples" and is_based_on_probe)
 
 
 @dataclass(frozen=True)
@@ -106,7 +107,14 @@ class RunDoubt:
 
 @dataclass(frozen=True)
 class Judged:
-    """A verdict with the values that `Run` stores beside it. `probes` is `Run.lanes_in_reason`."""
+    """A verdict with its reason.
+
+    Args:
+        cause: for an inconclusive run, 'busy' if the host was overloaded, or else 'other'.
+        probes: the probes whose requirements the reason names.
+        by_requirements: whether the reason lists requirements, and not an error or a doubt.
+        overload: what used the host's cores, if it was overloaded.
+    """
 
     verdict: Verdict
     reason: str
@@ -140,7 +148,8 @@ def judge(
     if certainly_missed:
         return _build_failure(certainly_missed, run_flaws)
     # `missed` contains only requirements that no doubt voids, so they outweigh the doubts.
-    if (all_doubts or ending.untrustworthy) and missed and not has_slept:
+    is_doubted = bool(all_doubts) or ending.untrustworthy
+    if is_doubted and missed and not has_slept:
         return _build_failure(missed, run_flaws)
     if ending.untrustworthy:
         cause = "other" if run_flaws else ending.cause

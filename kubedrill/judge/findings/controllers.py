@@ -101,7 +101,12 @@ class ControllerRow:
     @property
     def is_ok(self) -> bool:
         """Whether all watches were open again in time."""
-        return self.after is not None and self.after <= max(self.limit, self.known)
+        return self.after is not None and self.after <= self.allowed_seconds
+
+    @property
+    def allowed_seconds(self) -> float:
+        """The limit, or the baseline's time if that is longer."""
+        return max(self.limit, self.known)
 
     def describe(self) -> str:
         """Return the result in a sentence, with a fix if the limit was missed."""
@@ -111,6 +116,7 @@ class ControllerRow:
         text = f"{self.name} {verb} again after {self.after:.0f} s {_describe_limit(self)}"
         if self.is_ok:
             return text
+        # With no dead connection to detect, the time went into the client's back-off.
         if self.slow_agent is None:
             return f"{text}; fix: shorten its pauses between tries"
         return f"{text}; fix: {find_remedy(Symptom.SILENT, self.slow_agent)}"
@@ -124,8 +130,7 @@ class ControllerRow:
             return f"{pod.name} {problem}; fix: {STALE_CACHE_ADVICE}"
         verb = "lists" if pod.symptom is Symptom.NO_POLL else "watches"
         objects = " with ".join(filter(None, [kinds, pod.selectors]))
-        waited = max(self.limit, self.known)
-        problem = f"no longer {verb} {objects}{others} (waited: {waited:g} s)"
+        problem = f"no longer {verb} {objects}{others} (waited: {self.allowed_seconds:g} s)"
         return f"{pod.name} {problem}; fix: {find_remedy(pod.symptom, pod.agent)}"
 
     def list_cells(self) -> tuple[str, ...]:

@@ -36,10 +36,7 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
     rows: list[tuple[str, ...]] = []
     for failover, next_failover in zip_longest(run.failovers, run.failovers[1:]):
         # A probe without a recovery time may still have recovered once the fault was undone.
-        recovered_after_undo = (
-            next_failover and next_failover.is_return and None not in next_failover.recoveries
-        )
-        no_recovery_text = "after undo" if recovered_after_undo else "never"
+        no_recovery_text = "after undo" if _is_successful_undo(next_failover) else "never"
         name = f"  {failover.title}" if failover.is_return else failover.title
         figures = [
             no_recovery_text if seconds is None else f"{seconds:.1f} s"
@@ -48,6 +45,13 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
         states = [limit.state for limit in list_limits(run.requirements, failover.when)]
         rows.append((name, *figures, describe_states(states)))
     return [(("fault", *PROBES.values(), "verdict"), rows)] if rows else []
+
+
+def _is_successful_undo(failover: Failover | None) -> bool:
+    """Return whether a failover is an undo after which every probe recovered."""
+    if failover is None or not failover.is_return:
+        return False
+    return all(seconds is not None for seconds in failover.recoveries)
 
 
 def measure_undo_recovery(
@@ -73,8 +77,9 @@ def with_recoveries(failover: Failover, figures: Sequence[Measurement]) -> Failo
 def read_recoveries(failover: Failover) -> dict[str, Measurement]:
     """Return a failover's recoveries by the titles of PROBES. Older reports have no bounds."""
     values = [from_stored(seconds) for seconds in failover.recoveries]
-    at_most = [from_stored(seconds) for seconds in failover.at_most]
-    figures = map(Measurement, values, failover.at_least or values, at_most or values)
+    lower_bounds = failover.at_least or values
+    upper_bounds = [from_stored(seconds) for seconds in failover.at_most] or values
+    figures = map(Measurement, values, lower_bounds, upper_bounds)
     return dict(zip(PROBES.values(), figures, strict=True))
 
 
