@@ -89,19 +89,20 @@ class _ComponentReader:
         self._kind = instance.kind
         self._node = node
         self._api = api
-        # 0 if the component is not running.
+        self._is_running = instance.process is not None
+        # 0 if the component is not running. No section has that PID.
         self._pid = instance.process.pid if instance.process else 0
 
     def read_sources(self) -> tuple[Source, ...]:
         """Return the sources of the component's effective configuration."""
         if self._instance.state == "absent":
             return ()
-        pages = [self._read_page(name) for name in self._kind.pages] if self._pid else []
+        pages = [self._read_page(name) for name in self._kind.pages] if self._is_running else []
         return (*pages, *self._read_special_sources())
 
     def read_checks(self) -> tuple[Check, ...]:
         """Return the results of the component's own health checks."""
-        if not self._pid:
+        if not self._is_running:
             return ()
         checks = []
         for name in self._kind.health:
@@ -124,7 +125,8 @@ class _ComponentReader:
         self, flags: tuple[Flag, ...], sources: tuple[Source, ...]
     ) -> tuple[tuple[Gate, ...], str]:
         """Return the component's feature gates, and where they were read."""
-        if not self._pid or self._kind.name in ("containerd", "flannel", "coredns"):
+        has_gates = self._kind.name not in ("containerd", "flannel", "coredns")
+        if not self._is_running or not has_gates:
             return (), ""
         metrics = parse.parse_response(self._page_section("metrics"))
         if metrics is None:
@@ -195,13 +197,13 @@ class _ComponentReader:
                     config,
                     _build_source("subnet.env", _FLANNEL_LEASE_FILE, lease, "is missing"),
                 ]
-            case "etcd" if self._pid:
+            case "etcd" if self._is_running:
                 status = redaction.redact_tree(parse.as_json(self._process_section("etcdctl")))
                 problem = "no response from etcdctl"
                 return [
                     _build_source("endpoint status", "etcdctl endpoint status", status, problem)
                 ]
-            case "containerd" if self._pid:
+            case "containerd" if self._is_running:
                 try:
                     dump = (
                         redaction.redact_tree(tomllib.loads(self._process_section("dump"))) or None
@@ -242,7 +244,7 @@ class _ComponentReader:
 
     def _process_section(self, name: str) -> str:
         """Return a section that node.sh printed about the component's process; '' for none."""
-        return self._node.sections.get(f"{self._pid} {name}", "") if self._pid else ""
+        return self._node.sections.get(f"{self._pid} {name}", "") if self._is_running else ""
 
 
 def _build_source(name: str, origin: str, content: Any, problem: str) -> Source:

@@ -20,6 +20,8 @@ from kubedrill.inspect.model import Start, State
 from kubedrill.inspect.parse import Process
 
 _UNKNOWN_START = Start("", "")
+# An owner is given as KIND/NAME. Without an owner, both parts are empty.
+_NO_OWNER = "/"
 
 
 @dataclass(frozen=True)
@@ -169,8 +171,8 @@ def _describe_pod_start(pod: Pod, manifest_path: str, api: ApiFacts) -> Start:
         return Start("pod", pod.name, told_by=source)
     owner_kind, _, owner_name = pod.owner.partition("/")
     replica_set = api.workload(owner_kind, owner_name) if owner_kind == "ReplicaSet" else None
-    # Report the ReplicaSet's Deployment. The owner is KIND/NAME, so '/' means none.
-    if replica_set and replica_set["owner"] != "/":
+    # Report the ReplicaSet's Deployment instead, if it has one.
+    if replica_set and replica_set["owner"] != _NO_OWNER:
         owner_kind, _, owner_name = str(replica_set["owner"]).partition("/")
     return Start(owner_kind, owner_name, told_by=pod.told_by)
 
@@ -191,7 +193,7 @@ def _describe_down(
         state = str(newest["state"]).removeprefix("CONTAINER_").lower()
         restarts = newest["attempt"]
         reason = f"no process found; crictl says its container is {state}, restarts: {restarts}"
-    elif node.containers:
+    elif node.containers:  # the runtime lists other containers, so it responds
         reason = "its container has not started yet"
     else:
         reason = "the container runtime does not respond"

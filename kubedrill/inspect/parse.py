@@ -245,7 +245,7 @@ def gates_set(found: Iterable[Flag], config: Any) -> dict[str, str]:
             continue
         for pair in flag.value.split(","):  # such as kube:Gate=true
             qualified_name, _, _ = pair.partition("=")
-            gate = qualified_name.rpartition(":")[2].strip()
+            gate = qualified_name.split(":")[-1].strip()
             if gate:
                 set_by[gate] = "--feature-gates"
     return set_by

@@ -76,7 +76,7 @@ def overview(components: Sequence[Component]) -> Iterator[Block]:
         reasons = tuple(
             f"  {component.name}: {component.why}"
             for component in node_components
-            if component.healthy is False
+            if component.healthy is False  # None is a component that the node need not have
         )
         yield Block(node, COLUMNS, rows, reasons)
 
@@ -108,7 +108,8 @@ def _build_overview_row(component: Component) -> tuple[str, ...]:
     name = component.name
     # A node may have several pods of CoreDNS, which the end of the pod's name distinguishes.
     if name == "coredns" and component.pod:
-        name += f" {component.pod.rpartition('-')[2]}"
+        pod_suffix = component.pod.split("-")[-1]
+        name += f" {pod_suffix}"
 
     # The name of a static pod only repeats the names of component and node.
     if component.started.kind == "static pod":
