@@ -40,6 +40,8 @@ SECRET = "probe-requests"
 ACCOUNT = "kubedrill-probe"
 # For each kind of probe that uses the API, the name by which the Go program knows it.
 _API_KINDS = {"read": "api", "watch": "watches"}
+# A line of a container's log: TIME, STREAM, TAGS and, unless the line is empty, TEXT.
+_CRI_LINE = re.compile(r"[^ ]* (?P<stream>stdout|stderr) (?P<tags>[^ ]*)( (?P<text>.*))?", re.S)
 # When the program rejects an argument, it quotes it. The quote may contain a token, so this pattern
 # removes it.
 _QUOTED_ARGUMENT = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
@@ -55,7 +57,7 @@ class PodProbe:
             other for the API.
         target: a URL such as http://hello.default/, or a DNS name. End a name with a dot, or the
             pod's search list turns it into several queries.
-        own: whether the target is one of the user's Services, as JSON from `OwnService.question`.
+        own: whether the target is one of the user's Services, as JSON from `UserService.question`.
         confidential: whether the target is passed in a Secret instead of on the command line.
         reads_endpoints: whether the pod watches the EndpointSlices of the target.
     """
@@ -266,14 +268,13 @@ def unwrap_cri_lines(lines: Iterable[str]) -> list[tuple[str, str]]:
     for line in lines:
         if not line.endswith("\n"):
             continue
-        # TIME, STREAM, TAG and, unless the line is empty, TEXT.
-        parts = line.rstrip("\n").split(" ", 3)
-        if len(parts) < 3 or parts[1] not in ("stdout", "stderr"):
+        match = _CRI_LINE.fullmatch(line.rstrip("\n"))
+        if not match:
             complete_lines.append(("", line.rstrip("\n")))
             continue
-        _time, stream, tags, *fragment = parts
-        tag = tags.split(":")[0]
-        text = partial_lines.pop(stream, "") + "".join(fragment)
+        stream = match["stream"]
+        tag, _, _further_tags = match["tags"].partition(":")
+        text = partial_lines.pop(stream, "") + (match["text"] or "")
         if tag == "P":
             partial_lines[stream] = text
         else:

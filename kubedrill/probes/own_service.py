@@ -35,7 +35,7 @@ _SERVICE = re.compile(
 )
 _CODES = re.compile(r"([1-5]\d\d)(?:-([1-5]\d\d))?")
 _HEADER = re.compile(r"([A-Za-z0-9!#$%&'*+.^_`|~-]+):\s*([\x20-\x7e\x80-\xff]*)")
-# A Service is assumed to use TLS on these ports, unless `OwnService.secure` says otherwise.
+# A Service is assumed to use TLS on these ports, unless `UserService.secure` says otherwise.
 _TLS_PORTS = (443, 8443)
 # The maximum length of a probe's name, which is also used as a file name.
 _LONGEST_PROBE_NAME = 60
@@ -43,7 +43,7 @@ _LONGEST_PROBE_NAME = 60
 _FIRST_RESPONSE_WITHIN = 10.0
 # Seconds that one of these first requests may take.
 _REQUEST_TIMEOUT = 5.0
-# Values of `OwnService.mode`: reuse connections, or send requests that each take seconds.
+# Values of `UserService.mode`: reuse connections, or send requests that each take seconds.
 KEPT_MODE = "kept"
 SLOW_MODE = "slow"
 
@@ -441,7 +441,8 @@ def _parse_headers(texts: Iterable[str]) -> tuple[tuple[str, str], ...]:
         if not match:
             # The message does not quote the text, which may hold a secret.
             raise InvalidSpec("a header is not valid", todo=["write --header 'NAME: VALUE'"])
-        headers.append((match[1], match[2]))
+        header_name, value = match.groups()
+        headers.append((header_name, value))
     if any(name.lower() == "host" for name, _ in headers):
         raise InvalidSpec("the header Host has a flag of its own", todo=["write --host NAME"])
     return tuple(headers)

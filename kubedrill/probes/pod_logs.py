@@ -142,7 +142,8 @@ class PodLogs:
 
     def _update_progress(self, lines: Sequence[str]) -> None:
         for name, samples in in_pod.parse(lines, 0).probes.items():
-            before = self._progress.get(name, _Progress(0.0, samples[0].start))
+            no_progress = _Progress(last_end=0.0, last_good_end=samples[0].start)
+            before = self._progress.get(name, no_progress)
             good_ends = [sample.end for sample in samples if sample.outcome == "ok"]
             self._progress[name] = _Progress(
                 last_end=max(before.last_end, samples[-1].end),

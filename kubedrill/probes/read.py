@@ -174,5 +174,6 @@ def _call_hello(endpoint: SocketAddress, path: str, timeout: float) -> ProbeResu
 
 
 def _extract_path(url: str) -> str:
-    path = url.partition("://")[2].partition("/")[2]
+    _scheme, _, host_and_path = url.partition("://")
+    _host, _, path = host_and_path.partition("/")
     return f"/{path}"

@@ -90,7 +90,8 @@ def _connect(host: str, port: int, deadline: float, *, fresh_port: bool = False)
     for number, address in enumerate(addresses, 1):
         try:
             # Leave time for the other addresses of the name.
-            attempt_timeout = seconds_until(deadline) / (len(addresses) - number + 1)
+            attempts_left = len(addresses) - number + 1
+            attempt_timeout = seconds_until(deadline) / attempts_left
             return open_connection((address, port), timeout=attempt_timeout)
         except OSError:
             if number == len(addresses):

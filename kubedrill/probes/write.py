@@ -42,7 +42,7 @@ from kubedrill.results.run import Outcome, ProbeInfo, Sample
 # A write gives up after this many conflicts in a row, which mean that another client is writing.
 _TRIES = 3
 # Matches the beginning of a sample's detail: '#NUMBER', optionally followed by ' @REVISION'.
-_DETAIL = re.compile(r"#(\d+)(?: @(\d+))?")
+_DETAIL = re.compile(r"#(?P<number>\d+)(?: @(?P<revision>\d+))?")
 
 
 @dataclass(frozen=True)
@@ -64,6 +64,20 @@ class _Slot:
     # Whether this run has ever tried to create the list.
     was_written_to: bool = False
     lock: threading.Lock = field(default_factory=threading.Lock)
+
+    @property
+    def needs_reading(self) -> bool:
+        """Whether the state of the ConfigMap is unknown, so that a write must read it first."""
+        return self.version is None
+
+    @property
+    def exists(self) -> bool:
+        """Whether the ConfigMap is known to exist."""
+        return bool(self.version)
+
+    def mark_outdated(self) -> None:
+        """Forget the version, so that the next write reads the ConfigMap first."""
+        self.version = None
 
 
 class ApiWrite(Probe):
@@ -193,7 +207,7 @@ class ApiWrite(Probe):
         outcome_of_giving_up: Outcome = "failed"
         try:
             for _ in range(_TRIES):
-                if slot.version is None:
+                if slot.needs_reading:
                     problem = self._refresh_slot(link, slot, deadline)
                     if problem:
                         return outcome_of_giving_up, problem
@@ -205,7 +219,7 @@ class ApiWrite(Probe):
                     return "ok", slot.version or "0"
                 detail = _describe_response(response)
                 if response.status >= 500:
-                    slot.version = None
+                    slot.mark_outdated()
                     return "unknown", detail
                 if response.status not in (404, 409):
                     return outcome_of_giving_up, detail
@@ -213,10 +227,10 @@ class ApiWrite(Probe):
                 if response.status == 409:
                     outcome_of_giving_up = "unknown"
                 # An earlier unanswered write may have changed the list. Read it again, and retry.
-                slot.version = None
+                slot.mark_outdated()
             return outcome_of_giving_up, detail
         except Unanswered as error:
-            slot.version = None
+            slot.mark_outdated()
             if error.sent:
                 return "unknown", error.what
             return outcome_of_giving_up, error.what
@@ -287,7 +301,7 @@ class ApiWrite(Probe):
             "namespace": NAMESPACE,
             "labels": {RUN_LABEL: self._run},
         }
-        if slot.version:
+        if slot.exists:
             metadata["resourceVersion"] = slot.version
         numbers = [*slot.numbers, number]
         config_map = {
@@ -299,7 +313,7 @@ class ApiWrite(Probe):
         body = json.dumps(config_map).encode()
         headers = {"Content-Type": "application/json"}
         slot.was_written_to = True
-        if slot.version:
+        if slot.exists:
             return link.ask("PUT", f"{CONFIG_MAPS}/{slot.name}", deadline, body, headers)
         return link.ask("POST", CONFIG_MAPS, deadline, body, headers)
 
@@ -326,8 +340,9 @@ def ledger(samples: Iterable[Sample]) -> tuple[Write, ...]:
         match = _DETAIL.match(sample.detail)
         if match is None:
             raise ValueError(f"'{sample.detail}' is not the detail of a write")
-        revision = int(match[2]) if match[2] else None
-        writes.append(Write(int(match[1]), sample.start, sample.end, sample.outcome, revision))
+        number = int(match["number"])
+        revision = int(match["revision"]) if match["revision"] else None
+        writes.append(Write(number, sample.start, sample.end, sample.outcome, revision))
     return tuple(writes)
 
 
