@@ -119,6 +119,7 @@ class NodeShell:
                 format_command_line(argv), error.status, error.output, self._node
             ) from None
         self._has_pod = not any(message in result.stderr for message in _POD_GONE_MESSAGES)
+        # If the pod is gone, the status is kubectl's and not the command's, so it always raises.
         if (check or not self._has_pod) and result.status != 0:
             raise CommandFailed(format_command_line(argv), result.status, result.output, self._node)
         return result
@@ -158,6 +159,7 @@ class NodeShell:
             # The pod has reached its deadline. The next call creates a new one.
             self._kubectl("delete", *target)
             return {}
+        # The caller waits until a terminating pod is gone, whichever drill created it.
         if "deletionTimestamp" in live_pod["metadata"]:
             return live_pod
         pod_node = live_pod["spec"]["nodeName"]

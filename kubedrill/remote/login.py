@@ -215,7 +215,6 @@ def _build_no_context_error(
             context_names.append(kubeconfig_yaml.name_of(item) or "")
     context_names = list(dict.fromkeys(context_names))
     if name:
-        # `did_you_mean` returns a "did you mean" suffix, or ''.
         message = f"there is no context '{name}'{did_you_mean(name, context_names)}"
     else:
         message = "the kubeconfig has no current context"

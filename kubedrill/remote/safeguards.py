@@ -79,7 +79,7 @@ def list_schedulable(
 def runs_image(machine: str) -> bool:
     """Return whether a platform such as linux/amd64 runs kubedrill's image.
 
-    The image was built for this host's processor.
+    The image was built for this host's processor. An unknown platform ('') is assumed to run it.
     """
     return machine in ("", f"linux/{facts.architecture()}")
 

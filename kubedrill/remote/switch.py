@@ -63,8 +63,7 @@ class SelfHealing(Journal):
 def build_undo_scripts(undo: Sequence[Action]) -> dict[str, str]:
     """Return the undo as one shell script for each node.
 
-    Commands whose node begins with '@' stand for kubectl calls on any control plane. They are left
-    out.
+    Calls of kubectl are left out: they name no real node, but a placeholder that begins with '@'.
     """
     lines_by_node: dict[str, list[str]] = {}
     for action in undo:
