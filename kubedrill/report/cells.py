@@ -176,8 +176,8 @@ def _locate_texts(
         # Events that have the same rows are listed together, after one prefix that names the rows.
         events_by_prefix: dict[str, list[str]] = {}
         for event, rows in rows_by_event.items():
-            text_count = sum(event in events for events in rows_by_text.values())
-            prefix = f"{', '.join(rows)} in " if name_rows or text_count > 1 else ""
+            has_several_texts = sum(event in events for events in rows_by_text.values()) > 1
+            prefix = f"{', '.join(rows)} in " if name_rows or has_several_texts else ""
             events_by_prefix.setdefault(prefix, []).append(event)
         groups = [prefix + ", ".join(events) for prefix, events in events_by_prefix.items()]
         places[text] = "; ".join(groups)

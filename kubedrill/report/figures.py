@@ -137,13 +137,14 @@ def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
     if not figures.gaps:  # reports of older versions have no bounds
         for start, end in figures.windows:
             yield moment(start), moment(end), seconds(end - start)
-    # `gap.bad` counts failed requests. `gap.silent` is the seconds in which none was sent.
     for gap in figures.gaps:
-        if gap.bad and figures.is_unfinished(gap.end):
+        has_failed_requests = gap.bad > 0
+        has_skipped_requests = bool(gap.silent)
+        if has_failed_requests and figures.is_unfinished(gap.end):
             yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"
-        elif gap.bad:
+        elif has_failed_requests:
             yield moment(gap.start), moment(gap.end), format_with_bound(gap.measured, gap.longest)
-        elif gap.silent:
+        elif has_skipped_requests:
             remark = f"no request was sent; an outage of up to {seconds(gap.longest)} is possible"
             yield moment(gap.since), moment(gap.end), remark
 

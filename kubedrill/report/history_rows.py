@@ -77,7 +77,8 @@ def _describe_pod(pod: ObservedPod, history: ClusterHistory) -> HistoryRow:
         "stopping": windows.subtract(stopping, without_node),
         "its node is down": windows.unite(without_node),
     }
-    return HistoryRow(f"pod {pod.name.partition('/')[2]} on {pod.node}", times)
+    _namespace, _, name = pod.name.partition("/")
+    return HistoryRow(f"pod {name} on {pod.node}", times)
 
 
 def _describe_node(node: str, history: ClusterHistory) -> HistoryRow:

@@ -178,10 +178,15 @@ def _list_properties(run: Run) -> Iterator[tuple[str, str]]:
 def _list_recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
     """Yield the recoveries of a probe, such as `api-read.recovery.fault.1`, with their bounds."""
     for number, recovery in enumerate(figures.recoveries, 1):
+        # A recovery that follows no known fault has the fault 0, and is named by its position.
         name = f"{figures.lane}.recovery.{recovery.after}.{recovery.fault or number}"
         if recovery.samples:
-            missing = "unknown" if recovery.is_cut_short else "never"
-            yield name, missing if recovery.seconds is None else f"{recovery.seconds:.3f}"
+            if recovery.seconds is not None:
+                yield name, f"{recovery.seconds:.3f}"
+            elif recovery.is_cut_short:  # the period ended too early to tell
+                yield name, "unknown"
+            else:
+                yield name, "never"
             yield f"{name}.at_least", f"{recovery.at_least:.3f}"
             at_most = "unknown" if recovery.at_most is None else f"{recovery.at_most:.3f}"
             yield f"{name}.at_most", at_most

@@ -192,7 +192,8 @@ def _assemble(
 ) -> Timeline:
     """Combine the rows into a figure. A dotted line marks the start of each of the `borders`."""
     rows = rows or [_Row("Nothing was sampled", "", [])]
-    marks = [] if run.cells else _draw_fault_marks(run, end)
+    is_rehearsal = bool(run.cells)
+    marks = [] if is_rehearsal else _draw_fault_marks(run, end)
     side_labels = []
     traces = []
     for number, row in enumerate(rows):
@@ -330,11 +331,8 @@ def _sum_up_probe(stretches: Sequence[Segment], figures: ProbeFigures | None) ->
     if figures.downtime:
         return ""
     # If no request was sent for more than MAX_PAUSE_SECONDS, an outage may have been missed.
-    return (
-        "partly unseen"
-        if any(gap.silent > MAX_PAUSE_SECONDS for gap in figures.gaps)
-        else "never down"
-    )
+    has_long_pause = any(gap.silent > MAX_PAUSE_SECONDS for gap in figures.gaps)
+    return "partly unseen" if has_long_pause else "never down"
 
 
 def _describe_stretch(title: str, stretch: Segment) -> list[str]:

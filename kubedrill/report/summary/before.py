@@ -40,7 +40,8 @@ def add_to_grids(grids: Sequence[Grid], earlier: Sequence[Grid]) -> list[Grid]:
             rows.append(row)
             old_row = _find_matching_row(grid.rows, number, old_rows)
             if old_row and old_row != row:
-                rows.append((ROW_NAME, *old_row[1:]))
+                _name, *old_values = old_row
+                rows.append((ROW_NAME, *old_values))
         compared.append(replace(grid, rows=tuple(rows)))
     return compared
 
@@ -51,10 +52,15 @@ def _find_matching_row(
     old_rows: Sequence[tuple[str, ...]],
 ) -> tuple[str, ...] | None:
     """Return the old row that corresponds to `rows[number]`. Equal names are matched in order."""
-    name, *_ = rows[number]
-    occurrence = sum(row_name == name for row_name, *_ in rows[:number])
-    same_name = [row for row in old_rows if row[0] == name]
+    name = _read_name(rows[number])
+    occurrence = sum(_read_name(row) == name for row in rows[:number])
+    same_name = [row for row in old_rows if _read_name(row) == name]
     return same_name[occurrence] if occurrence < len(same_name) else None
+
+
+def _read_name(row: tuple[str, ...]) -> str:
+    """Return the name of a grid's row, which is its first cell."""
+    return row[0]
 
 
 def _compare(row: LimitRow, earlier: LimitRow | None) -> str:

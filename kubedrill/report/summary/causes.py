@@ -75,9 +75,11 @@ def suggest_checkups(run: Run) -> list[NextStep]:
         limits = on_purpose.list_limits(run, figures.lane)
         is_accepted = bool(limits) and all(limit.ok for limit in limits)
         # The display name of a Service's probe begins with NAMESPACE/NAME.
-        service = re.match(r"([a-z0-9-]+)/[a-z0-9]", words.name_target(run, figures.lane))
-        if service and figures.bad and not is_accepted and words.is_user_probe(run, figures.lane):
-            namespaces.append(service[1])
+        display_name = words.name_target(run, figures.lane)
+        service = re.match(r"(?P<namespace>[a-z0-9-]+)/[a-z0-9]", display_name)
+        needs_checkup = figures.bad > 0 and not is_accepted  # `bad` counts the failed requests
+        if service and needs_checkup and words.is_user_probe(run, figures.lane):
+            namespaces.append(service["namespace"])
     steps = []
     for namespace in dict.fromkeys(namespaces):
         command = ["invoke", "checkup", "--namespace", namespace, *_list_cluster_flags(run)]
@@ -128,7 +130,7 @@ def _blame_stopped_pods(
     """Return how the deletion of `serving` pods made requests fail; '' if it did not."""
     first_failure_at = failed[0].start
     deleted_by = first_failure_at + _REPORT_LAG_SECONDS
-    stopped = [pod for pod in serving if pod.stopping and pod.stopping[0] <= deleted_by]
+    stopped = [pod for pod in serving if _was_deleted_by(pod, deleted_by)]
     if not stopped:
         return ""
     verb = "left the drained" if _was_drained(run, stopped) else "stopped on"
@@ -145,6 +147,13 @@ def _blame_stopped_pods(
     if any(outages.is_within(halfway, pod.ready) for pod in new_pods):
         return f"{cause}, and the new pod counted as ready before it responded"
     return f"{cause} before a new pod was ready"
+
+
+def _was_deleted_by(pod: ObservedPod, moment: float) -> bool:
+    if not pod.stopping:
+        return False
+    deletion_start, _ = pod.stopping
+    return deletion_start <= moment
 
 
 def _was_down(node: str, times: Sequence[Window], history: ClusterHistory) -> bool:

@@ -105,7 +105,8 @@ def _shorten_names(run: Run, groups: Sequence[LimitGroup]) -> list[LimitGroup]:
 
 def _find_deciding_limit(run: Run) -> Requirement | None:
     """Return the missed limit on requests that the verdict's sentence is about, if any."""
-    if run.verdict != "failed" or run.cells:
+    is_rehearsal = bool(run.cells)
+    if run.verdict != "failed" or is_rehearsal:
         return None
     first = next(iter(sentences.list_unmet(run)), None)
     if first and first.state == "not met" and "lane" in first.rule:
@@ -128,9 +129,9 @@ def _list_details(run: Run) -> list[str]:
     """Return the verdict's further lines, except those that the table or the causes repeat."""
     repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
     for requirement in run.requirements:
-        has_row = "lane" in requirement.rule and not failovers.find_limited_failover(
-            run, requirement
-        )
+        # A limit on a probe has a row in the table of limits, unless it belongs to a failover.
+        is_on_probe = "lane" in requirement.rule
+        has_row = is_on_probe and not failovers.find_limited_failover(run, requirement)
         if has_row and requirement.state == "not met":
             repeated.add(f"also: {words.describe_requirement(run, requirement)}")
     return [line for line in sentences.list_details(run) if line not in repeated]
@@ -141,7 +142,8 @@ def _list_next_steps(run: Run, diagnosis: Diagnosis, *, has_cause: bool) -> list
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
     steps = [diagnosis.step] if diagnosis.step else []
-    if not run.cells:
+    is_rehearsal = bool(run.cells)
+    if not is_rehearsal:
         steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
         return steps
@@ -162,7 +164,8 @@ def _list_failures_after_undo(run: Run) -> list[str]:
     This matters only if all limits of the Service apply to specific periods, because the table then
     omits those failures.
     """
-    if run.cells:
+    is_rehearsal = bool(run.cells)
+    if is_rehearsal:
         return []
     notes = []
     for figures in run.figures:

@@ -45,10 +45,12 @@ def list_intended(run: Run) -> list[IntendedOutage]:
     An outage is intended if it exceeds all of its probe's limits, lies outside their periods, and
     began during a fault to which no limit applies.
 
-    No outage is intended if it hit the user's Service, or in a rehearsal (`run.cells`), or in a run
-    that stopped early (`run.ended`).
+    No outage is intended if it hit the user's Service, or in a rehearsal of the user's
+    application, or in a run that stopped early.
     """
-    if run.cells or run.ended:
+    is_rehearsal = bool(run.cells)
+    has_stopped_early = bool(run.ended)
+    if is_rehearsal or has_stopped_early:
         return []
     outages = []
     for figures in run.figures:

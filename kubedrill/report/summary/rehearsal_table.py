@@ -86,7 +86,9 @@ def _build_grid(all_cells: Sequence[Cell], title: str) -> Grid:
     failing = {cell.service for cell in all_cells if cell.state == "failed"}
     rows = []
     # Rows with a failed cell come first.
-    for name, row in sorted(table.rows, key=lambda named_row: named_row[0] not in failing):
+    cells_by_row = dict(table.rows)
+    for name in sorted(cells_by_row, key=lambda name: name not in failing):
+        row = cells_by_row[name]
         rows.append((_ROW_NAMES.get(name, name), *map(cells.format_short, row)))
     allowed = []
     for event in table.events:
@@ -107,8 +109,7 @@ def _describe_allowed(event_cells: Sequence[Cell]) -> str:
     """Return the limit of an event, if all its rows have the same."""
     limits = set()
     for cell in event_cells:
-        # `main_limit` prefers a missed limit. Clear `missed`, so the result is the same for all
-        # rows.
+        # A missed limit would count as the main one. Clear `missed`, so that all rows agree.
         kind = cell_sentences.find_main_limit(replace(cell, missed=()))
         if kind:
             limits.add(cell_sentences.describe_briefly(kind, cell.limits[kind]))

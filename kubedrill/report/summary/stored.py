@@ -62,12 +62,17 @@ def find_previous(run: Run, directory: Path) -> str:
 def _has_same_services(first: Run, second: Run) -> bool:
     """Return whether two runs are comparable: both are drills, or rehearsals that share a Service.
 
-    A rehearsal, which has `cells`, tests the user's application. The same `rehearse` command tests
+    A rehearsal tests the user's application. The same `rehearse` command tests
     a different application when it is run in another directory.
     """
-    if not (first.cells and second.cells):
-        return not first.cells and not second.cells
-    return bool(_list_services(first) & _list_services(second))
+    if _is_rehearsal(first) and _is_rehearsal(second):
+        return bool(_list_services(first) & _list_services(second))
+    return not _is_rehearsal(first) and not _is_rehearsal(second)
+
+
+def _is_rehearsal(run: Run) -> bool:
+    """Return whether a run has `cells`: a result for each Service in each rehearsed event."""
+    return bool(run.cells)
 
 
 def _list_services(run: Run) -> set[str]:
