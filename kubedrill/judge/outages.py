@@ -334,13 +334,12 @@ def select_gaps(all_gaps: Sequence[Gap], between: Window | None) -> tuple[Gap, .
     for gap in all_gaps:
         overlap_start = max(gap.since, start)
         overlap_end = min(gap.end, end)
-        has_failed_requests = gap.bad > 0
         # The first failed request was in flight from `gap.start` to `gap.begun`.
-        if has_failed_requests and gap.start < end and gap.begun >= start:
+        if gap.has_failed_requests and gap.start < end and gap.begun >= start:
             selected.append(gap)
             continue
         overlap = overlap_end - overlap_start
-        has_only_skips = gap.silent > 0 and not has_failed_requests
+        has_only_skips = gap.silent > 0 and not gap.has_failed_requests
         if overlap >= SHORTEST_LIMIT or (overlap > 0 and has_only_skips):
             silent = min(gap.silent, overlap)
             selected.append(_build_unseen_gap(overlap_start, overlap_end, silent))

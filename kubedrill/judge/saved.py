@@ -132,7 +132,7 @@ def _was_refused_too_long(requirement: Requirement, figures: ProbeFigures) -> bo
     limit = rules.read_limit(requirement)
     for gap in outages.list_gaps_in_period(figures, limit.window):
         is_refused = any(gap.start <= end and start <= gap.end for start, end in figures.refused)
-        if is_refused and gap.bad and gap.measured > limit.at_most:
+        if is_refused and gap.has_failed_requests and gap.measured > limit.at_most:
             return True
     return False
 

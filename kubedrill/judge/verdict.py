@@ -79,8 +79,7 @@ class Ending:
         """Return whether the error makes the result of a requirement unreliable."""
         if not self.untrustworthy or is_proven_failure(requirement):
             return False
-        is_based_on_probe = "lane" in requirement.rule
-        return self.spoils == "all" or (self.spoils == "samples" and is_based_on_probe)
+        return self.spoils == "all" or (self.spoils == "samples" and requirement.is_on_probe)
 
 
 @dataclass(frozen=True)
@@ -230,4 +229,4 @@ def find_overload(requirements: Sequence[Requirement]) -> Overload:
 
 
 def _list_probes(requirements: Sequence[Requirement]) -> tuple[str, ...]:
-    return tuple(item.rule["lane"] for item in requirements if "lane" in item.rule)
+    return tuple(item.rule["lane"] for item in requirements if item.is_on_probe)

@@ -138,11 +138,10 @@ def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
         for start, end in figures.windows:
             yield moment(start), moment(end), seconds(end - start)
     for gap in figures.gaps:
-        has_failed_requests = gap.bad > 0
         has_skipped_requests = bool(gap.silent)
-        if has_failed_requests and figures.is_unfinished(gap.end):
+        if gap.has_failed_requests and figures.is_unfinished(gap.end):
             yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"
-        elif has_failed_requests:
+        elif gap.has_failed_requests:
             yield moment(gap.start), moment(gap.end), format_with_bound(gap.measured, gap.longest)
         elif has_skipped_requests:
             remark = f"no request was sent; an outage of up to {seconds(gap.longest)} is possible"

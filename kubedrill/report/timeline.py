@@ -192,8 +192,7 @@ def _assemble(
 ) -> Timeline:
     """Combine the rows into a figure. A dotted line marks the start of each of the `borders`."""
     rows = rows or [_Row("Nothing was sampled", "", [])]
-    is_rehearsal = bool(run.cells)
-    marks = [] if is_rehearsal else _draw_fault_marks(run, end)
+    marks = [] if run.is_rehearsal else _draw_fault_marks(run, end)
     side_labels = []
     traces = []
     for number, row in enumerate(rows):

@@ -217,14 +217,13 @@ def _list_probe_figures(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
     An outage or a recovery that had not ended is infinite.
     """
     _, end = find_longest_window(figures.windows)
-    # `is_unfinished` tells whether the longest outage was still going on when sampling ended.
-    is_unfinished = figures.windows and figures.is_unfinished(end)
-    yield "longest gap: ", math.inf if is_unfinished else figures.longest
+    was_down_at_end = bool(figures.windows) and figures.is_unfinished(end)
+    yield "longest gap: ", math.inf if was_down_at_end else figures.longest
     for recovery in figures.recoveries:
         if recovery.after == "undo" or not recovery.samples:
             continue
         seconds = math.inf if recovery.seconds is None else round(recovery.seconds, 2)
-        if recovery.fault:
+        if recovery.fault:  # faults count from 1, and 0 means that the run had none
             yield f"recovery from fault {recovery.fault}: ", seconds
         else:
             yield "longest recovery: ", seconds

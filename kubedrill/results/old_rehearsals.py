@@ -64,7 +64,7 @@ def upgrade_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
     if cell["state"] == "undecided":
         measured_notes = (note for note in notes if _MEASURED_NOTE.match(note))
         note = next(measured_notes, "too little was measured")
-        added["doubt"] = note.rpartition("; ")[2]
+        added["doubt"] = note.split("; ")[-1]  # the last clause of the note
     return {**cell, **added, **_add_up_requests(cell)}
 
 
@@ -117,6 +117,7 @@ def upgrade_evidence(saved: dict[str, Any]) -> None:
         run.setdefault("by_cells", is_decided_by_cells(run))
         run["cells"] = list(map(upgrade_cell, run["cells"]))
     for event in saved["played"]["events"]:
+        # 'setback' is the kind of an event's problem, such as 'blocked'. 'problem' is its sentence.
         if "setback" not in event:
             event["setback"] = _read_problem("the event ends", event["problem"])
             event["verify_failure"] = _read_problem("--verify", event["verify_problem"] or "")

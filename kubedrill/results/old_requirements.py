@@ -86,4 +86,6 @@ def is_decided_by_requirements(run: Run) -> bool:
         if not requirement.ok:
             rest = rest.replace(f"{requirement.text}: {requirement.measured}", "")
             rest = rest.replace(f" ({requirement.excuse})", "")
-    return rest != reason and not rest.replace("not met:", "").strip("; ")
+    names_a_requirement = rest != reason
+    other_reasons = rest.replace("not met:", "").strip("; ")
+    return names_a_requirement and not other_reasons

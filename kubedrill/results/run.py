@@ -219,6 +219,11 @@ class Requirement:
         """The kind of requirement: 'gap'; '' if it does not follow from samples."""
         return str(self.rule.get("kind", ""))
 
+    @property
+    def is_on_probe(self) -> bool:
+        """Whether the requirement limits the requests of one probe, which `rule["lane"]` names."""
+        return "lane" in self.rule
+
 
 @dataclass(frozen=True)
 class Gap:
@@ -254,6 +259,11 @@ class Gap:
     def longest(self) -> float:
         """Seconds that the outage lasted at most."""
         return self.end - self.since
+
+    @property
+    def has_failed_requests(self) -> bool:
+        """Whether an outage was seen. If not, it is only possible, since requests were missing."""
+        return self.bad > 0
 
 
 @dataclass(frozen=True)
@@ -336,6 +346,11 @@ class ProbeFigures:
     def bad(self) -> int:
         """The number of requests without a good response."""
         return self.failed + self.unknown
+
+    @property
+    def has_failed_requests(self) -> bool:
+        """Whether any request got no good response."""
+        return self.bad > 0
 
     @property
     def at_most(self) -> float:
@@ -551,6 +566,16 @@ class Run:
     previous: str = ""
     plugin: str = ""
 
+    @property
+    def is_rehearsal(self) -> bool:
+        """Whether the run has the table of a rehearsal."""
+        return bool(self.cells)
+
+    @property
+    def has_stopped_early(self) -> bool:
+        """Whether the drill did not run to its end."""
+        return bool(self.ended)
+
 
 def save(run: Run, folder: Path) -> Path:
     """Write a run to report.json in a directory, and return that file's path."""
@@ -558,7 +583,7 @@ def save(run: Run, folder: Path) -> Path:
     content = {
         key: value for key, value in asdict(run).items() if value or key not in _OPTIONAL_KEYS
     }
-    if not run.cells:
+    if not run.is_rehearsal:
         del content["by_cells"]
     file.write_text(json.dumps({"schema": SCHEMA, **content}, indent=1) + "\n")
     return file
@@ -599,7 +624,7 @@ def from_json(kind: Any, value: Any) -> Any:
         item_type = get_args(kind)[0]
         return tuple(from_json(item_type, item) for item in value)
     if get_origin(kind) is Mapping:
-        item_type = get_args(kind)[1]
+        _key_type, item_type = get_args(kind)
         return {key: from_json(item_type, value[key]) for key in value}
     return value
 

@@ -144,8 +144,9 @@ def find_outage_seconds(cell: Cell) -> float:
     That is the case for an outage under a second, for requests that randomly went to a crashed
     node's pods, and if the missed limit is a percentage of requests.
     """
-    by_chance = cell.state == "ok" and cell.crash_share
-    is_outage = cell.downtime >= 1 and not by_chance and FAILURES not in cell.missed
+    # `crash_share` is the percentage of requests that failed until a crashed node was NotReady.
+    is_by_chance = cell.state == "ok" and cell.crash_share > 0
+    is_outage = cell.downtime >= 1 and not is_by_chance and FAILURES not in cell.missed
     return cell.downtime if is_outage else 0.0
 
 
@@ -194,9 +195,10 @@ def _describe_allowed(cell: Cell) -> str:
     if not kind or cell.state == "no limit":  # some older reports store no limits
         return "" if cell.state in ("failed", "undecided") else " (no limit was set)"
     limit = describe_briefly(kind, cell.limits[kind])
-    if not find_outage_seconds(cell) and not cell.limits[kind]:
+    is_harm_a_count = not find_outage_seconds(cell)
+    if is_harm_a_count and cell.limits[kind] == 0:
         limit = "none"
-    elif not find_outage_seconds(cell) and kind == DOWNTIME:
+    elif is_harm_a_count and kind == DOWNTIME:
         limit = f"an outage of {limit}"
     return f" (allowed: {limit})"
 

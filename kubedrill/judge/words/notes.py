@@ -75,6 +75,6 @@ def _describe_failed_requests(run: Run) -> str:
     parts = []
     for figures in run.figures:
         matters = figures.lane in {*titles, *limited} or run.drill == MEASURE_DRILL
-        if matters and figures.bad and figures.lane not in run.lanes_in_reason:
+        if matters and figures.has_failed_requests and figures.lane not in run.lanes_in_reason:
             parts.append(f"{titles.get(figures.lane, figures.lane)} ({describe_failures(figures)})")
     return f"failed requests in the whole run: {', '.join(parts)}" if parts else ""

@@ -136,10 +136,18 @@ def describe_requirement(run: Run, item: Requirement) -> str:
         return f"{measured}{count_suffix}; {explanation}"
     if not doubt or doubt in measured:
         return f"{measured}{count_suffix}"
-    between = item.rule.get("between")
-    if figures and between and figures.until is not None and between[0] >= figures.until:
+    if figures and _begins_after_sampling(item, figures):
         return f"no request was sent to {name_target(run, figures.lane)}{describe_period(item)}"
     return f"{measured}, but {doubt}"
+
+
+def _begins_after_sampling(item: Requirement, figures: ProbeFigures) -> bool:
+    """Return whether a requirement's period began only after its probe had stopped."""
+    between = item.rule.get("between")
+    if not between or figures.until is None:
+        return False
+    start, _end = between
+    return bool(start >= figures.until)
 
 
 def find_figures(run: Run, item: Requirement) -> ProbeFigures | None:
@@ -152,9 +160,8 @@ def list_outages(run: Run, item: Requirement) -> list[Gap]:
     figures = find_figures(run, item)
     if not figures:
         return []
-    return [
-        gap for gap in outages.list_gaps_in_period(figures, item.rule.get("between")) if gap.bad
-    ]
+    gaps = outages.list_gaps_in_period(figures, item.rule.get("between"))
+    return [gap for gap in gaps if gap.has_failed_requests]
 
 
 def find_outage_seconds(run: Run, item: Requirement) -> float:
@@ -214,16 +221,16 @@ def _describe_recovery_limit(run: Run, item: Requirement) -> tuple[str, str]:
     values = item.found
     limit = f"(allowed: {item.rule['at_most']:g} s)"
     count_suffix = f"; {values['failed']} of {values['sent']} requests failed then"
-    # A 'measured' value of None means that the requests never recovered.
-    if values["measured"] is None and not values["at_least"]:
+    has_recovered = values["measured"] is not None
+    if not has_recovered and not values["at_least"]:
         return f"{target} showed no recovery{describe_period(item)} {limit}", count_suffix
-    if values["measured"] is None:
+    if not has_recovered:
         failing = f"{format_seconds(values['at_least'])}{describe_period(item)}"
         return (
             f"{target} kept failing for {failing}, {_describe_open_end(run, item)} {limit}",
             count_suffix,
         )
-    if not values["measured"]:
+    if values["measured"] == 0:
         lone = ", apart from one lone timeout" if values["failed"] else ""
         return f"{target} needed no recovery{describe_period(item)}{lone}", count_suffix
     failing = format_seconds(values["measured"], item.rule["at_most"])
@@ -255,7 +262,7 @@ def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = N
     from_faults = list_fault_recoveries(figures, between)
     worst = recoveries.find_longest(from_faults)
     if worst is None:
-        return "" if figures.bad else "0 s"
+        return "" if figures.has_failed_requests else "0 s"
     if worst.seconds is None:
         return _describe_unrecovered(figures, worst)
     words = format_seconds(worst.seconds) if worst.seconds else "0 s"
@@ -319,7 +326,7 @@ def describe_lasting(candidates: Sequence[Recovery], longest_outage: float) -> s
 
 def describe_unlimited_probe(run: Run, figures: ProbeFigures) -> str:
     """Return what the clients of a probe saw in the whole run."""
-    if not figures.bad:
+    if not figures.has_failed_requests:
         return f"{_subject_with_verb(run, figures.lane)} never down; {_describe_failed(figures)}"
     return f"{describe_longest(run, figures, ' (no limit was set)')}; {_describe_failed(figures)}"
 
@@ -343,9 +350,9 @@ def _describe_failed(figures: ProbeFigures) -> str:
 
 def _describe_other_kind(run: Run, item: Requirement) -> str:
     """Describe any other kind of requirement. The fallback is 'expected: ...; saw: ...'."""
-    # The list has one element if the requirement is about a controller, and is otherwise empty.
-    for observation in controllers.read_observations([item]):
-        return observation.describe()
+    controller_observations = controllers.read_observations([item])
+    if controller_observations:
+        return controller_observations[0].describe()
     values = read_found(item)
     sentence = _describe_values(run, item, values) if values else ""
     if sentence or item.ok:

@@ -68,7 +68,7 @@ def _list_lines(run: Run) -> list[str]:
     outage, so that the reader still learns the impact on clients.
     """
     first, *others = _list_reasons(run)
-    if run.verdict != "failed" or run.cells or any(item.proven for item in list_unmet(run)):
+    if run.verdict != "failed" or run.is_rehearsal or any(item.proven for item in list_unmet(run)):
         return [first, *others]
     # If the network plugin's agents lost the API, that is the root cause, so it goes first.
     missed_by_agents = lost_agents.find_missed(run)
@@ -78,7 +78,7 @@ def _list_lines(run: Run) -> list[str]:
             further = [line for line in others if line != f"also: {root_cause}"]
             others = [f"also: {first}", *further]
             first = root_cause
-    has_given_up = bool(run.ended) and any(step.kind == "fail" for step in run.steps)
+    has_given_up = run.has_stopped_early and any(step.kind == "fail" for step in run.steps)
     if missed_by_agents or (has_given_up and not run.by_requirements):
         first = "; ".join(filter(None, [worst_outage.describe(run), first]))
     return [first, *others]
@@ -99,7 +99,7 @@ def _list_reasons(run: Run) -> list[str]:
         ]
     if run.verdict == "passed":
         return [_describe_pass(run)]
-    if not (run.by_requirements or run.ended):
+    if not (run.by_requirements or run.has_stopped_early):
         controller_lines = _describe_later_controllers(run)
         if controller_lines:
             return controller_lines
@@ -121,9 +121,8 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         return [f"this precondition does not hold: {reason}", *others]
-    return [*plain_reasons.reword_reason(reason).splitlines(), *others] or [
-        "no reason was recorded"
-    ]
+    lines = [*plain_reasons.reword_reason(reason).splitlines(), *others]
+    return lines or ["no reason was recorded"]
 
 
 def _describe_later_controllers(run: Run) -> list[str]:
@@ -173,7 +172,7 @@ def _describe_pass(run: Run) -> str:
     It gives the result for the user's Services and the drill's own summary. Without either, it
     gives the longest outage that had a limit.
     """
-    limits = [item for item in run.requirements if "lane" in item.rule]
+    limits = [item for item in run.requirements if item.is_on_probe]
     user_sentences = _describe_user_services(run, limits)
     if run.summary or user_sentences:
         return "; ".join(filter(None, [*user_sentences, run.summary]))
@@ -187,8 +186,8 @@ def _describe_pass(run: Run) -> str:
         return sentence
     sentence = describe_requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):
-        # Replace the count of failed requests, which follows the semicolon.
-        return f"{sentence.partition('; ')[0]}, and no acknowledged write was lost"
+        outage_clause, _, _failure_count = sentence.partition("; ")
+        return f"{outage_clause}, and no acknowledged write was lost"
     return sentence
 
 

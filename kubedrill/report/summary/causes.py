@@ -77,7 +77,7 @@ def suggest_checkups(run: Run) -> list[NextStep]:
         # The display name of a Service's probe begins with NAMESPACE/NAME.
         display_name = words.name_target(run, figures.lane)
         service = re.match(r"(?P<namespace>[a-z0-9-]+)/[a-z0-9]", display_name)
-        needs_checkup = figures.bad > 0 and not is_accepted  # `bad` counts the failed requests
+        needs_checkup = figures.has_failed_requests and not is_accepted
         if service and needs_checkup and words.is_user_probe(run, figures.lane):
             namespaces.append(service["namespace"])
     steps = []

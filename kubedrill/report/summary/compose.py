@@ -1,10 +1,10 @@
 """Build the summary of a run, which the terminal and the HTML report both show first.
 
 A run is one execution of a *drill* (a planned failure) or of a *rehearsal* (a drill on the user's
-application, recognizable by `run.cells`). The summary has the verdict, its causes, the next steps,
-a table of limits grouped by fault, and further tables called *grids*.
+application). The summary has the verdict, its causes, the next steps, a table of limits grouped by
+fault, and further tables called *grids*.
 
-A *probe* is a repeated test request. A requirement on a probe names it in `rule["lane"]`.
+A *probe* is a repeated test request. Its figures have its name in the field `lane`.
 `RunContext` holds the data beside report.json: samples, cluster history and the previous run.
 """
 
@@ -105,11 +105,10 @@ def _shorten_names(run: Run, groups: Sequence[LimitGroup]) -> list[LimitGroup]:
 
 def _find_deciding_limit(run: Run) -> Requirement | None:
     """Return the missed limit on requests that the verdict's sentence is about, if any."""
-    is_rehearsal = bool(run.cells)
-    if run.verdict != "failed" or is_rehearsal:
+    if run.verdict != "failed" or run.is_rehearsal:
         return None
     first = next(iter(sentences.list_unmet(run)), None)
-    if first and first.state == "not met" and "lane" in first.rule:
+    if first and first.state == "not met" and first.is_on_probe:
         return first
     return None
 
@@ -130,8 +129,7 @@ def _list_details(run: Run) -> list[str]:
     repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
     for requirement in run.requirements:
         # A limit on a probe has a row in the table of limits, unless it belongs to a failover.
-        is_on_probe = "lane" in requirement.rule
-        has_row = is_on_probe and not failovers.find_limited_failover(run, requirement)
+        has_row = requirement.is_on_probe and not failovers.find_limited_failover(run, requirement)
         if has_row and requirement.state == "not met":
             repeated.add(f"also: {words.describe_requirement(run, requirement)}")
     return [line for line in sentences.list_details(run) if line not in repeated]
@@ -142,8 +140,7 @@ def _list_next_steps(run: Run, diagnosis: Diagnosis, *, has_cause: bool) -> list
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
     steps = [diagnosis.step] if diagnosis.step else []
-    is_rehearsal = bool(run.cells)
-    if not is_rehearsal:
+    if not run.is_rehearsal:
         steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
         return steps
@@ -164,8 +161,7 @@ def _list_failures_after_undo(run: Run) -> list[str]:
     This matters only if all limits of the Service apply to specific periods, because the table then
     omits those failures.
     """
-    is_rehearsal = bool(run.cells)
-    if is_rehearsal:
+    if run.is_rehearsal:
         return []
     notes = []
     for figures in run.figures:

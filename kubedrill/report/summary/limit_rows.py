@@ -113,7 +113,7 @@ def _build_duration_row(run: Run, requirement: Requirement, figures: ProbeFigure
         gaps = outages.list_gaps_in_period(figures, requirement.rule.get("between"))
         figure = outages.measure_longest(gaps)
         seconds = words.find_outage_seconds(run, requirement)
-        longest_gaps = [gap for gap in gaps if gap.bad and gap.measured == seconds]
+        longest_gaps = [gap for gap in gaps if gap.has_failed_requests and gap.measured == seconds]
         is_unfinished = any(figures.is_unfinished(gap.end) for gap in longest_gaps)
     measured = _describe_seconds(seconds, limit, is_unfinished=is_unfinished)
     # An undecided figure may be the fault of a busy host, so do not compare it with other runs.

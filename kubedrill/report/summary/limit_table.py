@@ -132,12 +132,10 @@ def _list_unlimited(run: Run) -> Iterator[_Entry]:
 
     The drill `measure` sets no limits. For it, also yield API writes and each probe that failed.
     """
-    is_rehearsal = bool(run.cells)  # it has its own table
-    if is_rehearsal:
+    if run.is_rehearsal:  # it has its own table
         return
     for figures in run.figures:
-        has_failed_requests = figures.bad > 0
-        is_notable = has_failed_requests or figures.lane == "api-write"
+        is_notable = figures.has_failed_requests or figures.lane == "api-write"
         is_result = run.drill == notes.MEASURE_DRILL and is_notable
         is_wanted = is_result or words.is_user_probe(run, figures.lane)
         if is_wanted and figures.samples and not on_purpose.list_limits(run, figures.lane):

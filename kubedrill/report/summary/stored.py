@@ -65,14 +65,9 @@ def _has_same_services(first: Run, second: Run) -> bool:
     A rehearsal tests the user's application. The same `rehearse` command tests
     a different application when it is run in another directory.
     """
-    if _is_rehearsal(first) and _is_rehearsal(second):
+    if first.is_rehearsal and second.is_rehearsal:
         return bool(_list_services(first) & _list_services(second))
-    return not _is_rehearsal(first) and not _is_rehearsal(second)
-
-
-def _is_rehearsal(run: Run) -> bool:
-    """Return whether a run has `cells`: a result for each Service in each rehearsed event."""
-    return bool(run.cells)
+    return not first.is_rehearsal and not second.is_rehearsal
 
 
 def _list_services(run: Run) -> set[str]:
