@@ -58,10 +58,11 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
             it was running, it is running again.
     """
     _require_checkpoint_support(cluster)
-    store = keeper_of(provider)
+    store = require_checkpoint_store(provider)
     cluster_name = cluster.spec.name
     _require_unused_name(store, cluster_name, name)
-    was_running = set(lifecycle.states(cluster).values()) != {"stopped"}
+    node_states = set(lifecycle.states(cluster).values())
+    was_running = node_states != {"stopped"}
     require_no_unfinished_restore(cluster_name, cluster.restoring)
     if was_running:
         _require_healthy(cluster)
@@ -134,7 +135,7 @@ def restore(
             Another call begins the restore again.
     """
     cluster = require_checkpoint(provider, cluster_name, name)
-    store = keeper_of(provider)
+    store = require_checkpoint_store(provider)
     checkpoint = next(saved for saved in store.saved(cluster_name) if saved.name == name)
     added_nodes = [node.name for node in cluster.nodes if node.name not in checkpoint.nodes]
     details = [f"it would remove {node} with its disk" for node in added_nodes]
@@ -178,17 +179,18 @@ def remove(provider: Provider, cluster: Cluster, name: str) -> None:
         NotFound: the cluster has no such checkpoint.
     """
     _require_checkpoint_support(cluster)
-    store = keeper_of(provider)
+    store = require_checkpoint_store(provider)
     cluster_name = cluster.spec.name
-    # An interrupted restore still needs this checkpoint, so this call raises.
-    if name == cluster.restoring:
-        require_no_unfinished_restore(cluster_name, name)
+    is_needed_by_interrupted_restore = name == cluster.restoring
+    if is_needed_by_interrupted_restore:
+        require_no_unfinished_restore(cluster_name, name)  # always raises
     checkpoint_names = _list_names(store, cluster_name)
     if valid_name(name) in checkpoint_names:
         dry_run.stop_before_change()
-    # `forget` also removes the remains of an interrupted save, and returns whether it found
-    # anything. A dry run gets here only if the checkpoint is not listed.
-    if dry_run.is_on() or not store.forget(cluster_name, name):
+
+    # Try to remove even an unlisted checkpoint, because an interrupted save may have left a part.
+    was_removed = not dry_run.is_on() and store.forget(cluster_name, name)
+    if not was_removed:
         raise NotFound(
             f"there is no checkpoint '{name}' of {cluster_name}",
             evidence=[f"checkpoints: {', '.join(checkpoint_names) or 'none'}"],
@@ -237,7 +239,7 @@ def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Clus
         )
     cluster = clusters.attach(provider, cluster_name)
     _require_checkpoint_support(cluster)
-    checkpoint_names = _list_names(keeper_of(provider), cluster_name)
+    checkpoint_names = _list_names(require_checkpoint_store(provider), cluster_name)
     if name not in checkpoint_names:
         raise NotFound(
             f"there is no checkpoint '{name}' of {cluster_name}",
@@ -257,7 +259,7 @@ def _require_checkpoint_support(cluster: Cluster) -> None:
         raise KubedrillError(message, todo=[USE_CONTAINERS_HINT])
 
 
-def keeper_of(provider: Provider) -> CheckpointStore:
+def require_checkpoint_store(provider: Provider) -> CheckpointStore:
     """Return the provider, typed as a CheckpointStore. Raise if it cannot save checkpoints."""
     if not isinstance(provider, CheckpointStore):
         raise KubedrillError(
@@ -274,5 +276,6 @@ def listed(provider: Provider, cluster_name: str) -> Sequence[Checkpoint]:
 
 
 # Names of earlier releases.
+keeper_of = require_checkpoint_store
 need = require_checkpoint
 take = create

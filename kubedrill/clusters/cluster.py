@@ -62,7 +62,7 @@ class Cluster:
     Args:
         api_host: the address at which this machine reaches the API: 127.0.0.1, or the API
             endpoint's own address if the nodes are not containers.
-        slow: the value of the property `slowdown`.
+        slow: how many times slower than real hardware the nodes are. Read it as `slowdown`.
         upgrading: the target version of an interrupted upgrade; '' if there is none.
         restoring: the checkpoint of an interrupted restore; '' if there is none.
         source: where the first nodes' software came from, such as 'packages' (official binaries) or
@@ -97,12 +97,33 @@ class Cluster:
         return self.slow
 
     @property
+    def awaits_manual_install(self) -> bool:
+        """Whether a learner has yet to install Kubernetes on the nodes of `up --bare`."""
+        return bool(self.installing)
+
+    @property
+    def has_unfinished_upgrade(self) -> bool:
+        """Whether an upgrade has begun and not ended. `upgrading` is its target version."""
+        return bool(self.upgrading)
+
+    @property
+    def has_unfinished_addition(self) -> bool:
+        """Whether `add-node` has begun and not ended. `adding` names the node."""
+        return bool(self.adding)
+
+    @property
+    def has_unfinished_removal(self) -> bool:
+        """Whether the removal of the second control plane has begun and not ended."""
+        return bool(self.removing)
+
+    @property
     def pulls(self) -> bool:
         """Whether the nodes can be expected to pull images from upstream's registries.
 
         This is assumed if they run the official build of Kubernetes, which was itself downloaded.
         """
-        if not self.parts:
+        is_from_older_release = not self.parts
+        if is_from_older_release:
             return self.source == "packages"
         return origin(self.parts, KUBERNETES) == OFFICIAL
 
@@ -197,8 +218,9 @@ class Cluster:
                     return kubeconfig.create_standalone(
                         self.spec.name, text, self.server, self.proxy
                     )
-        # No control plane has the file. Suggest `up`, unless Kubernetes is being installed by hand.
-        if self.installing:
+
+        # No control plane has the file.
+        if self.awaits_manual_install:
             command = record.resume_command(self.spec.name, "install", "")
         else:
             command = f"invoke up --name {self.spec.name}"

@@ -14,7 +14,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.providers.base import CheckpointStore, Provider
 from kubedrill.providers.errors import DisksInUse
 from kubedrill.system import dry_run
-from kubedrill.system.locks import only_one
+from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal.console import Reporter
 
 
@@ -38,7 +38,7 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
         valid_name(name)
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
-    with only_one(name):  # the cluster's lock
+    with lock_cluster(name):
         checkpoint_names = []
         if isinstance(provider, CheckpointStore):
             checkpoint_names = [checkpoint.name for checkpoint in provider.saved(name)]

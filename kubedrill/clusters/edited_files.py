@@ -34,11 +34,15 @@ def edit_kubelet(text: str, edits: Sequence[Edit]) -> str:
     """Return a KubeletConfiguration with edits."""
     document = yaml.safe_load(text)
     for edit in edits:
-        # Merge twice: None first removes the field, so that a map is replaced instead of merged.
-        # `nest` turns the dotted name into nested dictionaries.
-        for value in (None, edit.value):
-            document = merge_fields(document, node_agents.nest({edit.name: value}))
+        # Remove the field first, so that a map is replaced instead of merged.
+        document = _merge_field(document, edit.name, None)
+        document = _merge_field(document, edit.name, edit.value)
     return yaml.safe_dump(document)
+
+
+def _merge_field(document: Any, dotted_name: str, value: Any) -> Any:
+    """Return a document with a value merged into one nested field. None removes the field."""
+    return merge_fields(document, node_agents.nest({dotted_name: value}))
 
 
 def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
@@ -125,10 +129,17 @@ def _as_volume_and_mount(edit: Edit) -> tuple[dict[str, Any], dict[str, Any]]:
 
 def _as_strategic_patch(component: str, edits: Sequence[Edit]) -> dict[str, Any]:
     """Return the patch for volumes and resources; empty if no edit has any."""
-    pairs = [_as_volume_and_mount(edit) for edit in edits if edit.type == "volume"]
+    volumes = []
+    mounts = []
+    for edit in edits:
+        if edit.type == "volume":
+            volume, mount = _as_volume_and_mount(edit)
+            volumes.append(volume)
+            mounts.append(mount)
+
     resources = _as_resources([edit for edit in edits if edit.type == "resource"])
-    if not pairs and not resources:
+    if not volumes and not resources:
         return {}
-    mounts = [mount for _, mount in pairs]
+
     container = {"name": component, "resources": resources, "volumeMounts": mounts}
-    return {"spec": {"containers": [container], "volumes": [volume for volume, _ in pairs]}}
+    return {"spec": {"containers": [container], "volumes": volumes}}

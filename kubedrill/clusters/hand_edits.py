@@ -62,7 +62,7 @@ def apply(cluster: Cluster, console: Reporter) -> None:
         restarted_nodes = _edit_all_nodes(cluster, edits_by_node)
         _await_edits(cluster, edits_by_node)
     # The controllers may have lost their leases while etcd or the API server restarted.
-    lifecycle.wait_until_whole(
+    lifecycle.wait_until_healthy(
         cluster,
         console,
         booted=[],
@@ -123,9 +123,8 @@ def _edit_node(node: Node, edits: Sequence[Edit], pods_to_restart: Collection[st
 def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
     # The number of restarts after which a container counts as crash-looping.
-    restart_limit = (
-        crash_loops.RESTART_LIMIT if cluster.slowdown == 1 else crash_loops.SLOW_RESTART_LIMIT
-    )
+    is_full_speed = cluster.slowdown == 1
+    restart_limit = crash_loops.RESTART_LIMIT if is_full_speed else crash_loops.SLOW_RESTART_LIMIT
     checked_at = time.monotonic()
 
     def read_unless_failing() -> list[str]:

@@ -1,8 +1,7 @@
 """Stop, start, pause and resume a cluster, and wait until it is healthy.
 
 This module is behind `invoke stop`, `start`, `pause` and `resume`. Other commands use its waits.
-In function names, "whole" means healthy: the API responds, all nodes are Ready, and the pod network
-and CoreDNS work.
+A cluster is healthy if the API responds, all nodes are Ready, and the pod network and CoreDNS work.
 
 A lab is an exercise of `invoke course`, in which a learner has to repair a broken cluster. Nothing
 is repaired automatically while a lab is open. `cluster.limit(seconds)` lengthens a time limit for
@@ -47,9 +46,8 @@ from kubedrill.terminal.console import Steps
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
 
-# The order of roles in which nodes are stopped, and in which they are started.
-DOWNWARDS: tuple[Role, ...] = ("worker", "control-plane", "etcd", "load-balancer")
-UPWARDS: tuple[Role, ...] = DOWNWARDS[::-1]
+STOP_ORDER: tuple[Role, ...] = ("worker", "control-plane", "etcd", "load-balancer")
+START_ORDER: tuple[Role, ...] = STOP_ORDER[::-1]
 # A generous time limit for a cluster to become healthy: ten times what a slow machine with two
 # cores took for six nodes.
 _HEALTHY_SECONDS = 300
@@ -66,7 +64,7 @@ _COMMAND_SECONDS = 10
 
 
 @dataclass(frozen=True)
-class Seen:
+class HealthSnapshot:
     """What the API reports at one moment about nodes, heartbeats, system pods and leaders.
 
     Args:
@@ -108,7 +106,7 @@ def stop(cluster: Cluster, console: Steps) -> bool:
             raise
 
     return _change_role_by_role(
-        cluster, DOWNWARDS, ("running", "paused"), shut_down, "stopped", console
+        cluster, STOP_ORDER, ("running", "paused"), shut_down, "stopped", console
     )
 
 
@@ -152,19 +150,19 @@ def start(cluster: Cluster, console: Steps) -> bool:
 
     return _change_role_by_role(
         cluster,
-        UPWARDS,
-        ("stopped", "paused"),
-        start_node,
-        "started",
-        console,
-        one_member_at_a_time,
+        START_ORDER,
+        from_states=("stopped", "paused"),
+        change=start_node,
+        new_state="started",
+        console=console,
+        split=one_member_at_a_time,
     )
 
 
 def _require_all_nodes(cluster: Cluster) -> None:
     """Raise if nodes are missing, unless an interrupted `remove-node` has removed them."""
     node_count = cluster.spec.count_nodes()
-    if len(cluster.nodes) < node_count and not cluster.removing:
+    if len(cluster.nodes) < node_count and not cluster.has_unfinished_removal:
         node_names = ", ".join(node.name for node in cluster.nodes) or "none"
         raise NotFound(
             f"{cluster.spec.name} has only {len(cluster.nodes)} of {node_count} nodes",
@@ -179,14 +177,14 @@ def _require_all_nodes(cluster: Cluster) -> None:
 def pause(cluster: Cluster, console: Steps) -> bool:
     """Freeze every process of all running nodes. The processes keep their memory and use no CPU."""
     return _change_role_by_role(
-        cluster, DOWNWARDS, ("running",), lambda node: node.pause(), "paused", console
+        cluster, STOP_ORDER, ("running",), lambda node: node.pause(), "paused", console
     )
 
 
 def resume(cluster: Cluster, console: Steps) -> bool:
     """Resume all paused nodes."""
     return _change_role_by_role(
-        cluster, UPWARDS, ("paused",), lambda node: node.resume(), "resumed", console
+        cluster, START_ORDER, ("paused",), lambda node: node.resume(), "resumed", console
     )
 
 
@@ -213,7 +211,7 @@ def start_and_wait(
     old_states = states(cluster)
     began_at = time.time()
     has_changed = start(cluster, console)
-    if cluster.installing:
+    if cluster.awaits_manual_install:
         return has_changed
     cluster.require_finished(ignore=["upgrade", "add-node"])
     if certificates.renew(cluster, console):
@@ -227,8 +225,8 @@ def start_and_wait(
         f"wait until {cluster.spec.name} is healthy: its nodes are running already",
         ["if needed, it would restart kubelets, and register nodes again"],
     )
-    # All nodes were running already, yet the API is down. Restart the kubelets.
-    if not has_changed and not outage.is_api_ready(cluster):
+    is_api_stuck = not has_changed and not outage.is_api_ready(cluster)
+    if is_api_stuck:
         has_changed = True
         _restart_stuck_kubelets(cluster, console)
 
@@ -238,7 +236,7 @@ def start_and_wait(
                 cluster.spec, cluster.nodes, api, console, cluster.slowdown
             )
 
-    wait_until_whole(
+    wait_until_healthy(
         cluster,
         console,
         booted=_names_in_state(old_states, "stopped"),
@@ -274,9 +272,7 @@ def _restart_kubelet(node: Node) -> None:
     node.run(["systemctl", "restart", "kubelet"], timeout=120)
 
 
-def whole_after_pause(
-    cluster: Cluster, console: Steps, *, within: float = _HEALTHY_SECONDS
-) -> bool:
+def resume_and_wait(cluster: Cluster, console: Steps, *, within: float = _HEALTHY_SECONDS) -> bool:
     """Resume all paused nodes, and wait until the cluster is healthy.
 
     Do not wait if a learner still installs Kubernetes. Return whether any node was paused.
@@ -285,16 +281,16 @@ def whole_after_pause(
     began_at = time.time()
     was_paused = resume(cluster, console)
     require_running(cluster)
-    if cluster.installing:
+    if cluster.awaits_manual_install:
         return was_paused
     cluster.require_finished(ignore=["upgrade", "add-node"])
     certificates.renew(cluster, console)
     resumed = _names_in_state(old_states, "paused")
-    wait_until_whole(cluster, console, booted=[], since=began_at, resumed=resumed, within=within)
+    wait_until_healthy(cluster, console, booted=[], since=began_at, resumed=resumed, within=within)
     return was_paused
 
 
-def wait_until_whole(
+def wait_until_healthy(
     cluster: Cluster,
     console: Steps,
     booted: Sequence[str],
@@ -341,8 +337,8 @@ def wait_until_whole(
     once_responding(api)
     with console.step(checks.goal(flannel=has_flannel)):
         until(
-            lambda: look(api),
-            lambda snapshot: is_whole(
+            lambda: read_health(api),
+            lambda snapshot: check_healthy(
                 snapshot, node_names, booted, since, resumed, flannel=has_flannel
             ),
             every=0.3,
@@ -385,8 +381,8 @@ def _await_api(
         )
 
 
-def is_whole(
-    seen: Seen,
+def check_healthy(
+    seen: HealthSnapshot,
     wanted: Sequence[str],
     booted: Sequence[str],
     since: float,
@@ -444,14 +440,14 @@ def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> No
     )
 
 
-def look(api: Kube) -> Seen:
-    """Ask the API for everything that `is_whole` checks."""
+def read_health(api: Kube) -> HealthSnapshot:
+    """Ask the API for everything that `check_healthy` checks."""
     cluster = api.cluster()
     plugin_namespaces = cluster.plugin.namespaces if cluster.plugin else ()
     pods: list[PodSnapshot] = []
     for namespace in dict.fromkeys([*_SYSTEM_NAMESPACES, *plugin_namespaces]):
         pods += api.pods(namespace)
-    return Seen(cluster, api.heartbeats(), tuple(pods), api.leaders())
+    return HealthSnapshot(cluster, api.heartbeats(), tuple(pods), api.leaders())
 
 
 def _names_in_state(node_states: Mapping[str, State], wanted_state: State) -> list[str]:
@@ -540,5 +536,12 @@ def _change_in_parallel(nodes: Sequence[Node], change: Callable[[Node], None]) -
 
 
 # Names of earlier releases.
+DOWNWARDS = STOP_ORDER
+UPWARDS = START_ORDER
+Seen = HealthSnapshot
+look = read_health
+whole_after_pause = resume_and_wait
+is_whole = check_healthy
+wait_until_whole = wait_until_healthy
 need_running = require_running
 whole = start_and_wait

@@ -63,9 +63,11 @@ def require_writable(name: str) -> None:
 
     Call this before work that would be in vain.
     """
-    # Check both the file with the cluster's entry, and the default file for the current context.
-    for path in dict.fromkeys([_find_file_with(name) or kubeconfig.path(), kubeconfig.path()]):
-        kubeconfig.require_writable(path)
+    entry_file = _find_file_with(name) or kubeconfig.path()
+    context_file = kubeconfig.path()
+    kubeconfig.require_writable(entry_file)
+    if context_file != entry_file:
+        kubeconfig.require_writable(context_file)
 
 
 def add(name: str, admin: str, server: str, proxy: str = "") -> Path:
@@ -107,14 +109,18 @@ def republish(cluster: Cluster, *, renewed: bool = False) -> None:
     path = _find_file_with(name)
     if path is None:
         return
-    # `kubeconfig.read_server_url` returns the URL in the file, or '' if the file has none for this
-    # cluster.
-    if renewed or kubeconfig.read_server_url(path, name) not in ("", cluster.server):
+
+    if renewed or _has_outdated_url(path, cluster):
         current_context = kubeconfig.current_context(kubeconfig_files.list_paths())
         admin_conf = cluster.admin_conf()
         kubeconfig.merge_into(
             path, name, admin_conf, cluster.server, current_context, cluster.proxy
         )
+
+
+def _has_outdated_url(path: Path, cluster: Cluster) -> bool:
+    stored_url = kubeconfig.read_server_url(path, cluster.spec.name)
+    return bool(stored_url) and stored_url != cluster.server
 
 
 def remove(name: str) -> bool:

@@ -271,11 +271,15 @@ def list_doctor_findings(
     except DaemonUnavailable:
         return []  # another check of `doctor` reports that Docker is down
     rows = [_containers_row(refusal), _api_row(location)]
-    is_remote = bool(location.why)
-    if is_remote and not daemon_host.has_image(docker):
+    if _is_remote(location) and not daemon_host.has_image(docker):
         # A remote host's routes cannot be read until `invoke up` has built an image to do it with.
         return rows
     return [*rows, _addresses_row(provider, docker, spec)]
+
+
+def _is_remote(location: docker_check.DockerLocation) -> bool:
+    """Return whether there is a reason why this machine cannot reach containers directly."""
+    return bool(location.why)
 
 
 def _containers_row(refusal: str | None) -> DoctorFinding:
@@ -286,16 +290,14 @@ def _containers_row(refusal: str | None) -> DoctorFinding:
 
 
 def _api_row(location: docker_check.DockerLocation) -> DoctorFinding:
-    """Return the row that says how this machine would reach a cluster's API.
-
-    `location.why` says why Docker is remote, and is empty if it is local. `location.host` is the
-    address at which published ports are reachable, and is empty if there is none.
-    """
-    if not location.host:
+    """Return the row that says how this machine would reach a cluster's API."""
+    are_ports_reachable = bool(location.host)
+    if not are_ports_reachable:
         return DoctorFinding(
             "API", location.why, "fail", "; ".join(docker_check.UNREACHABLE_PORTS_HINTS)
         )
-    if location.why:
+
+    if _is_remote(location):
         return DoctorFinding(
             "API",
             f"{location.why}, and publishes ports at {location.host}",
@@ -308,14 +310,16 @@ def _api_row(location: docker_check.DockerLocation) -> DoctorFinding:
 def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> DoctorFinding:
     clashes = _find_subnet_clashes(spec, read_docker_host(docker, spec))
     try:
-        # `settled` is the spec with free subnets in place of those that clash.
-        settled = subnets.apply_replacements(spec, clashes)
-        node_subnet = choose_node_subnet(provider, docker, settled)
+        adjusted_spec = subnets.apply_replacements(spec, clashes)
+        node_subnet = choose_node_subnet(provider, docker, adjusted_spec)
     except KubedrillError as error:
         return DoctorFinding(
             "addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo)
         )
-    summary = f"nodes {node_subnet}, pods {settled.pod_subnet}, Services {settled.service_subnet}"
+    summary = (
+        f"nodes {node_subnet}, pods {adjusted_spec.pod_subnet}, "
+        f"Services {adjusted_spec.service_subnet}"
+    )
     return DoctorFinding("addresses", summary, "ok", "; ".join(map(str, clashes)))
 
 

@@ -86,13 +86,14 @@ def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -
     source = build.next_source(built, version)
     # If the user's own settings may be the cause, suggest only conda-forge, which is a quick
     # download. A typo in a flag must not lead to a long compilation.
-    if user_settings and source != build.CONDA_FORGE:
+    has_custom_settings = user_settings != first_clusters.PLAIN
+    if has_custom_settings and source != build.CONDA_FORGE:
         return ()
     is_unproven = first_clusters.note_failure(built, user_settings)
     if not is_unproven or source is None:
         return ()
     command = _format_retry_command(requested_spec, source, are_nodes_kept=keep)
-    if user_settings:
+    if has_custom_settings:
         return (
             "if your settings are not the cause, take the next source, "
             f"with your other flags: {command}",

@@ -58,7 +58,7 @@ from kubedrill.providers.base import File, NetworkSpec, Node, Provider, Provider
 from kubedrill.providers.record import Endpoint, Task
 from kubedrill.providers.vagrant.provider import driver_of
 from kubedrill.system import dry_run, paths, system_errors
-from kubedrill.system.locks import lock_briefly, only_one
+from kubedrill.system.locks import lock_briefly, lock_cluster
 from kubedrill.terminal.console import Reporter
 
 if TYPE_CHECKING:
@@ -109,14 +109,12 @@ def up(
     if isinstance(platform.provider, ProviderHooks):
         platform.provider.check_for(spec)
     system_errors.require_writable(paths.state())
-    with only_one(spec.name):
+    with lock_cluster(spec.name):
         if bare:
             _require_new(platform.provider, spec)
         leftover_error = None
-        if (
-            fault_journals.find_leftover_faults(spec.name)
-            and spec.name in platform.provider.clusters()
-        ):
+        leftover_faults = fault_journals.find_leftover_faults(spec.name)
+        if leftover_faults and spec.name in platform.provider.clusters():
             leftover_error = fault_journals.announce_leftover_faults(spec.name, console.say)
         return up_while_locked(
             platform,
@@ -215,6 +213,11 @@ class _UpRun:
     leftover_error: Hopeless | None
     kubeconfig_errors: list[KubedrillError] = field(default_factory=list)
 
+    @property
+    def _is_repair(self) -> bool:
+        """Whether any node had joined the cluster before this run."""
+        return bool(self.existing.joined)
+
     def run(self) -> Cluster:
         """Create or repair the cluster, and return it."""
         provider = self.platform.provider
@@ -227,7 +230,7 @@ class _UpRun:
             if self.existing.is_new:
                 self._record_new_cluster(images)
             cluster = self._attach()
-            restore_volumes = self._start_existing(cluster) if self.existing.joined else None
+            restore_volumes = self._start_existing(cluster) if self._is_repair else None
             steps = self._configure_bring_up(cluster, images, plugin_installer)
             if self.is_bare:
                 steps.create_bare_nodes()
@@ -255,7 +258,7 @@ class _UpRun:
         Return the images for new nodes, and the installer of the user's network plugin, if any.
         """
         platform = self.platform
-        if self.existing.joined:
+        if self._is_repair:
             self.spec = _with_stored_version(platform, self.spec)
             wanted_version = self.spec.version()
         else:
@@ -272,7 +275,7 @@ class _UpRun:
         with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
             plugin_installer = self._prepare_plugin()
             remove_remains(platform.provider, self.spec.name, self.existing, self.console)
-            if not self.existing.joined:
+            if not self._is_repair:
                 self.spec = _fit_to_host(platform, self.spec, self.console)
             images = _ensure_images_for_new_nodes(
                 platform, self.spec, self.console, self.source, self._list_kept_nodes()
@@ -309,7 +312,7 @@ class _UpRun:
         try:
             yield
         except BaseException as error:
-            keep_nodes = self.keep_after_failure or bool(self.existing.joined)
+            keep_nodes = self.keep_after_failure or self._is_repair
             _clean_up(self.platform.provider, self.spec.name, self.console, error, keep=keep_nodes)
             raise
 
@@ -402,7 +405,7 @@ class _UpRun:
 
     def _warn_about_host_sysctls(self, cluster: Cluster) -> None:
         """Warn if the user's pods could change the kernel settings of the host."""
-        if self.existing.joined or self.spec.network == "none":
+        if self._is_repair or self.spec.network == "none":
             first_node = cluster.node(self.spec.node_keys()[0])
             for line in host_sysctls.describe_danger(self.spec, first_node):
                 self.console.say(line)
@@ -410,7 +413,7 @@ class _UpRun:
     def _report_open_issues(self, cluster: Cluster) -> None:
         """Mention an unfinished upgrade and open ports. Raise if the kubeconfig is out of date."""
         name = self.spec.name
-        if cluster.upgrading:
+        if cluster.has_unfinished_upgrade:
             unfinished_upgrade = record.describe(name, "upgrade", cluster.upgrading)
             self.console.say(f"{name} has an {unfinished_upgrade}")
         self._report_open_ports()
@@ -550,8 +553,7 @@ def _add_to_history(
     )
     # Nodes that are pods can vanish with their disks, so note in the record that the cluster was
     # ready once.
-    are_nodes_pods = spec.kind.is_pod
-    if are_nodes_pods:
+    if spec.kind.is_pod:
         stored = record.load(platform.provider, spec.name)
         record.save(platform.provider, stored, replace(stored, was_ready=True))
 
@@ -571,12 +573,13 @@ def _install_add_ons(
     # Custom settings may forbid the add-ons' pods, so check that they start. Do this for a twin of
     # a kubeadm cluster, and for a new cluster with custom settings. In an existing cluster, the
     # user may have removed these pods on purpose.
-    if spec.imported.is_kubeadms or (user_settings.has_custom_settings(spec) and not existing):
+    is_new_cluster = not existing
+    if spec.imported.is_kubeadms or (user_settings.has_custom_settings(spec) and is_new_cluster):
         applications.await_running(cluster, console)
     if spec.load_balancer:
         applications.install_metallb(cluster, addresses(platform.provider, spec.name), console)
     if spec.hollow:
-        _add_hollow_nodes(platform, spec, cluster, console, is_new_cluster=not existing)
+        _add_hollow_nodes(platform, spec, cluster, console, is_new_cluster=is_new_cluster)
 
 
 def _add_hollow_nodes(
@@ -642,18 +645,18 @@ def _equip_new_nodes(cluster: Cluster, existing: dict[str, Node], console: Repor
     new_nodes = [
         node
         for node in cluster.nodes
-        if node.name not in existing or (cluster.adding and node != model_node)
+        if node.name not in existing or (cluster.has_unfinished_addition and node != model_node)
     ]
-    registry.point_like(model_node, new_nodes)
+    registry.copy_settings(model_node, new_nodes)
     loaded_images.copy_to_new_nodes(cluster.spec.name, cluster.nodes, new_nodes, console)
-    addon_manager.spread(cluster, console.say)
+    addon_manager.copy_to_new_nodes(cluster, console.say)
 
 
 def _end_add_node(
     provider: Provider, cluster: Cluster, kubeconfig_errors: list[KubedrillError]
 ) -> Cluster:
     """If a node was being added, update the user's kubeconfig and record the end of `add-node`."""
-    if not cluster.adding:
+    if not cluster.has_unfinished_addition:
         return cluster
     try:
         publishing.republish(cluster, renewed=True)  # the API may be behind a load balancer now

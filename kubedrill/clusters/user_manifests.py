@@ -56,7 +56,7 @@ class UserManifests:
         self._files = {
             f"{_DIRECTORY}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)
         }
-        self._flags: list[str] = []
+        self._apply_flags: list[str] = []
         # Output of the last run of kubectl.
         self._stdout = ""
         self._stderr = ""
@@ -128,7 +128,7 @@ class UserManifests:
 
         Retrying stops after a success, and after an error that waiting would not fix.
         """
-        apply = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags]
+        apply = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._apply_flags]
         result = node.run([*apply, "--filename", _DIRECTORY], check=False, timeout=300)
         self._is_applied = result.status == 0
         self._stdout = result.stdout
@@ -136,11 +136,11 @@ class UserManifests:
         # In error messages, show the user's file names instead of the copies' paths.
         for path, file in self._files.items():
             self._stderr = self._stderr.replace(path, file.name)
-        if _TOO_LARGE_ERROR in self._stderr and not self._flags:
-            self._flags = ["--server-side"]
+        if _TOO_LARGE_ERROR in self._stderr and not self._apply_flags:
+            self._apply_flags = ["--server-side"]
             return self._run_kubectl(node, kubeconfig)
-        may_work_later = _MISSING_DEPENDENCY.search(self._stderr) or client.is_connection_failure(
-            self._stderr
-        )
+
+        lacks_dependency = _MISSING_DEPENDENCY.search(self._stderr) is not None
+        may_work_later = lacks_dependency or client.is_connection_failure(self._stderr)
         should_stop = self._is_applied or not may_work_later
         return should_stop, self._stderr

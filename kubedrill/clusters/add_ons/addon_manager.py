@@ -5,7 +5,7 @@ It keeps applying the manifests of CoreDNS, kube-proxy and metrics-server from a
 node, and so reverts changes to these objects. Other commands call this module: `up` copies the
 manager to new control planes, and `upgrade` pauses it while kubeadm changes the add-ons.
 
-`pause`, `resume`, `renew` and `spread` do nothing in a cluster without an add-on manager.
+In a cluster without an add-on manager, these calls do nothing.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ CREDENTIALS = (
 _TIMEOUT = 60
 
 
-def bring_image(cluster: Cluster, say: Say) -> None:
+def load_metrics_server_image(cluster: Cluster, say: Say) -> None:
     """Load the image of metrics-server into the nodes that lack it. A new cluster lacks it."""
     spare_images.load_into_nodes(cluster, spare_images.METRICS_SERVER, say)
 
@@ -85,7 +85,7 @@ def resume(cluster: Cluster, say: Say) -> None:
     paused = [node for node in _control_planes(cluster) if has_file(node, PAUSED)]
     if not paused:
         return
-    bring_image(cluster, say)
+    load_metrics_server_image(cluster, say)
     texts = render_files(survey(cluster))
     for node in paused:
         # Do not bring back files that the user has removed from the directory.
@@ -110,7 +110,7 @@ def renew(cluster: Cluster, say: Say) -> None:
     resume(cluster, say)
 
 
-def spread(cluster: Cluster, say: Say = lambda _: None) -> None:
+def copy_to_new_nodes(cluster: Cluster, say: Say = lambda _: None) -> None:
     """Copy the manager to control planes that lack it, and metrics-server's image to all nodes.
 
     Every control plane needs a manager, because only the manager beside the leading
@@ -119,10 +119,10 @@ def spread(cluster: Cluster, say: Say = lambda _: None) -> None:
     managed = _nodes_with_manager(cluster)
     if not managed:
         return
-    bring_image(cluster, say)
+    load_metrics_server_image(cluster, say)
     for node in _control_planes(cluster):
         if node not in managed:
-            _copy_manager(cluster, managed[0], node)
+            _copy_manager(cluster, source=managed[0], target=node)
 
 
 def survey(cluster: Cluster) -> ObjectsByFile:
@@ -156,7 +156,7 @@ def script_to_write(path: str) -> str:
     return f"umask 077; mkdir -p {directory}; cat >{hidden} && mv {hidden} {path}"
 
 
-def ask(cluster: Cluster, *arguments: str, check: bool = True) -> Result:
+def run_kubectl(cluster: Cluster, *arguments: str, check: bool = True) -> Result:
     """Run kubectl with these arguments, trying each running control plane until it succeeds.
 
     Raises:
@@ -215,7 +215,7 @@ def _copy_manager(cluster: Cluster, source: Node, target: Node) -> None:
 
 def _get_object(cluster: Cluster, kind: str, name: str) -> dict[str, Any] | None:
     flags = ("--namespace", "kube-system", "--ignore-not-found", "-o", "json")
-    text = ask(cluster, "get", kind, name, *flags).stdout
+    text = run_kubectl(cluster, "get", kind, name, *flags).stdout
     item: dict[str, Any] | None = json.loads(text) if text.strip() else None
     return item
 
@@ -243,3 +243,9 @@ def _find_copy(copies: list[dict[str, Any]], kind: str, name: str) -> dict[str, 
             "or run: invoke heal",
         ],
     )
+
+
+# Names of earlier releases.
+ask = run_kubectl
+bring_image = load_metrics_server_image
+spread = copy_to_new_nodes

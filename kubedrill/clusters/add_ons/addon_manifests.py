@@ -76,7 +76,7 @@ def mode(kind: str) -> str:
     return "EnsureExists" if kind == "ConfigMap" else "Reconcile"
 
 
-def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
+def copy_as_unmanaged(item: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of an API object that can be created again in a cluster without the manager.
 
     The copy lacks the fields that the API server and controllers fill in. If the manager maintains
@@ -101,7 +101,7 @@ def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
 
 def labelled(item: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of an API object with the MODE label, ready for the manager's directory."""
-    managed = as_found(item)
+    managed = copy_as_unmanaged(item)
     _drop_keys(managed["metadata"], "annotations", LAST_APPLIED)
     managed["metadata"].setdefault("labels", {})[MODE] = mode(managed["kind"])
     return managed
@@ -200,3 +200,7 @@ def _drop_keys(metadata: dict[str, Any], field_name: str, *names: str) -> None:
         values.pop(name, None)
     if not values:
         metadata.pop(field_name, None)
+
+
+# Name of earlier releases.
+as_found = copy_as_unmanaged

@@ -74,6 +74,7 @@ def install_essentials(
     nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
     new_nodes = filter_by_role(new, *KUBERNETES_ROLES)
     control_plane = filter_by_role(nodes, "control-plane")[0]
+    # Upstream's provisioner comes with a helper image. The one that kubedrill compiles has none.
     volumes_image, *helper_images = essentials.list_volume_image_names(cluster.parts)
     manifests = _render_manifests(cluster, volumes_image, helper_images)
 
@@ -136,8 +137,8 @@ def _render_manifests(
     if not cluster.spec.has_flannel:  # the user's network plugin brings its own policies
         del manifests[policies_image]
     for part, image in ((parts.POLICIES, policies_image), (parts.VOLUMES, volumes_image)):
-        # Skip an add-on that the nodes were built without. The build has already warned the user.
-        if cluster.parts and not parts.find(cluster.parts, part):
+        was_built_without = bool(cluster.parts) and not parts.find(cluster.parts, part)
+        if was_built_without:  # the build has already warned the user
             manifests.pop(image, None)
     return manifests
 
@@ -153,7 +154,8 @@ def _finish_metallb_install(cluster: Cluster, new_nodes: Sequence[Node], console
     manifest_node = _find_control_plane_with(cluster, METALLB_DIRECTORY)
     if not manifest_node:
         return
-    if not cluster.pulls or _uses_compiled_metallb(manifest_node):
+    can_nodes_pull = cluster.pulls
+    if not can_nodes_pull or _uses_compiled_metallb(manifest_node):
         _send_metallb(new_nodes, console)
     deferred_manifests.finish(manifest_node, METALLB_DIRECTORY, "MetalLB", console)
 
@@ -181,8 +183,9 @@ def _finish_essentials_install(
     compiled_images = _select_compiled(manifests)
     first_image = next(iter(manifests))
     were_sent = _send_essentials(docker, new_nodes, compiled_images, console)
-    # Usually the new nodes had the images, or the stored manifests name the current images.
-    if not were_sent or first_image in _read_first_manifest(manifest_node):
+    # If the new nodes lacked the images, the stored manifests may be those of an older release.
+    are_manifests_outdated = were_sent and first_image not in _read_first_manifest(manifest_node)
+    if not are_manifests_outdated:
         deferred_manifests.finish(
             manifest_node, ESSENTIALS_DIRECTORY, "volumes and network policies", console
         )
@@ -279,7 +282,7 @@ def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
     Use upstream's images if the nodes can pull them. Otherwise compile an image, and load it.
     """
     if upstream_manifest := upstream.metallb_manifest(cluster, console.say):
-        return metallb_manifest(upstream_manifest, "")
+        return metallb_manifest(upstream_manifest, "")  # '' keeps upstream's images
     _send_metallb(filter_by_role(cluster.nodes, *KUBERNETES_ROLES), console)
     return metallb_manifest(metallb.published_manifest(), metallb.image_name())
 

@@ -56,8 +56,9 @@ def add(
     stopwatch = Stopwatch()
     with console.step(f"kwok on {kwok_node.name}"):
         _install_kwok(spec, kwok_node, control_plane, binary)
-    # `api.hollow()` returns {name of a hollow node: whether it is Ready}.
-    existing_names = set(api.hollow())
+
+    readiness_by_name = api.hollow()
+    existing_names = set(readiness_by_name)
     missing_numbers = [
         number
         for number in range(1, spec.hollow + 1)

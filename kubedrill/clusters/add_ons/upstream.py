@@ -1,11 +1,10 @@
 """Get optional add-ons from their upstream images, so that they need not be compiled.
 
 The add-ons are MetalLB, kwok (which simulates nodes) and the image registry. A control plane pulls
-the image, which requires that the nodes reach public registries (`cluster.pulls`). If the pull
+the image, which requires that the nodes reach public registries. If the pull
 fails, a progress line says why, and the caller compiles the add-on from its Go modules instead.
 
-Nothing is pulled if the user has installed the add-on's binaries with `invoke build --load`
-(`loaded.find_binaries`).
+Nothing is pulled if the user has installed the add-on's binaries with `invoke build --load`.
 """
 
 from __future__ import annotations
@@ -59,7 +58,7 @@ def fetch_binary(cluster: Cluster, component: str, say: Callable[[str], None]) -
     If the cache lacks the binary, a control plane pulls the image and extracts the binary. Return
     None if the caller has to provide the binary itself.
     """
-    if not cluster.pulls or loaded.find_binaries(component):
+    if not _should_pull(cluster, component):
         return None
     image, path = locate_binary(component)
     node = _first_control_plane(cluster)
@@ -89,7 +88,7 @@ def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
 
     Return '' if the caller has to compile MetalLB.
     """
-    if not cluster.pulls or loaded.find_binaries("metallb"):
+    if not _should_pull(cluster, "metallb"):
         return ""
     try:
         published = official_downloads.download_pinned_text("metallb")
@@ -102,6 +101,11 @@ def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
         say(_describe_fallback("MetalLB", error))
         return ""
     return published
+
+
+def _should_pull(cluster: Cluster, component: str) -> bool:
+    """Return whether the nodes reach public registries, and the user has supplied no binaries."""
+    return cluster.pulls and not loaded.find_binaries(component)
 
 
 def _first_control_plane(cluster: Cluster) -> Node:

@@ -93,7 +93,7 @@ class Archive:
     def unproven_names(self) -> list[str]:
         """Return the REPOSITORY@DIGEST names whose digest is not a known digest of their image."""
         pinned = [name for name in self.names if "@" in name]
-        return [name for name in pinned if name.partition("@")[2] not in self.digests.get(name, ())]
+        return [name for name in pinned if _digest_of(name) not in self.digests.get(name, ())]
 
     def all_names(self) -> list[str]:
         """Return each name under which pods find the images."""
@@ -159,9 +159,14 @@ def _export_from_docker(docker: Docker, image: str, new_name: str) -> Iterator[A
             # writes.
             export.unlink()
             (only_name,) = archive.names
-            docker_digests = [name.partition("@")[2] for name in pinned_names]
+            docker_digests = [_digest_of(name) for name in pinned_names]
             digests = [*archive.digests[only_name], *docker_digests]
             yield replace(archive, digests={only_name: digests})
+
+
+def _digest_of(pinned_name: str) -> str:
+    _repository, _, digest = pinned_name.partition("@")
+    return digest
 
 
 def _to_full_names(names: Sequence[str]) -> list[str]:
@@ -241,10 +246,11 @@ def distribute(
     named_by = BY_DIGEST if any("@" in name for name in archive.names) else BY_TAG
 
     def load_on(node: Node) -> None:
-        problem = _try_links(node, unpacked_images, named_by)
-        if problem:
-            fallback_reasons.append(problem)
-        if problem or not unpacked_images:
+        link_problem = _try_links(node, unpacked_images, named_by)
+        if link_problem:
+            fallback_reasons.append(link_problem)
+        is_linked = bool(unpacked_images) and not link_problem
+        if not is_linked:
             _import(node, archive.file, named_by)
         # Add the REPOSITORY@DIGEST names, so that pods can also refer to the image by digest.
         for name in archive.names:

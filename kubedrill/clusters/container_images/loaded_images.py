@@ -63,6 +63,10 @@ class _ImageName:
     named_by: str
 
     @property
+    def has_load_label(self) -> bool:
+        return bool(self.named_by)
+
+    @property
     def is_tag(self) -> bool:
         return "@" not in self.text and not self.text.startswith("sha256:")
 
@@ -155,8 +159,10 @@ def _list_replaced(node: Node) -> list[list[str]]:
     """Return the images that were loaded by tag, but whose tag was removed or has moved on."""
     replaced = []
     for image in _group_by_image(list(_list_names(node).values())):
-        labels = {name.named_by for name in image} - {""}
-        if labels == {load.BY_TAG} and not any(name.is_tag for name in image):
+        labels = {name.named_by for name in image if name.has_load_label}
+        was_loaded_only_by_tag = labels == {load.BY_TAG}
+        has_tag = any(name.is_tag for name in image)
+        if was_loaded_only_by_tag and not has_tag:
             replaced.append([name.text for name in image])
     return replaced
 
@@ -206,7 +212,9 @@ def _list_loaded(
         counts_unlabelled = node is nodes[0] and node.role == "control-plane"
         loaded = []
         for name in image_names.values():
-            is_loaded = name.named_by or (counts_unlabelled and _is_imported(name, image_names))
+            is_loaded = name.has_load_label or (
+                counts_unlabelled and _is_imported(name, image_names)
+            )
             if is_loaded and name.text not in seen:
                 loaded.append(name)
         seen.update(name.text for name in loaded)
@@ -219,7 +227,8 @@ def _is_imported(name: _ImageName, all_names: _ImageNames) -> bool:
 
     A pulled image can be recognized, because a pull also stores the name REPOSITORY@DIGEST.
     """
-    was_pulled = f"{name.text.rpartition(':')[0]}@{name.digest}" in all_names
+    repository, _, _tag = name.text.rpartition(":")
+    was_pulled = f"{repository}@{name.digest}" in all_names
     return name.is_tag and not was_pulled and not _PRELOADED_IMAGE.match(name.text)
 
 

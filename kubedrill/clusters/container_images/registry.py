@@ -74,6 +74,11 @@ class Registry:
             )
 
     @property
+    def is_mirror(self) -> bool:
+        """Whether this registry is a pull-through cache of another."""
+        return bool(self.upstream)
+
+    @property
     def url(self) -> str:
         """URL of the registry inside the cluster's network."""
         return f"http://{self.address}:{self.port}"
@@ -95,7 +100,7 @@ def config(registry: Registry) -> str:
         "storage": {"filesystem": {"rootdirectory": f"{DATA}/{registry.name}"}},
         "http": {"addr": f"{registry.address}:{registry.port}"},
     }
-    if registry.upstream:
+    if registry.is_mirror:
         content["proxy"] = {"remoteurl": registry.upstream}
     return to_yaml([content])
 
@@ -119,7 +124,7 @@ WantedBy=multi-user.target
 """
 
 
-def hosts(source: str, lab: Registry | None, mirror: Registry | None) -> str:
+def render_hosts_entries(source: str, lab: Registry | None, mirror: Registry | None) -> str:
     """Return the hosts.toml entries that make containerd try the cluster's registries first.
 
     Args:
@@ -139,7 +144,7 @@ def hosts(source: str, lab: Registry | None, mirror: Registry | None) -> str:
     return "\n".join(blocks)
 
 
-def host(nodes: Sequence[Node]) -> Node:
+def find_registry_node(nodes: Sequence[Node]) -> Node:
     """Return the node that runs the registries, or would run the first one.
 
     Registries stay on their node if the cluster gets a load balancer later. The first one starts on
@@ -206,7 +211,7 @@ def _read_fatal_lines(node: Node, registry: Registry) -> list[str]:
 
 
 def _suggest_diagnosis(node: Node, registry: Registry) -> str:
-    if not registry.upstream:
+    if not registry.is_mirror:
         return f"journalctl --unit {registry.unit}     (on {node.name})"
     return (
         f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: "
@@ -240,7 +245,7 @@ def point(
     addresses = [registry.address for registry in (lab, mirror) if registry]
     for node in filter_by_role(nodes, *KUBERNETES_ROLES):
         old_text = _read_texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
-        text = _with_hosts(old_text, hosts(source, lab, mirror), addresses)
+        text = _with_hosts(old_text, render_hosts_entries(source, lab, mirror), addresses)
         node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
 
 
@@ -251,19 +256,22 @@ def _with_hosts(text: str, new_entries: str, addresses: Sequence[str]) -> str:
     certificates and logins.
     """
     for address in addresses:
-        # Matches the table [host."http://ADDRESS:PORT..."] with the lines that `hosts` writes.
+        # Matches the table [host."http://ADDRESS:PORT..."] with its indented settings.
         entry = (
             rf'^\[host\."http://{re.escape(address)}:\d+(/v2/[^"]+)?"\]\n'
             r"(  (capabilities|override_path) .*\n)+\n?"
         )
         text = re.sub(entry, "", text, flags=re.MULTILINE)
     # Keys without a table, such as `server`, must stay above the first table.
-    head, *tables = re.split(r"^(?=[ \t]*\[[ \t]*host\b)", text, maxsplit=1, flags=re.MULTILINE)
-    sections = [section for section in (head, new_entries, *tables) if section.strip()]
+    first_table = re.search(r"^[ \t]*\[[ \t]*host\b", text, flags=re.MULTILINE)
+    tables_start = first_table.start() if first_table else len(text)
+    top_level_keys = text[:tables_start]
+    old_tables = text[tables_start:]
+    sections = [section for section in (top_level_keys, new_entries, old_tables) if section.strip()]
     return "\n".join(f"{section.rstrip()}\n" for section in sections)
 
 
-def point_like(node: Node, others: Sequence[Node]) -> None:
+def copy_settings(node: Node, others: Sequence[Node]) -> None:
     """Copy the registry settings of a node to nodes that joined the cluster later."""
     files = [
         File(f"{PurePosixPath(CERTS).parent}/{path}", text)
@@ -294,7 +302,7 @@ def lab_registry(
     nodes: Sequence[Node], say: Callable[[str], None], binary: Path | None = None
 ) -> Registry:
     """Return the registry that users push images to. Start it if it is missing."""
-    node = host(nodes)
+    node = find_registry_node(nodes)
     registry = Registry(LAB, node.address, PORT)
     if registry not in registries_on(node) or not _is_enabled(node, registry):
         serve(node, registry, say, binary)
@@ -315,7 +323,7 @@ def mirror(
     Args:
         upstream: URL of the original registry; '' for the usual one.
     """
-    node = host(nodes)
+    node = find_registry_node(nodes)
     registries = registries_on(node)
     url = upstream or _SPECIAL_URLS.get(source, f"https://{source}")
     old_cache = _find(registries, source)
@@ -328,7 +336,7 @@ def mirror(
     return registry
 
 
-def bring(
+def push_image(
     nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: str = ""
 ) -> push.Reference:
     """Push an image to the cluster's registry, and make all nodes look for the image there.
@@ -340,7 +348,7 @@ def bring(
     image = push.name_of(file)
     registry = lab_registry(nodes, say)
     push.push(file, registry.url, f"{image.host}/{image.path}", image.tag, say, proxy)
-    cache = _find(registries_on(host(nodes)), image.host)
+    cache = _find(registries_on(find_registry_node(nodes)), image.host)
     point(nodes, image.host, registry, cache)
     return image
 
@@ -371,5 +379,9 @@ def _read_texts(node: Node, directory: str) -> dict[str, str]:
         return {}
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+bring = push_image
+host = find_registry_node
+hosts = render_hosts_entries
+point_like = copy_settings
 found = registries_on

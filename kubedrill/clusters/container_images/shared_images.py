@@ -158,6 +158,11 @@ class Layer:
     digest: str
     reader: str
 
+    @property
+    def is_compressed(self) -> bool:
+        """Whether the blob is compressed with gzip."""
+        return self.reader != "cat"
+
     def __str__(self) -> str:
         return f"{self.chain}:{self.reader}:{oci.blob_path(self.digest)}"
 
@@ -281,7 +286,7 @@ def read_images(archive: Path, unpacked: Collection[str] = ()) -> list[LayeredIm
             return plain_layers.is_plain(
                 open_member(oci.blob_path(layer.digest)),
                 layer.diff_id,
-                is_gzip=layer.reader != "cat",
+                is_gzip=layer.is_compressed,
                 is_lowest=layer == image.layers[0],
             )
 

@@ -24,7 +24,7 @@ from kubedrill.images.compiled import kubernetes_modules
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import store
 from kubedrill.images.saved import loaded
-from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run, paths, shell
@@ -41,11 +41,13 @@ def match_name(image: str, kubernetes: str, docker: Docker) -> str | None:
     image in Docker has that name, it takes precedence, and the result is None.
     """
     for spare in (METRICS_SERVER, AGNHOST):
-        if image != spare and f"/{spare}:" not in image:
+        is_short_name = image == spare
+        may_be_full_name = f"/{spare}:" in image
+        if not is_short_name and not may_be_full_name:
             continue
         if Path(image).exists() or docker.has_image(image):
             return None
-        return spare if image == spare or image == full_name(spare, kubernetes) else None
+        return spare if is_short_name or image == full_name(spare, kubernetes) else None
     return None
 
 
@@ -87,7 +89,7 @@ def load_into_nodes(cluster: Cluster, spare: str, say: Callable[[str], None]) ->
     if cluster.pulls and not loaded.find_binaries(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)
-    nodes = filter_by_role(cluster.nodes, *KUBERNETES)
+    nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
     with ThreadPoolExecutor(max_workers=8) as pool:
         presence = pool.map(lambda node: _has_image(node, image), nodes)
         lacking = [node for node, is_present in zip(nodes, presence, strict=True) if not is_present]

@@ -26,7 +26,7 @@ class LeavingData:
     Both public methods raise DataInTheWay if they find data and `may_delete` is False.
 
     Args:
-        node_name: the node's container or VM may be missing already.
+        node_name: the name of that node. Its container or VM may be missing already.
         may_delete: whether the user has passed `--delete-data`.
     """
 
@@ -48,10 +48,10 @@ class LeavingData:
         Call this before etcd is changed. `find` needs the API, which may only come back after that
         change.
         """
-        if self._node and not self.may_delete and not outage.is_api_ready(self.cluster):
-            data = node_data.list_data_on_disk(self.cluster.spec, self._node, survey=None)
+        if self._existing_node and not self.may_delete and not outage.is_api_ready(self.cluster):
+            data = node_data.list_data_on_disk(self.cluster.spec, self._existing_node, survey=None)
             self._require_allowed(
-                data, node_data.suggest_backup(self.cluster.spec.name, self._node)
+                data, node_data.suggest_backup(self.cluster.spec.name, self._existing_node)
             )
 
     def find(self, provider: Provider) -> list[Data]:
@@ -63,9 +63,11 @@ class LeavingData:
         # Read all volumes, nodes and pods from the API.
         survey = Survey.read(self.cluster.nodes, self.cluster.slowdown, [self.node_name])
         used_volumes = [volume for volume in survey.volumes_on(self.node_name) if volume.in_use]
-        if self._node:
-            data_on_disk = node_data.list_data_on_disk(spec, self._node, survey)
-            self._require_allowed(data_on_disk, node_data.suggest_backup(spec.name, self._node))
+        if self._existing_node:
+            data_on_disk = node_data.list_data_on_disk(spec, self._existing_node, survey)
+            self._require_allowed(
+                data_on_disk, node_data.suggest_backup(spec.name, self._existing_node)
+            )
             volumes_on_host = [volume for volume in used_volumes if self._is_on_host(volume)]
             return [*data_on_disk, *volumes_on_host]
         orphaned_disk = losses.lost_disks(provider, spec.name).get(self.node_name)
@@ -91,7 +93,8 @@ class LeavingData:
         return bool(node_data.find_host_path(self.cluster.spec, self.node_name, data.path))
 
     @property
-    def _node(self) -> Node | None:
+    def _existing_node(self) -> Node | None:
+        """The node, or None if its container or VM is gone."""
         return next((node for node in self.cluster.nodes if node.name == self.node_name), None)
 
     @property

@@ -120,9 +120,13 @@ def _find_loss(
             node affinity, or no directory.
         content: MISSING, EMPTY or FILES for its directory; '' if that was not examined.
     """
-    if content == node_files.FILES:
+    has_files = content == node_files.FILES
+    is_directory_missing = content == node_files.MISSING
+    if has_files:
         return None
-    if volume.annotation(DATA_KEPT_ANNOTATION) and content != node_files.MISSING:
+
+    was_kept_on_host = bool(volume.annotation(DATA_KEPT_ANNOTATION))
+    if was_kept_on_host and not is_directory_missing:
         return None
     cluster_name = cluster.spec.name
     has_no_usable_node = usable_nodes == []
@@ -141,10 +145,12 @@ def _find_loss(
         if node:
             reason = f"the volume {volume.name} was on {node}, which is no longer in the cluster"
             return build_lost_claim(node, reason)
-    if not usable_nodes:
+
+    if not usable_nodes:  # no node is known to hold the volume, so there is nothing to check
         return None
+
     first_node = usable_nodes[0]
-    if content == node_files.MISSING:
+    if is_directory_missing:
         reason = f"{printable(volume.path)} of the volume {volume.name} is missing on {first_node}"
         return build_lost_claim(first_node, reason)
     # The data is safe if the node's container or VM exists, or if the directory is on the host.
@@ -174,7 +180,8 @@ def _list_recovery_steps(
     kubectl = f"kubectl --context {kubeconfig.PREFIX}{cluster}"
     # The pod of a hostPath volume keeps running with an empty directory, and may have written new
     # data since. So do not suggest deleting the volume.
-    if volume.path and not volume.local and not has_no_usable_node:
+    is_host_path_volume = bool(volume.path) and not volume.local
+    if is_host_path_volume and not has_no_usable_node:
         return (
             "once you have restored the data or given it up: "
             f"{kubectl} annotate pv {volume.name} {DATA_LOST_ANNOTATION}-",
@@ -313,7 +320,8 @@ def _copy_back(
 
 def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:
     is_already_lost = data.volume and data.volume.annotation(DATA_LOST_ANNOTATION)
-    return not node_data.find_host_path(spec, node, data.path) and not is_already_lost
+    is_mounted_from_host = bool(node_data.find_host_path(spec, node, data.path))
+    return not is_mounted_from_host and not is_already_lost
 
 
 def _list_replaced(cluster: Cluster, kept_nodes: Mapping[str, Node]) -> list[str]:
@@ -321,6 +329,7 @@ def _list_replaced(cluster: Cluster, kept_nodes: Mapping[str, Node]) -> list[str
 
     A node that `add-node` is adding is left out, because it replaces nothing.
     """
-    keys = [key for key in cluster.spec.node_keys() if key != cluster.adding]
+    key_being_added = cluster.adding
+    keys = [key for key in cluster.spec.node_keys() if key != key_being_added]
     names = [node_name(cluster.spec, key) for key in keys]
     return [name for name in names if name not in kept_nodes]

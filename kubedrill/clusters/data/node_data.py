@@ -127,12 +127,12 @@ class Survey:
         pods = self._pods_on(node_name)
         for volume in self.volumes():
             possible_nodes = volume.nodes(node_labels)
-            # `terms` is the volume's node affinity.
             is_pinned = bool(volume.affinity_terms) and possible_nodes == [node_name]
             has_user_path = volume.path and not pod_volumes.is_system_path(volume.path)
             # The user has deleted this volume's claim, so its data is about to be deleted anyway.
             is_given_up = volume.phase == "Released" and volume.policy == "Delete"
-            if node_name not in possible_nodes or not (is_pinned or has_user_path) or is_given_up:
+            may_have_data_here = node_name in possible_nodes and (is_pinned or has_user_path)
+            if not may_have_data_here or is_given_up:
                 continue
             is_bound_here = is_pinned and volume.phase == "Bound"
             is_used = is_bound_here or any(volume.used_by(pod) for pod in pods)

@@ -66,8 +66,8 @@ def warn_about_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
     for report in reports:
         for line in report or ():
             say(line)
-    # While a learner installs Kubernetes by hand (`installing`), no API is expected.
-    is_api_down = api_objects is None and not cluster.installing
+
+    is_api_down = api_objects is None and not cluster.awaits_manual_install
     has_silent_node = None in reports
     if is_api_down or has_silent_node:
         say(
@@ -163,8 +163,12 @@ def _describe_losses(
     except KubedrillError:
         return None
     lost_paths = [paths[int(number)] for number in result.stdout.split()]
-    # These paths belong to a volume, unlike a plain /tmp or /dev/shm.
-    volume_paths = [path for path in lost_paths if owners[path] != _ALWAYS_EXAMINED.get(path)]
+
+    def belongs_to_volume(path: str) -> bool:
+        """Return False for /tmp and /dev/shm, unless a volume has become their owner."""
+        return owners[path] != _ALWAYS_EXAMINED.get(path)
+
+    volume_paths = [path for path in lost_paths if belongs_to_volume(path)]
     lines = []
     for path in lost_paths:
         # If a lost volume lies below /tmp or /dev/shm, name only the volume, which is more

@@ -23,10 +23,11 @@ def is_protected(mountinfo: str) -> bool:
     """
     file_system_options = ""
     for line in mountinfo.splitlines():
+        # A line is: ID PARENT DEVICE ROOT MOUNT_POINT ... FILE_SYSTEM_OPTIONS
         fields = line.split()
-        # The fifth field is the mount point, and the last has the file system's options. If there
-        # are several mounts at /proc/sys, the last one is in effect.
-        if fields[4:5] == ["/proc/sys"]:
+        mount_point = fields[4] if len(fields) > 4 else None
+        # If there are several mounts at /proc/sys, the last one is in effect.
+        if mount_point == "/proc/sys":
             file_system_options = fields[-1]
     return "ro" in file_system_options.split(",")
 

@@ -19,7 +19,7 @@ from kubedrill.providers.metadata import JOINED_MARKER_FILE
 RESET = "reset"
 NO_ETCD = "no-etcd"
 # Shell script whose argument is 'member' if the node should run etcd. A node was reset if it has
-# kubedrill's marker file JOINED_MARKER_FILE, but none of kubeadm's files.
+# joined the cluster once, but has none of kubeadm's files.
 # For etcd, only the process is checked, because a request could time out on a busy host. A stopped
 # or zombie process does not count as running. pgrep's status 1 means that no process matched.
 SCRIPT = f"""[ -e {JOINED_MARKER_FILE} ] || exit 0

@@ -93,7 +93,8 @@ def find_cause(cluster: Cluster) -> Hopeless | None:
             return error
         # Skip the quorum check while a control plane is being added or removed, because etcd may
         # then have one member fewer than the cluster's settings say.
-        if "control-plane" in cluster.adding or "control-plane" in cluster.removing:
+        changing_nodes = (cluster.adding, cluster.removing)  # names such as 'control-plane-2'
+        if any("control-plane" in name for name in changing_nodes):
             return None
         return find_lost_quorum(cluster)
     except KubedrillError:  # a node that does not respond proves nothing
@@ -147,7 +148,9 @@ def is_starting(node: Node, slow: float) -> bool:
     words = node.run(_READ_KUBELET_AGE, check=False, show=False, timeout=30).stdout.split()
     if len(words) < 2:
         return False
-    restarts, seconds = words[:2]
+
+    restarts = words[0]
+    seconds = words[1]
     # A kubelet that systemd had to restart is crashing, not starting.
     return (
         restarts == "0"
@@ -166,9 +169,9 @@ def _describe_member(node: Node, slowdown: float) -> str:
     if is_starting(node, slowdown):
         return _MEMBER_STARTS
     crash = next((crash for crash in crash_loops.find_crashes(node) if crash.part == "etcd"), None)
-    # `words` holds the last lines of the crashed container's log.
-    if crash and crash.words:
-        return f"etcd does not run; it said: {crash.words[-1]}"
+    log_lines = crash.words if crash else ()
+    if log_lines:
+        return f"etcd does not run; it said: {log_lines[-1]}"
     return "etcd does not run"
 
 

@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 
+from kubedrill._renamed import OldName
 from kubedrill.bootstrap.kubeadm_config import node_name
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.cluster import Cluster
@@ -99,9 +100,14 @@ class ClusterStatus:
     plugin_problem: str = ""
 
     @property
-    def of_hollow(self) -> str:
+    def does_api_respond(self) -> bool:
+        """Whether the API responded when this status was read."""
+        return self.api == ANSWERS
+
+    @property
+    def hollow_summary(self) -> str:
         """One line that says how many hollow nodes are Ready, and what to do if some are not."""
-        if self.api != ANSWERS:
+        if not self.does_api_respond:
             return f"hollow nodes: {self.hollow}, state unknown"
         line = f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready"
         if self.hollow_ready < self.hollow:
@@ -111,10 +117,10 @@ class ClusterStatus:
     @property
     def summary(self) -> str:
         """One line about the nodes that are not Ready, or else about the API and hollow nodes."""
-        if self.api == ANSWERS and not self.healthy and self._list_problems():
+        if self.does_api_respond and not self.healthy and self._list_problems():
             return ", ".join(self._list_problems())
         if self.hollow:
-            return f"{self.api_in_words}; {self.of_hollow}"
+            return f"{self.api_in_words}; {self.hollow_summary}"
         return self.api_in_words
 
     def _list_problems(self) -> list[str]:
@@ -135,7 +141,10 @@ class ClusterStatus:
     @property
     def api_in_words(self) -> str:
         """The value of `api` for display. JSON output keeps 'answers', which scripts rely on."""
-        return "responds" if self.api == ANSWERS else self.api
+        return "responds" if self.does_api_respond else self.api
+
+    # Name of earlier releases.
+    of_hollow = OldName("hollow_summary")
 
 
 def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
@@ -189,7 +198,7 @@ def cluster_status(
 
 def _list_nodes_to_check(cluster: Cluster, states: Mapping[str, str]) -> list[Node]:
     """Return the running nodes of Kubernetes and etcd; none if a learner works on the cluster."""
-    if cluster.installing or fault_journals.has_lab(cluster.spec.name):
+    if cluster.awaits_manual_install or fault_journals.has_lab(cluster.spec.name):
         return []
     nodes = [node for node in cluster.nodes if node.role != "load-balancer"]
     return [node for node in nodes if states[node.name] == "running"]
@@ -218,8 +227,9 @@ def _read_api(
     Args:
         states: the state of each container or VM, by node name.
     """
-    if cluster.restoring:
-        return _ApiReport(state=describe_unfinished_restore(cluster.spec.name, cluster.restoring))
+    if half_restored_checkpoint := cluster.restoring:
+        reason = describe_unfinished_restore(cluster.spec.name, half_restored_checkpoint)
+        return _ApiReport(state=reason)
     if reason := _explain_stopped_endpoint(cluster, states):
         return _ApiReport(state=reason)
     report = _ApiReport()

@@ -100,9 +100,9 @@ def _choose_api_address(
     else:
         host = balancer_address
         port = old_record.api.port
-    if old_record.balancer_port:  # an interrupted run has chosen the port already
-        port = old_record.balancer_port
-    return host, port
+
+    port_of_interrupted_run = old_record.balancer_port
+    return host, port_of_interrupted_run or port
 
 
 @old_parameters(known="stored")
@@ -199,8 +199,13 @@ def _admit(balancer: Node, name: str, old_process: str) -> None:
     """
 
     def is_from_new_process(result: Result) -> CheckResult:
-        is_new = not old_process or loadbalancer.process(result.stdout) not in ("", old_process)
-        return is_new, result.output[-200:]
+        output = result.output[-200:]
+        was_haproxy_running = bool(old_process)
+        if not was_haproxy_running:
+            return True, output
+
+        responding_process = loadbalancer.process(result.stdout)  # '' if none has responded
+        return bool(responding_process) and responding_process != old_process, output
 
     until(
         lambda: balancer.run(loadbalancer.admit(name)),

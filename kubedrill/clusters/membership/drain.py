@@ -280,11 +280,12 @@ def _build_kubectl_error(
         reasons = match[1].strip().splitlines()
     else:
         reasons = [error.what, *error.evidence]
+
     main_reason = reasons[0]
-    todo = refusals.suggest_fixes(
-        None, main_reason, ""
-    )  # advice for a known refusal of the API server
-    return _build_error(control_plane, node_name, main_reason, reasons[1:], todo, retry_command)
+    other_reasons = reasons[1:]
+    # Without an API client and a namespace, the advice is based on the message alone.
+    todo = refusals.suggest_fixes(None, main_reason, "")
+    return _build_error(control_plane, node_name, main_reason, other_reasons, todo, retry_command)
 
 
 def _build_error(

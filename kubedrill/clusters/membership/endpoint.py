@@ -61,8 +61,8 @@ def move(
         proxy: whether the cluster has kube-proxy.
     """
     first_control_plane = control_planes[0]
-    # How many times slower than real hardware the node is. Flags and time limits depend on it.
-    slowness = control_plane_flags.read_slowdown(first_control_plane)
+    # Flags and time limits are scaled for slow nodes, such as emulated VMs.
+    slowdown = control_plane_flags.read_slowdown(first_control_plane)
     is_moving_to_balancer = new_address not in [node.address for node in control_planes]
     with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):
         configuration = with_endpoint(
@@ -70,28 +70,32 @@ def move(
         )
         if is_moving_to_balancer:
             configuration = control_plane_flags.replace_flags(
-                configuration, slowness, is_single=False
+                configuration, slowdown, is_single=False
             )
         for node in control_planes:
             _renew_api_certificate(node, configuration)
         first_control_plane.run(_UPLOAD_CONFIG, timeout=60)
     if is_moving_to_balancer:
         with console.step(f"{first_control_plane.name}: flags for several control planes"):
-            control_plane_flags.apply(first_control_plane, configuration, slowness)
+            control_plane_flags.apply(first_control_plane, configuration, slowdown)
     with console.step(f"API responding at {new_address}"):
         _await_api_at(
-            first_control_plane, new_address, speed.stretch_timeout(_SERVE_SECONDS, slowness)
+            first_control_plane, new_address, speed.stretch_timeout(_SERVE_SECONDS, slowdown)
         )
 
     daemons = _list_daemons(flannel=flannel, proxy=proxy)
-    # These names are only for the progress line.
-    *clients, last_client = ["kubelets", "kubeconfigs", *daemons]
-    with console.step(f"moving {', '.join(clients)} and {last_client} to {new_address}"):
+    clients = _join_with_and(["kubelets", "kubeconfigs", *daemons])
+    with console.step(f"moving {clients} to {new_address}"):
         _replace_address_in_clients(control_planes, workers, old_address, new_address, proxy=proxy)
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
             set_variable = ["set", "env", "daemonset", _FLANNEL_DAEMONSET, variable]
             first_control_plane.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, *set_variable])
+
+
+def _join_with_and(names: Sequence[str]) -> str:
+    """Return two or more names as a phrase: 'a, b and c'."""
+    return f"{', '.join(names[:-1])} and {names[-1]}"
 
 
 def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:
@@ -184,17 +188,17 @@ def finish_move_back(
                     ["kubectl", "--namespace", namespace, *status], timeout=_ROLLOUT_SECONDS + 30
                 )
     with console.step(f"{first_control_plane.name}: flags for a single control plane"):
-        slowness = control_plane_flags.read_slowdown(first_control_plane)
+        slowdown = control_plane_flags.read_slowdown(first_control_plane)
         old_configuration = first_control_plane.run(READ_CLUSTER_CONFIG).stdout
         configuration = control_plane_flags.replace_flags(
-            old_configuration, slowness, is_single=True
+            old_configuration, slowdown, is_single=True
         )
         config_file = phase_config(
             configuration, first_control_plane.name, first_control_plane.address
         )
         first_control_plane.write([File(CONFIG_PATH, config_file, 0o600)])
         first_control_plane.run(_UPLOAD_CONFIG, timeout=60)
-        control_plane_flags.apply(first_control_plane, configuration, slowness)
+        control_plane_flags.apply(first_control_plane, configuration, slowdown)
 
 
 def with_endpoint(configuration: str, address: str) -> str:

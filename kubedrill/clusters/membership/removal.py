@@ -69,11 +69,10 @@ class NodeRemoval:
         self._record = record.load(provider, new_spec.name)
         self._is_control_plane = key.startswith("control-plane")
         self._has_etcd_member = self._is_control_plane and new_spec.etcd == "stacked"
-        # If the load balancer is removed too, `_direct_api` is the address at which this machine
-        # will reach the API afterwards. In all other cases it is None.
-        leaves_one_control_plane = self._is_control_plane and new_spec.control_planes == 1
+        self._removes_balancer = self._is_control_plane and new_spec.control_planes == 1
+        # The address at which this machine will reach the API once the load balancer is gone.
         self._direct_api = (
-            balancer.record_without(self._record).api if leaves_one_control_plane else None
+            balancer.record_without(self._record).api if self._removes_balancer else None
         )
         self._balancer = next(iter(filter_by_role(cluster.nodes, "load-balancer")), None)
         # None if an interrupted removal has deleted the node already.
@@ -97,7 +96,7 @@ class NodeRemoval:
         running_node = self._node if self._node and self._node.state() == "running" else None
 
         # With one of two etcd members dead, there is no quorum. Restore it before using the API.
-        if self._has_etcd_member and self._direct_api and not running_node:
+        if self._has_etcd_member and self._removes_balancer and not running_node:
             leaving_data.check_if_api_is_down()
             self._regain_quorum(first_control_plane)
         self._await_api(first_control_plane)
@@ -114,7 +113,7 @@ class NodeRemoval:
         self._save_record()  # last, because a repeated removal needs the old record
 
         smaller_cluster = clusters.attach(self._provider, self._new_spec.name)
-        lifecycle.wait_until_whole(smaller_cluster, self._console, booted=[], since=0)
+        lifecycle.wait_until_healthy(smaller_cluster, self._console, booted=[], since=0)
         if has_lost_volumes:
             lost_volumes.report_lost_claims(smaller_cluster, self._console)
         return smaller_cluster
@@ -123,7 +122,7 @@ class NodeRemoval:
         """Raise, before any change, if the removal would delete a registry or could not finish."""
         cluster_name = self._new_spec.name
         direct_api = self._direct_api
-        if direct_api and self._balancer and not delete_data:
+        if self._removes_balancer and self._balancer and not delete_data:
             balancer.require_no_registry(self._balancer, cluster_name)
         elif direct_api and not self._balancer:
             # An interrupted run has removed the load balancer, so use the API's direct address.
@@ -134,7 +133,7 @@ class NodeRemoval:
             # Save the unchanged record, to fail early if the provider cannot change records.
             record.save(self._provider, self._record, self._record)
         # The user's kubeconfig must be writable, because the API's address will change.
-        if direct_api and cluster_name in publishing.list_published():
+        if self._removes_balancer and cluster_name in publishing.list_published():
             publishing.require_writable(cluster_name)
         if self._has_etcd_member:
             _require_other_control_planes(self._cluster, self._new_spec)
@@ -161,7 +160,7 @@ class NodeRemoval:
 
         After an interrupted removal, give it time to start.
         """
-        if not self._cluster.removing:
+        if not self._cluster.has_unfinished_removal:
             outage.require_api(self._cluster)
             return
         # The interrupted run may have left etcd with a single member, whose node has just started.
@@ -182,7 +181,7 @@ class NodeRemoval:
         """Take the node out of the load balancer and out of etcd, and stop its API server."""
         provider = self._provider
         console = self._console
-        if self._direct_api:
+        if self._removes_balancer:
             # Mark the removal as unfinished, so that other commands refuse to run until it ends.
             unfinished = {**self._record.unfinished, "remove-node": self._key}
             new_record = replace(self._record, unfinished=unfinished)
@@ -245,7 +244,9 @@ class NodeRemoval:
 
     def _save_record(self) -> None:
         """Store the smaller spec, and that no removal or addition of this node is unfinished."""
-        new_record = balancer.record_without(self._record) if self._direct_api else self._record
+        new_record = self._record
+        if self._removes_balancer:
+            new_record = balancer.record_without(new_record)
         new_record = replace(new_record, spec=self._new_spec).ended("remove-node")
         if self._record.unfinished.get("add-node") == self._key:
             new_record = new_record.ended("add-node")

@@ -72,7 +72,7 @@ def add(
 
 def _has_incomplete_nodes(cluster: Cluster) -> bool:
     """Return whether an earlier `add-node` or `up` was interrupted before all nodes had joined."""
-    if cluster.adding:  # the key of the node whose addition was interrupted
+    if cluster.has_unfinished_addition:
         return True
     return len(find_joined(cluster.nodes)) < cluster.spec.count_nodes()
 
@@ -85,7 +85,8 @@ def _resume_interrupted_command(platform: Platform, cluster: Cluster, console: R
     console.say(
         f"completing nodes of {spec.name} that an interrupted command left, instead of adding one"
     )
-    if cluster.adding and cluster.adding not in spec.node_keys():
+    key_being_added = cluster.adding
+    if cluster.has_unfinished_addition and key_being_added not in spec.node_keys():
         # The stored spec lacks the new node. That happens only if the command was adding a second
         # control plane, and was interrupted while it created the load balancer.
         return _add_node(platform, cluster, "control-plane", console)

@@ -131,15 +131,15 @@ class AddressTranslator:
         is_production_subnet = self.production.get(text) == POD_SUBNET
         is_pod_subnet = is_production_subnet or bool(_POD_SUBNET_PATH.search(path))
         translated = _FLANNEL_SUBNET.sub(rf"\g<1>{pod_subnet}", text)
-        # A colon means an IPv6 subnet, which the IPv4 subnet must not replace.
-        if is_pod_subnet and ":" not in text:
+        is_ipv6 = ":" in text
+        if is_pod_subnet and not is_ipv6:
             translated = pod_subnet
         if translated != text:
             self.changes.append(f"set {path} to this cluster's subnet for pods")
             return translated
 
-        # The API's host still holds a variable of some other template language.
-        if _API_HOST_PATH.search(path) and re.search(r"[${<]", text):
+        has_template_variable = re.search(r"[${<]", text) is not None
+        if _API_HOST_PATH.search(path) and has_template_variable:
             self.problems.append(f"{path}: '{text}' is none of kubedrill's placeholders")
             return text
         # Do not look for hosts inside embedded YAML or JSON.

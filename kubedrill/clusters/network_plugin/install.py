@@ -76,7 +76,8 @@ class PluginInstaller:
         """Load the plugin's images that Docker has into the nodes. The nodes pull all others."""
         docker = self.platform.docker
         for image in dict.fromkeys(_list_images(plugin.objects)):
-            if not archives.full_name(image) or not docker.has_image(image):
+            is_valid_name = bool(archives.full_name(image))
+            if not is_valid_name or not docker.has_image(image):
                 continue
             with contextlib.ExitStack() as open_files:
                 try:
@@ -109,7 +110,8 @@ class PluginInstaller:
         ]
         arguments = ["install", *flags, *rendering.list_arguments(chart)]
         with self.console.step(f"helm install {chart.release}"):
-            if self.existing:
+            is_repeated_run = bool(self.existing)
+            if is_repeated_run:
                 _forget_release(control_plane, plugin.namespace, chart.release)
             rendering.run_helm(
                 arguments,
@@ -137,7 +139,7 @@ class PluginInstaller:
                 every=2,
                 what="the API to know all kinds of the plugin's objects",
             )
-            if result.status:
+            if result.status != 0:
                 evidence = result.stderr.splitlines()[:10]
                 todo = ["correct the manifests, and create the cluster again"]
                 raise KubedrillError(
@@ -159,7 +161,7 @@ def prepare(
     """
     assert isinstance(spec.network, NetworkPlugin)
     if is_installed:
-        return PluginInstaller(platform, console, None, existing)
+        return PluginInstaller(platform, console, source=None, existing=existing)
     source = PluginSource(spec.network)
     changes = [f"network plugin: {printable(change)}" for change in source.check(spec)]
     for change in changes:

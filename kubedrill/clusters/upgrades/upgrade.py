@@ -98,7 +98,8 @@ def target_version(there: str, to: str) -> str:
     next_minor = versions.next_minor(current_minor)
     wanted_number = versions.number(wanted)
     # Compare only as many parts as the user gave, so that '1.34' is no downgrade from 1.34.3.
-    if wanted_number < versions.number(current_version)[: len(wanted_number)]:
+    current_number = versions.number(current_version)[: len(wanted_number)]
+    if wanted_number < current_number:
         raise InvalidSpec(
             f"cannot downgrade from Kubernetes {current_version} to {to}",
             evidence=[
@@ -147,7 +148,10 @@ def upgrade(
     old_record = record.load(platform.provider, name)
     current_version = old_record.spec.version()
     wanted_version = _resolve_target(cluster, current_version, to)
-    if not cluster.upgrading and versions.parse(wanted_version) == old_record.spec.kubernetes:
+    if (
+        not cluster.has_unfinished_upgrade
+        and versions.parse(wanted_version) == old_record.spec.kubernetes
+    ):
         console.say(f"{name} already has Kubernetes {current_version}")
         return cluster
     for warning in versions.warn_if_untested(wanted_version):
@@ -162,7 +166,7 @@ def upgrade(
     upgrade_parts.require_configured_etcd_directory(cluster)
     built, bundle = _build_version(platform, cluster, wanted_version, console)
     is_newer = versions.number(bundle.version) > versions.number(current_version)
-    if not is_newer and not cluster.upgrading:
+    if not is_newer and not cluster.has_unfinished_upgrade:
         console.say(
             f"{name} already has Kubernetes {current_version}, "
             f"and there is no newer {wanted_version}"
@@ -188,8 +192,8 @@ def upgrade(
     steps.run(bundle, done)
     _record_end(platform, interim_record, spec.with_version(bundle.version), built)
     upgraded_cluster = clusters.attach(platform.provider, name)
-    # The empty list and the 0 say that no node was rebooted, so old heartbeats count.
-    lifecycle.wait_until_whole(upgraded_cluster, console, [], 0)
+    # No node was rebooted, so heartbeats of any age count.
+    lifecycle.wait_until_healthy(upgraded_cluster, console, booted=[], since=0)
     return upgraded_cluster
 
 
@@ -200,7 +204,7 @@ def _require_upgradable(cluster: Cluster) -> None:
             f"{cluster.spec.kind.plural} cannot be upgraded", todo=[USE_CONTAINERS_HINT]
         )
     # An interrupted upgrade may be continued whatever else is unfinished, except a restore.
-    if cluster.upgrading:
+    if cluster.has_unfinished_upgrade:
         require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
     else:
         cluster.require_finished()
@@ -209,7 +213,7 @@ def _require_upgradable(cluster: Cluster) -> None:
 def _resolve_target(cluster: Cluster, current_version: str, typed_version: str) -> str:
     """Return the version to upgrade to. An interrupted upgrade keeps its own target."""
     wanted_version = target_version(current_version, typed_version)
-    if cluster.upgrading:
+    if cluster.has_unfinished_upgrade:
         interrupted_target = versions.exact(cluster.upgrading)
         if not versions.covers(wanted_version, interrupted_target):
             # The user asks for another version than the interrupted upgrade, so this call raises.
@@ -322,7 +326,8 @@ class _UpgradeSteps:
     def require_ready(self) -> None:
         """Raise unless the cluster is complete and healthy. Called before anything is changed."""
         lifecycle.require_running(self._cluster)
-        if self._cluster.upgrading:  # first, because kubeadm may be restarting the API server
+        # Wait before asking the API, because kubeadm may be restarting the API server.
+        if self._cluster.has_unfinished_upgrade:
             self._await_interrupted_run()
         outage.require_api(self._cluster)
         self._require_ready_nodes()
@@ -358,7 +363,7 @@ class _UpgradeSteps:
         if not unready_names and not has_missing_nodes:
             return
         todo = [status.plugin_missing(spec, snapshots) or f"see: invoke status --name {spec.name}"]
-        if has_missing_nodes and self._cluster.upgrading:
+        if has_missing_nodes and self._cluster.has_unfinished_upgrade:
             # A half-upgraded cluster takes no new nodes.
             todo.append(f"restore a checkpoint: invoke restore NAME --name {spec.name}")
         elif has_missing_nodes:
@@ -374,7 +379,7 @@ class _UpgradeSteps:
 
         Called before anything is changed.
         """
-        if self._cluster.upgrading:
+        if self._cluster.has_unfinished_upgrade:
             dry_run.stop_before_change(f"continue the interrupted upgrade to Kubernetes {version}")
             # Remove the interrupted run's PodDisruptionBudget: a pod with two budgets cannot be
             # evicted.
@@ -430,7 +435,7 @@ class _UpgradeSteps:
         with cache.locked_temporary_directory(paths.cache()) as directory:
             for node in self._nodes:
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
-                    carry_images(node, bundle, directory)
+                    copy_images(node, bundle, directory)
                     bundle.install(node, "kubeadm")
 
     def _upgrade_node(self, node: Node, bundle: Bundle, has_own_dns: bool) -> None:
@@ -524,7 +529,7 @@ class _UpgradeSteps:
             self._balancer.run(loadbalancer.set_state(node.name, state))
 
 
-def carry_images(node: Node, bundle: Bundle, directory: Path) -> None:
+def copy_images(node: Node, bundle: Bundle, directory: Path) -> None:
     """Copy the images that a node's role needs to the node.
 
     `directory` keeps their archives for the next node.

@@ -59,7 +59,8 @@ class EtcdNodes:
 
         The upgrade takes down one member at a time, so the quorum depends on all the others.
         """
-        if not self.members:
+        has_external_etcd = self.members > 0
+        if not has_external_etcd:
             return
         try:
             if len(self.nodes) != self.members:

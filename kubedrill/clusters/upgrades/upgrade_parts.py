@@ -49,7 +49,7 @@ def require_configured_etcd_directory(cluster: Cluster) -> None:
     data, or with none.
     """
     configured = _read_local_etcd_settings(cluster).get("dataDir", "").rstrip("/")
-    if not configured:
+    if not configured:  # as with an external etcd, whose manifests kubeadm does not write
         return
     for node in filter_by_role(cluster.nodes, "control-plane"):
         manifest = static_manifest.find(node, "etcd")
@@ -84,7 +84,7 @@ def require_official_images(cluster: Cluster, built: Built, command: str) -> Non
     Args:
         command: the command that the user should run again later.
     """
-    is_cluster_official = cluster.pulls
+    is_cluster_official = cluster.pulls  # only nodes of the official build pull their images
     is_build_official = not built.store.etcd_tag  # only other builds override kubeadm's etcd
     if is_cluster_official and not is_build_official:
         raise KubedrillError(
