@@ -121,8 +121,14 @@ def ensure(
     suspects = _find_suspects(source, prefer, settings)
     available = AvailableSources(docker, missing, say, reachable, suspects)
     built = loaded.find(docker, kubernetes, source)
-    # Use a loaded build, unless the existing cluster's own source differs and is built, too.
-    if built and (prefer in ("", built.source) or not available.built(kubernetes, prefer)):
+    is_for_new_cluster = not prefer
+    if built and not is_for_new_cluster and built.source != prefer:
+        # An existing cluster keeps its own source if that is built, too.
+        own_build = available.built(kubernetes, prefer)
+        if own_build:
+            built = None
+
+    if built:
         say(
             "the nodes' software comes from a loaded build: "
             f"Kubernetes {built.store.kubernetes}, from {built.source}"
@@ -134,7 +140,7 @@ def ensure(
                 "Load a new one, or remove it: invoke prune"
             )
         built = Attempts(available).try_builders(kubernetes, source, prefer, _build_nodes)
-    is_for_new_cluster = not prefer
+
     if is_for_new_cluster:
         _warn_if_unsupported(built.store.kubernetes.removeprefix("v"), say)
     return built
@@ -142,7 +148,8 @@ def ensure(
 
 def _find_suspects(source: str, prefer: str, settings: str) -> first_clusters.Suspects:
     """Return the builds, sources and bases to try last, because their first cluster failed."""
-    if prefer:  # an existing cluster keeps its source
+    is_for_existing_cluster = bool(prefer)
+    if is_for_existing_cluster:  # it keeps its source
         return first_clusters.Suspects()
     suspects = first_clusters.find_suspects(settings)
     # A user who names a source may want to retry its build, so only bases remain suspect.
@@ -187,7 +194,8 @@ def next_source(built: Built, wanted: str) -> str | None:
 
     Only sources that are known to have the Kubernetes version `wanted` count. No request is sent.
     """
-    later_sources = sources.NAMES[sources.NAMES.index(built.source) + 1 :]
+    position = sources.NAMES.index(built.source)
+    later_sources = sources.NAMES[position + 1 :]
     if CONDA_FORGE in later_sources and releases.find_conda_forge_version(wanted, ask=False):
         return CONDA_FORGE
     if MODULES in later_sources and releases.can_compile(wanted):

@@ -172,7 +172,8 @@ class Builder:
         # kubeadm chooses etcd and CoreDNS, so their versions are the tags of its images.
         tags = {}
         for image in kubeadm_images:  # such as registry.k8s.io/etcd:3.6.4-0
-            short_name, tag = image.rpartition("/")[2].split(":")
+            _, _, name_and_tag = image.rpartition("/")
+            short_name, tag = name_and_tag.split(":")
             tags[short_name] = tag
         versioned_parts = tuple(
             replace(part, version=part.version or tags.get(part.name, "").lstrip("v"))
@@ -282,7 +283,8 @@ class Builder:
             return ""
 
     def _collect_base_layers(self, base: Future[str]) -> None:
-        if base.result() and not self._base_layers:
+        is_base_built = bool(base.result())
+        if is_base_built and not self._base_layers:
             # Ignore a failure here: `contents` tries again, and reports the error.
             with contextlib.suppress(*FAILURES):
                 self._base_layers = store.collect_bases(self.docker, base.result())
@@ -291,7 +293,9 @@ class Builder:
         """Build the node image once the base and its downloads are there, unless a part failed."""
         for fetch in fetches:
             fetch.result()
-        if base.result() and not self.failed:
+
+        is_base_built = bool(base.result())
+        if is_base_built and not self.failed:
             programs = [
                 self._directories[name]
                 for name in node_images.BINARIES

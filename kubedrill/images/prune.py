@@ -86,7 +86,8 @@ def superseded(builds: Iterable[Build], kept: Collection[str]) -> list[Build]:
     unused = []
     for build in builds:
         build_addresses = addresses(build.name)
-        if not build.finished or (build_addresses and build_addresses.isdisjoint(kept)):
+        is_obsolete = bool(build_addresses) and build_addresses.isdisjoint(kept)
+        if is_obsolete or not build.finished:
             unused.append(build)
     return sorted(unused, key=lambda build: (build.kind, build.name))
 

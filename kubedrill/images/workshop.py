@@ -70,7 +70,8 @@ def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE)
         raise _missing_image_error(wanted, [why])
     # A registry that needs a login does not reveal the digest. Pulling by tag is safe then, because
     # Docker has no image with that tag.
-    reference = f"{wanted.rpartition(':')[0]}@{published_digest}" if published_digest else wanted
+    repository, _, _tag = wanted.rpartition(":")
+    reference = f"{repository}@{published_digest}" if published_digest else wanted
     if base_images.has_node_architecture(base_images.inspect(reference)):
         return reference
     say(f"pulling {wanted}")

@@ -126,9 +126,10 @@ def show_progress(
     started = time.monotonic()
 
     def read_progress() -> tuple[bool, str]:
-        is_last = ended.is_set()
+        """Return whether the build has ended, and the progress line."""
+        has_ended = ended.is_set()
         begun = set(log.read_text(errors="replace").splitlines()) if log.exists() else set[str]()
-        return is_last, describe_progress(what, work, begun, time.monotonic() - started)
+        return has_ended, describe_progress(what, work, begun, time.monotonic() - started)
 
     def follow() -> None:
         # Poll twice a second until the build has ended. A `Passing` line is transient: the next

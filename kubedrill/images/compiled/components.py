@@ -144,7 +144,8 @@ def go_version() -> str:
 
     For example: 'go version go1.26.8 linux/amd64'.
     """
-    return f"{go_version_here().rpartition(' ')[0]} linux/{processor.node_architecture()}"
+    version, _, _host_platform = go_version_here().rpartition(" ")
+    return f"{version} linux/{processor.node_architecture()}"
 
 
 def go_version_here() -> str:
@@ -224,7 +225,7 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
 
 def _build_variables(component: GoComponent, compiler: str) -> dict[str, str]:
     variables = {"CGO_ENABLED": "1" if component.cgo else "0", "GOFLAGS": "", "GOWORK": "off"}
-    platform = compiler.rpartition(" ")[2]
+    _version, _, platform = compiler.rpartition(" ")  # 'go version go1.26.8 linux/amd64'
     system, _, architecture = platform.partition("/")
     if architecture:
         variables |= {"GOOS": system, "GOARCH": architecture}

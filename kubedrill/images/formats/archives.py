@@ -275,7 +275,8 @@ def _read_oci_images(open_file: _OpenFile, entry: Mapping[str, Any], platform: s
     try:
         blob = open_file(_checked_blob_path(entry["digest"])).read()
         manifest = json.loads(blob)
-        if "manifests" in manifest:
+        is_index = "manifests" in manifest
+        if is_index:
             inner_images = []
             for inner_entry in manifest["manifests"]:
                 inner_images += _read_oci_images(open_file, inner_entry, platform)
@@ -363,8 +364,10 @@ def pinned_name(name: str, digest: str) -> str:
 
 def _parse_full_name(name: str) -> str:
     """Return an image's full name. A digest replaces the tag, as in the container runtime."""
-    tagged, is_pinned, digest = name.partition("@")
-    if oci.is_sha256(name) or (is_pinned and not oci.is_sha256(digest)):
+    tagged, _, digest = name.partition("@")
+    is_pinned = "@" in name
+    is_image_id = oci.is_sha256(name)
+    if is_image_id or (is_pinned and not oci.is_sha256(digest)):
         todo = ["write NAME:TAG, or NAME@sha256: and 64 lower-case hex digits"]
         raise InvalidSpec(f"'{name}' is not the name of an image", todo=todo)
     return pinned_name(tagged, digest) if is_pinned else str(Reference.of(name))

@@ -48,10 +48,10 @@ def is_plain(blob: IO[bytes], diff_id: str, *, is_gzip: bool, is_lowest: bool) -
     try:
         if not is_gzip:
             with tarfile.open(fileobj=blob, mode="r:") as tar:
-                return _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
+                return _is_plain_tar(tar, is_lowest=is_lowest)
         content = _HashingReader(gzip.GzipFile(fileobj=blob))
         with tarfile.open(fileobj=cast("IO[bytes]", content), mode="r|") as tar:
-            are_entries_plain = _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
+            are_entries_plain = _is_plain_tar(tar, is_lowest=is_lowest)
         return are_entries_plain and content.digest() == diff_id
     except (tarfile.TarError, OSError, EOFError, zlib.error):
         return False
@@ -77,6 +77,12 @@ class _HashingReader:
         return f"sha256:{self._hash.hexdigest()}"
 
 
+def _is_plain_tar(tar: tarfile.TarFile, *, is_lowest: bool) -> bool:
+    """Return whether all entries are plain, and the tar has no global PAX headers."""
+    # tarfile collects the global headers while it reads the entries, so check them last.
+    return _are_plain(tar, is_lowest=is_lowest) and not tar.pax_headers
+
+
 def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
     """Return whether all entries of a layer are ordinary, unique, and follow their directory."""
     seen: dict[str, tarfile.TarInfo] = {}
@@ -85,7 +91,8 @@ def _are_plain(entries: Iterable[tarfile.TarInfo], *, is_lowest: bool) -> bool:
         if not _is_usual(entry):
             return False
         # containerd ignores an entry for the root, so it must be a directory without attributes.
-        if not path:
+        is_root = path == ""
+        if is_root:
             if not entry.isdir() or _attributes(entry):
                 return False
             continue

@@ -54,8 +54,10 @@ class Reference:
         """Return the full name for a short one: 'nginx' gives docker.io/library/nginx:latest."""
         first, _, rest = name.partition("/")
         is_host = bool(rest) and ("." in first or ":" in first or first == "localhost")
-        host, path = (first, rest) if is_host else ("docker.io", name)
-        path, colon, tag = path.partition(":")
+        host = first if is_host else "docker.io"
+        path_and_tag = rest if is_host else name
+
+        path, colon, tag = path_and_tag.partition(":")
         if host == "docker.io" and "/" not in path:
             path = f"library/{path}"
         tag = tag if colon else "latest"

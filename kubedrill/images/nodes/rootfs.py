@@ -71,6 +71,11 @@ class Suite:
     why: str
     image: str = ""
 
+    @property
+    def is_from_image(self) -> bool:
+        """Whether the rootfs starts from a Docker image, rather than from mmdebstrap."""
+        return bool(self.image)
+
 
 def package_list_file() -> Path:
     """Return the path of the list of packages."""
@@ -303,7 +308,7 @@ def key(suite: Suite, extra: Sequence[str] = ()) -> str:
 
     The hash covers the names of the packages, but not their versions in the archive.
     """
-    script = [suite.image, _script().read_text()] if suite.image else []
+    script = [suite.image, _script().read_text()] if suite.is_from_image else []
     return digest.content_address(
         suite.distribution,
         suite.codename,
@@ -332,7 +337,7 @@ def build(
         hooks: further arguments for mmdebstrap.
     """
     wanted = [*packages(package_list_file().read_text()), *extra]
-    if suite.image:
+    if suite.is_from_image:
         origin = f"the image {suite.image}"
     else:
         origin = f"{suite.distribution} {suite.codename} by mmdebstrap"
@@ -340,7 +345,7 @@ def build(
     report = cache.timed(say, announcement, "built the rootfs")
 
     def make(target: Path) -> None:
-        if suite.image:
+        if suite.is_from_image:
             _install_in_image(suite, target, wanted, say)
         else:
             bootstrap(suite, target, wanted, hooks, say)
@@ -397,7 +402,7 @@ def bootstrap(
     say: Callable[[str], None] = lambda _: None,
 ) -> None:
     """Run mmdebstrap to write a tar with a minimal system and the packages in `wanted`."""
-    if suite.image:
+    if suite.is_from_image:
         suite = choose_for_mmdebstrap()
     if not workshop.has_mmdebstrap():
         raise BaseFailed(

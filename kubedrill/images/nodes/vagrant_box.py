@@ -111,7 +111,7 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
 
 def _choose_vm_suite(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
     """Return a Suite that mmdebstrap builds, because a box needs mmdebstrap's hooks."""
-    if not suite.image:
+    if not suite.is_from_image:
         return suite
     return rootfs.choose_for_mmdebstrap(extra=lambda base: packages(base, machine))
 

@@ -136,7 +136,12 @@ def format_pull_lines(images: Sequence[str]) -> list[str]:
     mirror_url = mirror()
     if not mirror_url:
         return list(images)
-    return [f"{image} {mirror_url}/{image.partition('/')[0]}/v2" for image in images]
+
+    lines = []
+    for image in images:
+        registry, _, _path = image.partition("/")
+        lines.append(f"{image} {mirror_url}/{registry}/v2")
+    return lines
 
 
 def _script() -> bytes:

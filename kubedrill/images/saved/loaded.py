@@ -163,11 +163,12 @@ def list_directories_in_use(in_use: Collection[str]) -> list[str]:
     Args:
         in_use: content addresses, the hashes with which the names of volumes end.
     """
-    return [
-        build.directory.name
-        for build in list_builds()
-        if build.built().store.volume.rpartition("-")[2] in in_use
-    ]
+    directory_names = []
+    for build in list_builds():
+        _, _, store_address = build.built().store.volume.rpartition("-")
+        if store_address in in_use:
+            directory_names.append(build.directory.name)
+    return directory_names
 
 
 def names() -> list[str]:

@@ -20,7 +20,7 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, replace
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from filelock import FileLock
 from pydantic import TypeAdapter
@@ -187,19 +187,23 @@ def _check_and_unpack(
     `name` is the build's location, for error messages.
     """
     with file.path.open("rb") as opened:
-        # If the user gave no digest, both sides are '', and the check passes.
-        actual_digest = f"sha256:{saved_build.sha256(opened)}" if file.digest else ""
-        if actual_digest != file.digest:
-            raise KubedrillError(
-                f"{name} does not have the digest that you gave; nothing was changed",
-                evidence=[f"expected {file.digest}", f"found    {actual_digest}"],
-                todo=[
-                    "check that the digest is that of this file",
-                    "if it is, download or copy the file again",
-                ],
-            )
+        if file.digest:  # the user need not give one
+            _require_digest(opened, file.digest, name)
         opened.seek(0)
         return saved_build.read(opened, directory, name)
+
+
+def _require_digest(opened: IO[bytes], expected_digest: str, name: str) -> None:
+    actual_digest = f"sha256:{saved_build.sha256(opened)}"
+    if actual_digest != expected_digest:
+        raise KubedrillError(
+            f"{name} does not have the digest that you gave; nothing was changed",
+            evidence=[f"expected {expected_digest}", f"found    {actual_digest}"],
+            todo=[
+                "check that the digest is that of this file",
+                "if it is, download or copy the file again",
+            ],
+        )
 
 
 def _with_local_names(description: Description, checksums: Mapping[str, str], name: str) -> Built:

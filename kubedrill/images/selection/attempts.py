@@ -23,7 +23,6 @@ from kubedrill.images.nodes import rootfs
 from kubedrill.images.selection import bases, failures, sources
 from kubedrill.images.selection.choices import (
     AUTO,
-    BUILT,
     AvailableSources,
     SourceChoice,
     require_known_source,
@@ -131,8 +130,9 @@ class Attempts:
     def _record_failure(self, choice: SourceChoice, builder: Builder, error: Exception) -> None:
         self._last_failure = builder, error
         self._failed_parts.update(builder.failed)
-        # No single part is to blame, so give up on this source with this base altogether.
-        if not builder.failed:
+        is_any_part_to_blame = bool(builder.failed)
+        if not is_any_part_to_blame:
+            # Give up on this source with this base altogether.
             for other in self._sources.builders(choice, builder.suite):
                 self._failed_lists.add(other.parts)
 
@@ -151,7 +151,8 @@ class Attempts:
         # Warn about features that are missing because of these parts.
         for line in sources.describe_missing_features(builder.parts):
             self._say(line)
-        if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual_parts:
+        must_compile_kubernetes = choice.name == sources.MODULES and not choice.is_built
+        if must_compile_kubernetes and builder.parts == usual_parts:
             minutes = compiling_minutes()
             self._say(
                 f"the first time, compiling Kubernetes {choice.kubernetes} takes about "
@@ -163,7 +164,8 @@ class Attempts:
 
         If a better source was skipped because its first cluster failed, say how to retry it.
         """
-        if choice.why in (BUILT, "as requested") or self._sources.is_suspect(choice):
+        is_requested = choice.why == "as requested"
+        if choice.is_built or is_requested or self._sources.is_suspect(choice):
             return choice.why
         suspect_sources = {name for name, _version in self._sources.suspects.sources}
         better_sources = sources.NAMES[: sources.NAMES.index(choice.name)]

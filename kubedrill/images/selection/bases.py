@@ -59,7 +59,7 @@ def _candidates() -> Iterator[Suite]:
     with contextlib.suppress(MissingPrerequisite):  # this machine has no apt sources
         yield replace(rootfs.choose_for_mmdebstrap(), why=_WHY_NEXT)
     # The last resort is the base on which this project's tests run.
-    yield Suite("debian", rootfs.DEBIAN_SUITE, "", _WHY_NEXT)
+    yield Suite("debian", rootfs.DEBIAN_SUITE, sources="", why=_WHY_NEXT)
 
 
 def _reaches_archive(base: base_images.Base) -> bool:

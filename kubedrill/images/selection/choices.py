@@ -49,6 +49,11 @@ class SourceChoice:
     why: str
     kubernetes: str = ""
 
+    @property
+    def is_built(self) -> bool:
+        """Whether this choice was made because its build exists already."""
+        return self.why == BUILT
+
     def version(self) -> str:
         """Return the exact version, such as 'v1.37.2'."""
         return versions.kubernetes_version(self.kubernetes)
@@ -113,7 +118,7 @@ class AvailableSources:
         """
         postponed = []
         for choice in self._list_unsorted_choices(wanted, source, prefer):
-            if choice.why != BUILT and self.is_suspect(choice):
+            if not choice.is_built and self.is_suspect(choice):
                 postponed.append(choice)
             else:
                 yield choice

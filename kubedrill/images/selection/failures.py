@@ -28,7 +28,7 @@ def is_caused_by_host(error: Exception) -> bool:
     """Return whether this machine is the cause, so that no other base or source can help."""
     if isinstance(error, (DaemonUnavailable, InvalidSpec, Busy)):
         return True
-    # `explained` recognizes errors of this host itself, such as a full disk.
+    # Only errors of this host itself, such as a full disk, have an explanation.
     if isinstance(error, OSError) and system_errors.explain_error(error):
         return True
     return "no space left on device" in str(error).lower()
@@ -39,8 +39,7 @@ def log_failure(error: Exception) -> str:
     log = paths.state() / _LOG_FILE_NAME
     with contextlib.suppress(OSError), log.open("a") as opened:
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
-        # `adapt_hints` adapts the commands in the text to the name under which kubedrill was
-        # started.
+        # Commands in the text get the name under which kubedrill was started.
         opened.write(f"== {timestamp}\n{adapt_hints(_describe_fully(error))}\n\n")
         return f"{_summarize(error)} (log: {log})"
     return _summarize(error)  # the log could not be written

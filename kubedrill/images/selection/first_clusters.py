@@ -65,7 +65,7 @@ def find_suspects(settings: str = PLAIN) -> Suspects:
         settings: the settings of the new cluster. A failure with other non-default settings does
             not count, because those settings may have caused it.
     """
-    found_suspects = Suspects()
+    suspects = Suspects()
     good_bases = set()
     for file in (paths.cache() / "stores").glob(f"*{_SUFFIX}"):
         outcome = _read_outcome(file)
@@ -74,12 +74,12 @@ def find_suspects(settings: str = PLAIN) -> Suspects:
         if outcome.came_up:
             good_bases.add(outcome.base)
         elif PLAIN in outcome.failed or settings in outcome.failed:
-            found_suspects.stores.add(file.name.removesuffix(_SUFFIX))
-            found_suspects.sources.add((outcome.source, outcome.kubernetes))
-            found_suspects.bases.add(outcome.base)
+            suspects.stores.add(file.name.removesuffix(_SUFFIX))
+            suspects.sources.add((outcome.source, outcome.kubernetes))
+            suspects.bases.add(outcome.base)
     # A base that has worked in any build is not to blame.
-    found_suspects.bases.difference_update(good_bases)
-    return found_suspects
+    suspects.bases.difference_update(good_bases)
+    return suspects
 
 
 def note_success(built: Built) -> None:

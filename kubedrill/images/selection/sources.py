@@ -109,13 +109,17 @@ def list_combinations(source: str, kubernetes: str, suite: rootfs.Suite) -> Iter
         )
     for combination in itertools.product(*alternatives_per_part):
         etcd = parts.find(combination, parts.ETCD)
-        # Skip an etcd that this kubeadm cannot start. The official etcd has no version here,
-        # because kubeadm chooses it.
-        if etcd and (not etcd.version or versions.etcd_serves(etcd.version, version)):
+        if etcd and _can_kubeadm_start(etcd, version):
             yield combination
     if source == PACKAGES:
         for combination in itertools.product(*alternatives_per_part):
             yield tuple(part for part in combination if part.origin != COMPILED)
+
+
+def _can_kubeadm_start(etcd: NodePart, kubernetes: str) -> bool:
+    # The official etcd has no version yet, because kubeadm chooses one that it can start.
+    is_chosen_by_kubeadm = not etcd.version
+    return is_chosen_by_kubeadm or versions.etcd_serves(etcd.version, kubernetes)
 
 
 def choose_usual_parts(source: str, kubernetes: str, suite: rootfs.Suite) -> Parts:
@@ -133,7 +137,8 @@ def describe_missing_features(listed: Parts) -> list[str]:
     lines = []
     for name, loss in _LOSSES.items():
         origin = parts.origin(listed, name)
-        if not origin:
+        is_missing = not origin
+        if is_missing:
             lines.append(f"nodes lack {name}: {loss}")
         elif origin == DISTRIBUTION:
             lines.append(f"nodes have the {name} of their distribution: {loss}")
