@@ -81,6 +81,11 @@ class SlowFailover:
     was_holder: bool = False
     moved_after: float | None = None
 
+    @property
+    def has_address_moved(self) -> bool:
+        """Whether another node took the floating address."""
+        return self.moved_after is not None
+
 
 @dataclass(frozen=True)
 class FailoverTime:
@@ -93,6 +98,15 @@ class FailoverTime:
 
     seconds: float | None
     cause: str = ""
+
+    @property
+    def never_recovers(self) -> bool:
+        """Whether the program does not recover from the fault at all."""
+        return self.seconds == math.inf
+
+    def lasts_at_least(self, seconds: float) -> bool:
+        """Return whether the recovery takes this long. An unpredictable time counts as 0."""
+        return (self.seconds or 0) >= seconds
 
 
 def list_faults(layout: Layout) -> dict[str, Harm]:
@@ -120,14 +134,15 @@ def predict(layout: Layout, harm: Harm) -> list[FailoverTime]:
     """Return the predicted times of keepalived and of the proxy, which run concurrently."""
     instances = layout.instances
     times = []
-    # The node with the highest priority holds the address at first.
+    # The node with the highest priority holds the address at first. Without keepalived, none does.
     holder = max(instances, key=lambda node: instances[node].priority, default="")
     if holder and _must_move_address(layout, harm):
         times.append(_predict_address_move(layout, holder, harm))
     if layout.proxy and _harms_api_server(layout, holder, harm):
         times.append(_predict_server_removal(layout.proxy, harm))
-    # If neither program reacts to this fault, there is no recovery.
-    return times or [FailoverTime(math.inf)]
+    if not times:  # neither program reacts to this fault, so there is no recovery
+        return [FailoverTime(math.inf)]
+    return times
 
 
 def _harms_api_server(layout: Layout, holder: str, harm: Harm) -> bool:
@@ -145,15 +160,15 @@ def explain(layout: Layout, failover: SlowFailover) -> list[str]:
     has_moved_late = failover.moved_after is None or failover.moved_after >= most_of_outage
     if failover.was_holder and _must_move_address(layout, failover.harm) and has_moved_late:
         move = _predict_address_move(layout, failover.node, failover.harm)
-        # Drop a prediction of "never" if the address did move.
-        if failover.moved_after is None or move.seconds != math.inf:
+        is_disproved = move.never_recovers and failover.has_address_moved
+        if not is_disproved:
             times.append(move)
     is_control_plane = failover.node in layout.control_planes
     if layout.proxy and is_control_plane and failover.harm is not Harm.PROXY_DIES:
         times.append(_predict_server_removal(layout.proxy, failover.harm))
     causes = []
     for time in times:
-        if time.cause and (time.seconds or 0) >= most_of_outage:
+        if time.cause and time.lasts_at_least(most_of_outage):
             causes.append(time.cause)
     return causes or [UNKNOWN_CAUSE]
 
@@ -254,7 +269,9 @@ def _detects_fault(script: TrackedScript, proxy: Proxy | None, harm: Harm) -> bo
         return harm is Harm.API_STOPS or bool(_SENDS_REQUEST.search(script.text))
     # With a proxy, assume that the script checks it, unless it names only the API server's port.
     words = set(re.findall(r"\w+", script.text))
-    return bool(words & {proxy.program, str(proxy.port)}) or str(proxy.server_port) not in words
+    names_proxy = proxy.program in words or str(proxy.port) in words
+    names_api_server = str(proxy.server_port) in words
+    return names_proxy or not names_api_server
 
 
 def _predict_move_by_scripts(
@@ -291,7 +308,9 @@ def _explain_useless_weight(
     instance: Instance, others: Sequence[Instance], scripts: Sequence[TrackedScript]
 ) -> str:
     """Return why the weights of failing scripts do not move the address; '' if they do."""
-    if not others or not all(script.weight for script in scripts):
+    # A failing script without a weight makes the node give up the address, whatever the priorities.
+    has_unweighted_script = not all(script.weight for script in scripts)
+    if not others or has_unweighted_script:
         return ""
     if instance.priority == _OWNER_PRIORITY or instance.has_unweighted_group:
         condition = (
@@ -337,7 +356,7 @@ def _predict_server_removal(proxy: Proxy, harm: Harm) -> FailoverTime:
     if proxy.program == NGINX:
         return FailoverTime(math.inf, _explain_nginx(proxy, hangs=hangs))
     check = proxy.check
-    if check is None or (check.depth == "tcp" and hangs):
+    if check is None or (hangs and check.depth == "tcp"):  # no check notices the fault
         reason = "a hung API server passes a check of its port" if check else "no server is checked"
         fix = "set `option httpchk GET /readyz` in place of any other check, and "
         fix += f"`check check-ssl verify none inter 1s fall 2`{_advise_last_resort(proxy)}"

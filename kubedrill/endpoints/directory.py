@@ -26,6 +26,8 @@ SHIPPED = Path(__file__).parent / "setups"
 SEE_THE_GUIDE = "see docs/test-your-load-balancer.md"
 _MAX_ENTRIES = 200
 _MAX_FILE_KIB = 256
+# Stands for the path of keepalived.conf in a set-up without one, which has a single set of files.
+_NO_KEEPALIVED = ""
 # Matches {{ x }}, {% or <name> in a line, unless a comment or a quote begins before it.
 _PLACEHOLDER = re.compile(r"^[^#!\"']*?(\{\{.*?\}\}|\{%|<[A-Za-z][\w -]*>)")
 
@@ -61,7 +63,6 @@ def read(name: str) -> SetUp:
             raise InvalidSpec(f"--endpoint takes a directory, and {name} is a file", todo=todo)
     except OSError as error:
         raise InvalidSpec(f"cannot read the set-up {name}", evidence=[str(error)]) from error
-    # `did_you_mean` suggests a similar name, if there is one.
     raise InvalidSpec(
         f"there is no set-up or directory '{name}'{did_you_mean(name, NAMES)}",
         todo=[SEE_THE_GUIDE],
@@ -71,8 +72,9 @@ def read(name: str) -> SetUp:
 def _read_directory(name: str, directory: Path) -> SetUp:
     paths = _list_paths(directory)
     parts = SetUpParts({path: _read_start(directory / path) for path in paths})
-    # Without keepalived there is a single set of files, which gets the key ''.
-    keepalived_files = parts.list_keepalived_files() or [""]
+    keepalived_files = parts.list_keepalived_files()
+    if not keepalived_files:
+        keepalived_files = [_NO_KEEPALIVED]
     files_by_node = {
         keepalived: _read_files(directory, parts.collect_node_files(keepalived))
         for keepalived in keepalived_files

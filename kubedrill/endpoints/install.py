@@ -190,7 +190,8 @@ class SwapEndpoint:
         if result.status == 0:
             return
         lines = clean_output(result.output, program, host)
-        if program == KEEPALIVED and lines and not any(map(_REAL_ERROR.search, lines)):
+        has_only_warnings = bool(lines) and not any(map(_REAL_ERROR.search, lines))
+        if program == KEEPALIVED and has_only_warnings:
             self.remarks.extend(f"keepalived says: {line}" for line in lines)
             return
         lines.sort(key=lambda line: "WARNING" in line)  # errors first

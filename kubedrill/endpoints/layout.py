@@ -140,16 +140,19 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int
     `workers` is the number of workers. It matters only if each worker gets a proxy on localhost.
     """
     file_sets = [files for files in (*setup.files_of_nodes, setup.common) if files]
-    proxy = proxies.find_api_proxy(file_sets[0])
-    instance = vrrp.find_api_instance(file_sets[0], proxy.binds if proxy else ())
+    # The first machine's files decide what kind of set-up this is.
+    first_files = file_sets[0]
+    proxy = proxies.find_api_proxy(first_files)
+    instance = vrrp.find_api_instance(first_files, proxy.binds if proxy else ())
     # The cluster node for each of the user's keepalived machines.
     node_by_machine: dict[str, str] = {}
     if instance:
         hosts, node_by_machine = _place_keepalived(file_sets, instance, proxy, bool(setup.common))
     elif proxy and proxy.is_local:
-        hosts = [Host(f"{WORKER}-{number + 1}", file_sets[0], None) for number in range(workers)]
+        worker_nodes = [f"{WORKER}-{number + 1}" for number in range(workers)]
+        hosts = [Host(node, first_files, instance=None) for node in worker_nodes]
     else:
-        hosts = [Host(BALANCER, file_sets[0], None)]
+        hosts = [Host(BALANCER, first_files, instance=None)]
     servers = proxy.servers if proxy else {}
     if len(servers) > _MAX_NODES or (instance and len(hosts) > _MAX_NODES):
         raise InvalidSpec(f"{setup.name} names more than {_MAX_NODES} API servers or peers")
@@ -158,6 +161,9 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int
     mapper = _AddressMapper(addresses, proxy, planes, node_by_machine)
     mapped_hosts = tuple(mapper.map_host(host) for host in hosts)
     port = mapper.ports.get(str(proxy.port), proxy.port) if proxy else API_PORT
+    control_planes = tuple(planes.values())
+    if not control_planes:  # without a proxy, keepalived runs on the control planes themselves
+        control_planes = tuple(host.node for host in hosts)
 
     return Layout(
         setup.name,
@@ -166,7 +172,7 @@ def arrange(setup: SetUp, addresses: Addresses = EXAMPLE_ADDRESSES, workers: int
         proxy,
         port=int(port),
         floating=tuple(mapper.floating.values()),
-        control_planes=tuple(planes.values()) or tuple(host.node for host in hosts),
+        control_planes=control_planes,
         mapping=_describe_mapping(setup, hosts, mapper, proxy, file_sets),
     )
 
@@ -204,7 +210,8 @@ def _place_keepalived(
         first: the VRRP instance in the first set of files.
         has_common: whether the last set of files is meant for any node, rather than for one.
     """
-    instances = [vrrp.find_api_instance(files, first.addresses[:1]) or first for files in file_sets]
+    api_address = first.addresses[0]
+    instances = [vrrp.find_api_instance(files, (api_address,)) or first for files in file_sets]
     _require_one_floating_address(first, instances, proxy)
     peers = _list_peers(instances)
     servers = list(proxy.servers) if proxy else []
@@ -216,7 +223,9 @@ def _place_keepalived(
     without_files = [peer for peer in peers if peer not in hosts]
     # With multicast, no file lists the peers. Assume a pair of dedicated machines, or else one
     # machine for each API server (3 if unknown, and at least 2).
-    if not first.peers and (has_common or len(file_sets) == 1):
+    uses_multicast = not first.peers
+    do_machines_share_files = has_common or len(file_sets) == 1
+    if uses_multicast and do_machines_share_files:
         server_count = len(servers) or 3
         machine_count = 2 if has_dedicated_machines else max(server_count, 2)
         without_files += [str(number) for number in range(len(hosts), machine_count)]
@@ -284,6 +293,7 @@ def _runs_on_dedicated_machines(proxy: Proxy | None, peers: Sequence[str]) -> bo
         return False
     if proxy.port == proxy.server_port:  # beside an API server, that port would be taken
         return True
+    # keepalived names its peers by IP address, so servers with host names cannot be compared.
     are_comparable = bool(peers) and all(IPV4.fullmatch(server) for server in proxy.servers)
     return are_comparable and set(peers).isdisjoint(proxy.servers)
 
@@ -455,10 +465,16 @@ class _AddressMapper:
         The directives must name the same machines on every node. Elsewhere, an address may mean
         "this node".
         """
-        # The odd pieces are the `server` directives, and the even pieces the text in between.
+        # Splitting alternates between other text and a `server` directive.
         pieces = _SERVER.split(text)
-        pieces[::2] = [self._rewrite(piece, own_addresses, words) for piece in pieces[::2]]
-        pieces[1::2] = [self._rewrite(piece, server_addresses, words) for piece in pieces[1::2]]
+        other_text = slice(0, None, 2)
+        directives = slice(1, None, 2)
+        pieces[other_text] = [
+            self._rewrite(piece, own_addresses, words) for piece in pieces[other_text]
+        ]
+        pieces[directives] = [
+            self._rewrite(piece, server_addresses, words) for piece in pieces[directives]
+        ]
         return "".join(pieces)
 
     def _choose_targets(
@@ -556,8 +572,10 @@ class _AddressMapper:
             # Replace a host name without dots only if a port follows. Otherwise it may be just the
             # label of a server or a backend.
             has_port = re.match(r":[\d$]", text[match.end() : match.end() + 2])
-            if word not in hosts or not ("." in word or has_port):
+            names_host = word in hosts and ("." in word or has_port)
+            if not names_host:
                 return words.get(word, match["word"]) + prefix
+            # A floating address with the prefix length of the user's subnet gets the cluster's.
             if word in self.floating and prefix not in ("", "/32"):
                 prefix = f"/{self._addresses.subnet.prefixlen}"
             return hosts[word] + prefix

@@ -275,7 +275,8 @@ def _list_directive_calls(line: syntax.Directive, host: Host) -> list[tuple[str,
         return [("group", line.words[0])]
     if line.name == "chroot":
         return [("directory", path) for path in paths]
-    if line.name in ("pid", "pidfile", "error_log", "access_log") or "socket" in line.words[:1]:
+    is_stats_socket = line.word(0) == "socket"  # HAProxy: stats socket PATH
+    if line.name in ("pid", "pidfile", "error_log", "access_log") or is_stats_socket:
         return [("output", path) for path in paths]
     if line.name == "include" and paths:
         directory = PurePosixPath(paths[0]).parent
@@ -292,9 +293,8 @@ def _render_network_script(layout: Layout, host: Host) -> str:
     The user's scripts do not know the load balancer's address, so their own requests are never
     redirected. For clients outside the nodes, the load balancer's node acts as a router.
     """
-    target = (
-        f"127.0.0.1:{layout.port}" if layout.is_local and host.files else layout.redirect_target
-    )
+    has_own_proxy = layout.is_local and bool(host.files)
+    target = f"127.0.0.1:{layout.port}" if has_own_proxy else layout.redirect_target
     address = layout.addresses.balancer
     redirect = f"ip daddr {address} tcp dport {API_PORT} dnat to {target}"
     rules = {"output": redirect}

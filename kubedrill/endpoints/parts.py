@@ -102,8 +102,10 @@ class SetUpParts:
         if used_programs - {KEEPALIVED}:
             used_programs |= {HAPROXY, NGINX}
         for path, program in self._program_by_path.items():
-            is_part = path in self._config_files or (program and program not in used_programs)
-            if is_part and self._text_by_path[path].split() not in used_texts:
+            configures_unused_program = bool(program) and program not in used_programs
+            is_part = path in self._config_files or configures_unused_program
+            is_used_or_duplicate = self._text_by_path[path].split() in used_texts
+            if is_part and not is_used_or_duplicate:
                 raise self._explain_unused(path, program)
 
     def _list_main_files(self, program: str) -> list[str]:
@@ -174,7 +176,8 @@ class SetUpParts:
         for pattern in patterns:
             for other, other_program in self._program_by_path.items():
                 matches = syntax.is_included(_relative_name(other, main), pattern)
-                if matches and other != path and other_program in (program, ""):
+                is_for_another_program = bool(other_program) and other_program != program
+                if matches and other != path and not is_for_another_program:
                     included.append(other)
         return included
 

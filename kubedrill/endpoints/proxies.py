@@ -155,13 +155,16 @@ def _select_api_candidates(backends: list[Proxy]) -> list[Proxy]:
         on_api_port.sort(key=lambda proxy: proxy.server_port != API_PORT)
         best_by_program = {proxy.program: proxy for proxy in reversed(on_api_port)}
         return list(best_by_program.values())
-    return [proxy for proxy in backends if _API_NAME.search(proxy.name)] or backends
+    named_like_api = [proxy for proxy in backends if _API_NAME.search(proxy.name)]
+    return named_like_api or backends
 
 
 def _explain_missing_listener(haproxy: Directive, paths: list[str]) -> InvalidSpec:
     """Return the error for files in which no backend for the API was found."""
     for frontend in haproxy.find_all("frontend", "listen"):
-        if ":" in "".join(frontend.words[1:]):
+        # Old versions allowed an address after the name, as in `listen api 0.0.0.0:6443`.
+        words_after_name = frontend.words[1:]
+        if ":" in "".join(words_after_name):
             return InvalidSpec(f"{frontend.place}: since HAProxy 1.6, this address needs a `bind`")
     return InvalidSpec(
         f"found no listener in {' or '.join(paths)} that leads to API servers",
@@ -286,7 +289,9 @@ def _find_listeners(root: Directive, backend: Directive) -> tuple[list[str], boo
     has_fallback_rule = False
     for frontend in root.find_all("frontend", "listen"):
         rules = frontend.find_all("default_backend", "use_backend")
-        if frontend is backend or any(rule.words[:1] == backend.words[:1] for rule in rules):
+        # A `listen` section is its own frontend. A rule's first word is the name of a backend.
+        leads_to_backend = any(rule.words[:1] == backend.words[:1] for rule in rules)
+        if frontend is backend or leads_to_backend:
             has_fallback_rule |= any("nbsrv" in "".join(rule.words) for rule in rules)
             for line in frontend.find_all("bind"):
                 binds += line.word(0).split(",")

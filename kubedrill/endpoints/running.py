@@ -79,7 +79,7 @@ class ApiEndpoint:
         planes = tuple(
             key for key in self._cluster.spec.node_keys() if key.startswith(CONTROL_PLANE)
         )
-        hosts = (Host(BALANCER, files, None),)
+        hosts = (Host(BALANCER, files, instance=None),)
         return Layout(
             DEFAULT, self.addresses, hosts, proxies.find_api_proxy(files), control_planes=planes
         )
@@ -105,7 +105,8 @@ class ApiEndpoint:
         for node, link in self._open_connections():
             reached.append(node)
             link.close()
-        # Sort by name, but put the nodes that were reached only once last.
+        # Sort by name, but put the nodes that were reached only once last: the first node of the
+        # result should be one that clients really use.
         return sorted(set(reached), key=lambda node: (reached.count(node) < 2, node))
 
     def connect_to(self, node: str) -> Link | None:
@@ -144,7 +145,7 @@ class ApiEndpoint:
         That is the holder of the floating address, or else a node that gets connections. Among
         equal candidates, `preferred` is chosen.
         """
-        if not self.swapped:
+        if not self.swapped:  # the cluster's own HAProxy depends on no single control plane
             return preferred
         holders = [
             node for node in self.list_active() if self._cluster.node(node).role == CONTROL_PLANE

@@ -195,6 +195,8 @@ def _read_instance(
     password = instance.merge_blocks("authentication").read_value("auth_pass")
     advert_seconds = parse_number(instance.read_value("advert_int"), default=1)
     enabled_settings = _list_enabled_settings(config, instance)
+    # keepalived ignores `nopreempt` on a node that starts as the master.
+    preempts = not instance.find_all("nopreempt") or instance.read_value("state") == "MASTER"
     return Instance(
         block=instance,
         addresses=tuple(addresses),
@@ -203,7 +205,7 @@ def _read_instance(
         interfaces=_list_interfaces(config),
         priority=int(parse_number(instance.read_value("priority"), default=100)),
         advert_seconds=advert_seconds,
-        preempts=not instance.find_all("nopreempt") or instance.read_value("state") == "MASTER",
+        preempts=preempts,
         preempt_delay=parse_number(instance.read_value("preempt_delay"), default=0),
         scripts=_read_tracked_scripts(config, script_lines, files),
         tracks_process_or_file=bool(other_tracked_lines),
