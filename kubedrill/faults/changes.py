@@ -90,7 +90,7 @@ class ChangeFile(OnNode):
         copies_are_gone = f"test ! -e {saved_copy} && test ! -e {_missing_marker(saved_copy)}"
 
         before: list[Check] = [StateIs(node, "running")]
-        if not self.text:
+        if self.sed or self.gone:  # only `text` can create a missing file
             before.append(Command(node, ("test", "-e", self.path)))
         plan = Plan(
             before=tuple(before),
@@ -153,7 +153,8 @@ class ChangeFile(OnNode):
         The test is the shell command `false` (always restart) if the file is no static pod
         manifest.
         """
-        if self.path != static_manifest.path_of(self.restart):
+        is_static_pod_manifest = self.path == static_manifest.path_of(self.restart)
+        if not is_static_pod_manifest:
             return "false"
         try:
             words = static_manifest.read(node, self.restart).words

@@ -150,7 +150,7 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
             raise
         finally:
             with _delay_signals():
-                if journal.has(entry):  # otherwise nothing was changed
+                if journal.has(entry):  # if writing the entry failed, the block never ran
                     try:
                         back()
                     except (KubedrillError, OSError) as error:
@@ -185,7 +185,7 @@ def heal(
             result of each.
         BrokenJournal: a file of the journal cannot be read. All other faults were undone.
     """
-    entries, unreadable_files = journal.claim()
+    entries, unreadable_files = journal.read_unless_busy()
     reports: list[str] = []
     failures = []
     with _delay_signals():
@@ -210,7 +210,7 @@ def heal(
 
 def _require_no_leftovers(journal: Journal) -> None:
     """Raise if the journal has faults of a killed run, or files that cannot be read."""
-    entries, unreadable_files = journal.claim()
+    entries, unreadable_files = journal.read_unless_busy()
     leftovers = [entry.fault for entry in entries if entry.owner != journal.owner]
     if leftovers or unreadable_files:
         raise FaultRefused(
@@ -269,6 +269,7 @@ def _require_passing_undo_checks(
         is_met, reason = await_before(cluster, check)
         if is_met:
             return
+        # An outer fault may have stopped the API on purpose. That says nothing about this undo.
         is_excused = is_nested and _failed_for_lack_of_api(check, reason)
         if not is_excused:
             raise FaultRefused(

@@ -6,8 +6,7 @@ afterwards. Its plan consists of actions, which change something, and checks, wh
 evaluates a check once, and `verify` waits until it passes.
 
 A step's `node` is a node's name, or one of ANY_CONTROL_PLANE, ANY_MEMBER (of etcd) and
-CONTROL_PLANES (all of them). `speed.stretch_timeout` lengthens a timeout for clusters with slow
-nodes.
+CONTROL_PLANES (all of them).
 """
 
 from __future__ import annotations

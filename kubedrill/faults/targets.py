@@ -57,6 +57,7 @@ def etcd_leader(cluster: ClusterNodes) -> Target:
             failures.append(f"{node.name}: {error.what}")
             continue
         address = leader_address(result.stdout)
+        # The address is '' if the members report no leader.
         leaders = [other for other in cluster.nodes if address and other.address == address]
         if leaders:
             return Target(leaders[0].name, "etcd leader", f"etcdctl endpoint status on {node.name}")

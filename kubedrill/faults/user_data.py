@@ -134,8 +134,8 @@ def stored(cluster: Cluster) -> list[str]:
         for data in node_data.list_data_on_disk(cluster.spec, node, survey, OWN):
             # A claim is named NAMESPACE/NAME.
             claim_namespace = data.volume.claim.partition("/")[0] if data.volume else None
-            # `stops` is true for data that is important enough to stop a destructive command.
-            if data.needs_permission and claim_namespace not in OWN:
+            belongs_to_kubedrill = claim_namespace in OWN
+            if data.needs_permission and not belongs_to_kubedrill:
                 descriptions.append(f"{node.name}: {data}")
     return descriptions
 

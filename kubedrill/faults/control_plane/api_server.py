@@ -157,7 +157,7 @@ class ApiServerFlags(OnNodes):
         directory = mounted_directory(self.purpose)
         new_text = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
         is_unchanged = text_files.build_content_test(_MANIFEST, manifest.text)
-        # Each `write_script` writes its standard input to a path.
+        # Each script from `build_write_script` writes its standard input to a path.
         script = f"""set -e
 {is_unchanged} || {{ echo {_MANIFEST} has just changed; exit 1; }}
 cp -p {_MANIFEST} {saved}.new

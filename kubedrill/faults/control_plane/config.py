@@ -188,7 +188,7 @@ class Reconfigure(OnNode):
         # cluster has no load balancer.
         drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
-        runs_as_written = as_written(node, self.component)
+        runs_as_written = RunsAsWritten(node, self.component)
 
         undo: list[Action] = [*drain, *self._list_restore_steps(node, manifest, mark)]
         if self.load_balancer:

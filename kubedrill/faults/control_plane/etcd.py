@@ -192,23 +192,23 @@ class LoseQuorum(Described):
         for node in lost_nodes:
             undo += rejoin(cluster, node)
 
+        all_run = [StateIs(node, "running") for node in all_nodes]
+        all_are_healthy = [_shell_command(node, _IS_HEALTHY) for node in all_nodes]
+        has_snapshot = _shell_command(survivor, f"test -s {data.quote(_SNAPSHOT_NAME)}")
+
+        survivor_is_healthy = _shell_command(survivor, _IS_HEALTHY)
+        have_rejoined = [
+            _shell_command(node, _build_membership_check(cluster, node)) for node in lost_nodes
+        ]
+        leave_no_files = [
+            *(Command(node, ("test", "!", "-e", _MOVED_MANIFEST)) for node in lost_nodes),
+            _shell_command(survivor, f"test ! -e {data.quote(_RESTORE_DIRECTORY)}"),
+        ]
         plan = Plan(
-            before=(
-                *(StateIs(node, "running") for node in all_nodes),
-                *(_shell_command(node, _IS_HEALTHY) for node in all_nodes),
-                _shell_command(survivor, f"test -s {data.quote(_SNAPSHOT_NAME)}"),
-            ),
+            before=(*all_run, *all_are_healthy, has_snapshot),
             inject=tuple(inject),
             undo=tuple(undo),
-            healed=(
-                _shell_command(survivor, _IS_HEALTHY),
-                *(
-                    _shell_command(node, _build_membership_check(cluster, node))
-                    for node in lost_nodes
-                ),
-                *(Command(node, ("test", "!", "-e", _MOVED_MANIFEST)) for node in lost_nodes),
-                _shell_command(survivor, f"test ! -e {data.quote(_RESTORE_DIRECTORY)}"),
-            ),
+            healed=(survivor_is_healthy, *have_rejoined, *leave_no_files),
         )
         return (plan,)
 

@@ -45,8 +45,6 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
     pods, budgets = _read_pods_and_budgets(control_planes, evictions)
     _require_satisfiable_budgets(node, pods, budgets)
 
-    # `speed.stretch_timeout` lengthens a timeout by the factor by which the cluster's nodes are
-    # slow.
     limit = evictions.limit
     if limit is None:
         limit = speed.stretch_timeout(drain_time.estimate_seconds(pods, budgets), cluster.slow)
@@ -116,7 +114,8 @@ def _run_drain(control_planes: Sequence[Node], argv: list[str], *, timeout: floa
 
 def _has_timed_out(error: CommandFailed) -> bool:
     """Return whether kubectl was killed for taking too long, or reported its own timeout."""
-    return error.status is None or bool(_TIMED_OUT.search(error.output))
+    was_killed = error.status is None
+    return was_killed or bool(_TIMED_OUT.search(error.output))
 
 
 def _explain_remaining_pods(pods: Sequence[Object], budgets: Sequence[Budget]) -> list[str]:
@@ -128,13 +127,13 @@ def _explain_remaining_pods(pods: Sequence[Object], budgets: Sequence[Budget]) -
     reasons = []
     for pod in pods:
         metadata = pod["metadata"]
-        # deletionTimestamp is the end of the grace period. `moment` converts it to a Unix
-        # timestamp, or to 0 if the pod is not being deleted.
-        deadline = objects.parse_time(metadata.get("deletionTimestamp"))
+        # deletionTimestamp is the end of the grace period. A missing time is parsed as 0.
+        grace_ends_at = objects.parse_time(metadata.get("deletionTimestamp"))
+        is_being_deleted = bool(grace_ends_at)
         period = f"its grace period of {grace_period(pod['spec'])} s"
-        if deadline > time.time():
+        if grace_ends_at > time.time():
             reasons.append(f"pod {namespaced_name(pod)} is still terminating, within {period}")
-        elif deadline and metadata.get("finalizers"):
+        elif is_being_deleted and metadata.get("finalizers"):
             finalizer = metadata["finalizers"][0]
             reasons.append(
                 f"the finalizer {finalizer} keeps pod {namespaced_name(pod)} after {period}"

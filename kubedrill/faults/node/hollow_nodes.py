@@ -31,21 +31,16 @@ class SilenceHollowNodes(OnNodes):
     nodes: tuple[str, ...]
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        # PLAYED is the key of the label by which kwok selects its nodes. "KEY-" removes a label.
         kubectl_label = (*_KUBECTL, "label", "--overwrite", "node", *self.nodes)
+        remove_label = (*kubectl_label, f"{hollow_parts.SIMULATED_LABEL}-")
+        restore_label = (*kubectl_label, f"{hollow_parts.SIMULATED_LABEL}=runs")
         resources = [f"node/{name}" for name in self.nodes]
         wait = (*_KUBECTL, "wait", "--for=condition=Ready", "--timeout=90s", *resources)
         are_ready = Command(ANY_CONTROL_PLANE, wait, timeout=120)
         plan = Plan(
             before=(are_ready,),
-            inject=(
-                Command(ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.SIMULATED_LABEL}-")),
-            ),
-            undo=(
-                Command(
-                    ANY_CONTROL_PLANE, (*kubectl_label, f"{hollow_parts.SIMULATED_LABEL}=runs")
-                ),
-            ),
+            inject=(Command(ANY_CONTROL_PLANE, remove_label),),
+            undo=(Command(ANY_CONTROL_PLANE, restore_label),),
             healed=(are_ready,),
         )
         return (plan,)

@@ -80,12 +80,13 @@ class Taint(OnNode):
         untaint = f"{_KUBECTL_LINE} taint node {node} {key}:{effect}-"
         # kubectl fails if the taint is missing, but then there is nothing left to undo.
         remove = f"if ! {{ {check_absence}; }}; then {untaint}; fi"
+        must_protect_data = effect == "NoExecute" and not self.delete_data
         return Plan(
             before=(lacks_taint,),
             inject=(Command(ANY_CONTROL_PLANE, (*_KUBECTL, "taint", "node", node, self.taint)),),
             undo=(Command.shell(ANY_CONTROL_PLANE, remove),),
             healed=(lacks_taint,),
-            evicts=node if effect == "NoExecute" and not self.delete_data else "",
+            evicts=node if must_protect_data else "",
         )
 
 
@@ -112,21 +113,23 @@ class Drain(OnNode):
     delete_data: bool = False
 
     def plan(self, node: str) -> Plan:
+        is_full_drain = not self.only
         flags = ["--ignore-daemonsets"]
-        if self.only:
-            flags.append(f"--pod-selector={self.only}")
-        else:
+        if is_full_drain:
             flags += ["--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_APP_NAME}"]
+        else:
+            flags.append(f"--pod-selector={self.only}")
         plan = _plan_cordon(node, Evictions(node, tuple(flags), self.limit))
 
         undo = plan.undo
         # A full drain runs on a control plane, and keeps running there if kubedrill is interrupted,
         # so the undo kills it first. A drain with `only` may run on the user's machine instead.
         # There it ends with kubedrill, and pkill could hit a drain that the user started.
-        if not self.only:
+        if is_full_drain:
             end_drain = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
             undo = (end_drain, *undo)
-        evicts = "" if self.only or self.delete_data else node
+        must_protect_data = is_full_drain and not self.delete_data
+        evicts = node if must_protect_data else ""
         # Ctrl-C need not wait for the drain, because the undo or the interruption itself ends it.
         return replace(plan, undo=undo, interruptible=True, evicts=evicts)
 

@@ -18,6 +18,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
+from kubedrill._renamed import OldName
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
 from kubedrill.faults.model import (
@@ -181,10 +182,8 @@ class Journal:
         """Return whether the journal has no files. Then there is nothing to undo."""
         return not self._list_files()
 
-    def claim(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
+    def read_unless_busy(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
         """Return the result of `read`, after checking that no other process is using the journal.
-
-        Despite its name, this method takes no lock and changes nothing.
 
         Raises:
             Busy: another running process is breaking this cluster.
@@ -205,6 +204,9 @@ class Journal:
 
     def _list_files(self) -> Sequence[Path]:
         return fault_journals.list_entry_files(self.folder)
+
+    # Name of earlier releases.
+    claim = OldName("read_unless_busy")
 
 
 def _parse_number(path: Path) -> int:

@@ -106,6 +106,12 @@ class KeepEdits(FaultStep):
         return f"keep later edits of {self.path} on {self.node}"
 
     @property
+    def _keeps_new_file(self) -> bool:
+        """Whether a file that somebody has written in place of a removed one stays."""
+        has_fault_removed_file = not self.written
+        return self.merges and has_fault_removed_file
+
+    @property
     def _kept_path(self) -> str:
         return f"{KEPT_DIRECTORY}/{self.path.rpartition('/')[2]}.{self.mark}"
 
@@ -119,7 +125,8 @@ class KeepEdits(FaultStep):
         written = files.get(self.written)
         is_kept = self._kept_path in files  # by an earlier try of this step
         # Without either copy, the fault was never injected or is undone already.
-        if before is not None or written is not None:
+        is_fault_active = before is not None or written is not None
+        if is_fault_active:
             current = files.get(self.path)
             if self.read:
                 current = self._run_script(node, self.read).encode()
@@ -130,7 +137,7 @@ class KeepEdits(FaultStep):
 
     def _describe_kept_version(self, node: NodeCommandRunner) -> str:
         location = f"{self.path} on {node.name}"
-        if self.merges and not self.written:
+        if self._keeps_new_file:
             return f"your new {location} stays; the old one is in {self._kept_path}"
         return f"{location} is as before; your edited version is in {self._kept_path}"
 
@@ -144,8 +151,8 @@ class KeepEdits(FaultStep):
         """Merge the edits into the saved copy. Return whether a version had to be set aside."""
         print_command = self.read or f"cat {shlex.quote(self.path)}"
         saved = shlex.quote(self.saved)
-        if self.merges and not self.written:
-            # The fault removed the file, and somebody has written a new one. The new one stays.
+        if self._keeps_new_file:
+            # Set the old file aside, and make the new one the copy that the undo restores.
             self._store_in_kept_directory(node, f"cat {saved}")
             self._run_script(
                 node, f"cp -p {shlex.quote(self.path)} {saved}.new; mv {saved}.new {saved}"

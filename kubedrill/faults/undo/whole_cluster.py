@@ -70,7 +70,9 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
         KubedrillError: a step failed. Another call starts from the beginning.
     """
     checkpoint_store = checkpoints.keeper_of(provider)
-    if checkpoints.valid_name(checkpoint) in [saved.name for saved in checkpoint_store.saved(name)]:
+    wanted_name = checkpoints.valid_name(checkpoint)
+    saved_names = [saved.name for saved in checkpoint_store.saved(name)]
+    if wanted_name in saved_names:
         # forget=False keeps the journal, whose entry for this undo the caller removes.
         checkpoints.restore(provider, name, checkpoint, console, forget=False)
     else:
