@@ -459,7 +459,8 @@ def parse_response(text: str) -> ApiResponse:
         content = None
     message = content.get("message", "") if isinstance(content, dict) else ""
     words = status_line.split()  # such as: HTTP/2 403
-    status = int(words[1]) if len(words) > 1 else 0
+    has_response = len(words) > 1
+    status = int(words[1]) if has_response else 0
     return ApiResponse(status, headers.get("audit-id", ""), str(message))
 
 

@@ -265,8 +265,9 @@ def delete_manager_pod(lab: Lab, node: str) -> None:
     old_uid = _read_uid(_get_object(lab, "pod", name))
 
     def is_new_and_running(pod: MaybeObject) -> CheckResult:
-        is_new = _read_uid(pod) not in ("", old_uid)
-        return is_new and _read_field(pod, ("status", "phase")) == "Running", _read_uid(pod)
+        uid = _read_uid(pod)
+        is_new = bool(uid) and uid != old_uid
+        return is_new and _read_field(pod, ("status", "phase")) == "Running", uid
 
     lab.change(f"delete the pod {name}")
     lab.kubectl(*IN_KUBE_SYSTEM, "delete", "pod", name, "--wait=false")
@@ -358,7 +359,8 @@ def _get_object(lab: Lab, kind: str, name: str) -> MaybeObject:
 
 def _is_recreated(old_uid: str, resource: MaybeObject) -> CheckResult:
     uid = _read_uid(resource)
-    return uid not in ("", old_uid), f"uid {uid or 'none'}"
+    exists = bool(uid)
+    return exists and uid != old_uid, f"uid {uid or 'none'}"
 
 
 def _has_no_managed_objects(lab: Lab) -> tuple[bool, str]:
@@ -372,10 +374,8 @@ def _has_no_managed_objects(lab: Lab) -> tuple[bool, str]:
 def _is_serving(coredns: WorkloadSnapshot | None) -> CheckResult:
     if coredns is None:
         return False, "no Deployment"
-    return (
-        coredns.available == coredns.desired > 0,
-        f"{coredns.available} of {coredns.desired} pods available",
-    )
+    are_all_available = coredns.desired > 0 and coredns.available == coredns.desired
+    return are_all_available, f"{coredns.available} of {coredns.desired} pods available"
 
 
 def _read_uid(resource: MaybeObject) -> str:

@@ -60,7 +60,7 @@ BALANCER = "load-balancer"
 # them expire in real time.
 VALID_SECONDS = 45
 KUBELET_VALID_SECONDS = 40
-SECONDS_PER_DAY = 86400  # seconds
+SECONDS_PER_DAY = 86400
 # Seconds until the kubelet has its next certificate. A kubelet requests it after 70 to 90 % of the
 # old certificate's lifetime (jitteryDuration in client-go's util/certificate). kubeadm backdates
 # certificates by five minutes, so that point has usually passed when the kubelet starts. In one run
@@ -103,8 +103,9 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
     lab.baseline(seconds=8)
 
     join_with_false_and_true_ca(lab, worker)
-    expired_at, trusted_at = let_certificates_expire(lab, planes[-1], configuration, renew=renewed)
-    for plane in planes[:-1]:
+    *other_planes, last_plane = planes
+    expired_at, trusted_at = let_certificates_expire(lab, last_plane, configuration, renew=renewed)
+    for plane in other_planes:
         renew_in_time(lab, plane, configuration)
     rotate_kubelet_certificate(lab, worker)
     lab.hold(seconds=3)
@@ -319,7 +320,7 @@ def _require_all_expired(lab: Lab, plane: Node, configuration: str) -> None:
     expired_names = [name for name, seconds in seconds_left.items() if seconds <= 0]
     lab.require(
         "kubeadm reports every certificate as expired",
-        len(expired_names) == len(seconds_left) > 0,
+        bool(expired_names) and len(expired_names) == len(seconds_left),
         f"{len(expired_names)} of {len(seconds_left)}",
     )
 

@@ -285,12 +285,15 @@ def _await_system_pods(lab: Lab, start_timestamp: float, *, predicted: float) ->
     """Wait until all nodes and system pods have reported since `start_timestamp`."""
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
-    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all nodes (first list)
-    # are Ready, and that the restarted ones (second list) have reported since the start.
+    restarted_nodes = nodes
+    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all `nodes` are Ready,
+    # and ignores any status that a restarted node reported before the start.
     lab.expect(
         "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
         lambda: lifecycle.look(lab.api),
-        lambda state: lifecycle.is_whole(state, nodes, nodes, start_timestamp, flannel=has_flannel),
+        lambda state: lifecycle.is_whole(
+            state, nodes, restarted_nodes, start_timestamp, flannel=has_flannel
+        ),
         within=120,
         predicted=predicted,
     )

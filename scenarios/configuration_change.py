@@ -62,6 +62,9 @@ HARMLESS_GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
 NEW_FLAGS = {"event-ttl": "2h0m0s"}
 UNKNOWN_FLAGS = {"no-such-flag": "true"}
 NO_FLAGZ = "no /flagz"
+# The values of a feature gate in the API server's metrics.
+GATE_OFF = 0
+GATE_ON = 1
 # Seconds. An API server that is told to terminate stops listening at once, but runs for its whole
 # grace period (30 s, terminationGracePeriodSeconds) while clients watch through it. The kubelet
 # checks every 10 to 15 s whether the next one may start (allowPodStart in
@@ -164,7 +167,7 @@ def require_flags_in_force(lab: Lab, gate: str) -> None:
         has_flag = flag_line == NO_FLAGZ or NEW_FLAGS["event-ttl"] in flag_line
         lab.require(
             f"{node.name}: the gate {gate} is on, and the flag is in force",
-            gate_state == 1 and has_flag,
+            gate_state == GATE_ON and has_flag,
             f"kubernetes_feature_enabled {gate_state}, {flag_line}",
         )
 
@@ -359,7 +362,7 @@ def choose_disabled_gate(lab: Lab) -> str:
     gates_by_plane = [_read_gates(lab, node) for node in lab.control_planes()]
 
     def is_off_everywhere(name: str) -> bool:
-        return all(gates.get(name) == 0 for gates in gates_by_plane)
+        return all(gates.get(name) == GATE_OFF for gates in gates_by_plane)
 
     gate = next(filter(is_off_everywhere, HARMLESS_GATES), "")
     lab.assume_true(
@@ -375,7 +378,7 @@ def _read_gates(lab: Lab, node: Node) -> dict[str, int]:
 
 
 def parse_feature_gates(metrics: str) -> dict[str, int]:
-    """Return the feature gates in a component's metrics: {name: 1 if it is on, else 0}."""
+    """Return the feature gates in a component's metrics: {name: GATE_ON or GATE_OFF}."""
     gates = {}
     for line in metrics.splitlines():
         # kubernetes_feature_enabled{name="KMSv1",stage="DEPRECATED"} 0

@@ -2,8 +2,8 @@
 
 The "database" is a StatefulSet of one pod that has written a file to its volume. No other node can
 take over, but the data must be there once the node is back. `timers` are the cluster's own
-timeouts, in seconds. `bystanders` are the user's own pods. `assume_killable` and `assume_drainable`
-end the drill as inconclusive if the fault would delete their data.
+timeouts, in seconds. `bystanders` are the user's own pods. `assume_killable` ends the drill as
+inconclusive if the fault would delete their data.
 
 A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
 must fail, to prove that the drill can detect a failure. `hello` is the sample web application that

@@ -212,8 +212,8 @@ def kill_one_pod_twice(lab: Lab) -> Window:
         f"{NOTICE_SECONDS + PROXY_SECONDS} s. The kubelet restarts its container at once; "
         f"after a second death within ten minutes it waits {BACK_OFF_SECONDS} s (back-off)"
     )
-    back_off_by_earlier_kills = {0: 0, 1: BACK_OFF_SECONDS}
-    for earlier_kills, back_off in back_off_by_earlier_kills.items():
+    for earlier_kills in range(2):
+        back_off = BACK_OFF_SECONDS if earlier_kills > 0 else 0
         with lab.fault(_build_kill_fault(pod), role="runs CoreDNS"):
             lab.expect(
                 f"{pod.name} is ready again",
@@ -498,7 +498,7 @@ def _resolve_hello(lab: Lab, client_pod: str, server: str, domain: str = "") -> 
     """Return the address that one DNS server gives for hello's Service; empty if it gives none."""
     name = f"hello.{lab.namespace}.svc.{domain or lab.cluster.spec.domain}"
     result = lab.in_pod(client_pod, f"dig +short +time=1 +tries=1 @{server} {name}", check=False)
-    return "" if result.status else result.stdout.strip()
+    return result.stdout.strip() if result.status == 0 else ""
 
 
 def _resolve_hello_at_each_pod(

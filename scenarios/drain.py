@@ -56,6 +56,7 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
     tests_budget_and_taints = not watched_services
     victim = run_pods(lab, replicas, at_least, linger)
     # Run the probe pod on a control plane if possible, so that it is not on the drained node.
+    # A cluster that kubedrill did not create may show no control planes.
     probe_candidates = lab.control_planes() or lab.workers()
     lab.baseline(seconds=5, inside=probe_candidates[-1].name)
     drain_the_node(lab, victim, replicas, has_budget=at_least > 0 and tests_budget_and_taints)
@@ -77,7 +78,7 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
         workload.deployment("hello", replicas, spread=False, linger=linger, near=preferred_node),
         workload.service("hello", workload.NODE_PORT),
     ]
-    if at_least:
+    if at_least != 0:  # 0 asks for no PodDisruptionBudget
         objects.append(workload.budget("hello", at_least))
     # Tell the evaluation for how many seconds an evicted pod is known to keep serving.
     lab.probe_limits.hello_linger_seconds = float(linger.removesuffix("s"))
@@ -181,7 +182,7 @@ def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
             check=False,
             timeout=30,
         )
-    output = result.output if result.status else "the node was drained"
+    output = "the node was drained" if result.status == 0 else result.output
     has_waited = "Cannot evict pod as it would violate the pod's disruption budget" in output
     budget_lines = [line for line in output.splitlines() if "disruption budget" in line]
     reason = budget_lines[0] if budget_lines else output.strip()[-100:]

@@ -171,11 +171,14 @@ def require_reported_loss(lab: Lab, restored: Restored) -> None:
 
     acknowledged_times = [write.end for write in writes if write.outcome == "ok"]
     last_write_at = max((time for time in acknowledged_times if time < restored.at), default=0.0)
-    # A write without a known revision counts as not in the snapshot: REVISION_BUMP is larger than
-    # any revision before the restore.
-    saved_times = [
-        write.end for write in writes if (write.revision or REVISION_BUMP) <= restored.revision
-    ]
+    saved_times = []
+    for write in writes:
+        # A write without a known revision counts as not in the snapshot: REVISION_BUMP is larger
+        # than any revision before the restore.
+        revision = write.revision or REVISION_BUMP
+        is_in_snapshot = revision <= restored.revision
+        if is_in_snapshot:
+            saved_times.append(write.end)
     last_saved_at = max(saved_times, default=last_write_at)
     resumed_at = min((time for time in acknowledged_times if time > restored.at), default=lab.now())
 

@@ -333,10 +333,15 @@ def _choose_control_plane(lab: Lab, agents: AgentsCheck, manager_node: str) -> s
 def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> None:
     takeover = setup.timers.election_of(component).takeover
     dead_node = setup.control_plane.node
+
+    def is_another_node(holder: str) -> CheckResult:
+        is_held = holder != ""
+        return is_held and holder != dead_node, f"the holder is {holder or 'nobody'}"
+
     lab.expect(
         f"another {component} holds the lease",
         partial(lab.api.find_leader, component),
-        lambda holder: (holder not in ("", dead_node), f"the holder is {holder or 'nobody'}"),
+        is_another_node,
         within=45 + setup.election_seconds + setup.dead_member_seconds + takeover,
         predicted=takeover,
     )
@@ -407,10 +412,12 @@ def _format_summary(api_seconds: float, pod_seconds: float | None, setup: Failov
     `api_seconds` is 0 if no request failed. `pod_seconds` is None if it could not be measured.
     """
     victims = EXTERNAL_ETCD_VICTIMS if setup.has_external_etcd else "a node"
-    outcome = f"was back {api_seconds:.1f} s after" if api_seconds else "stayed up when"
-    if not pod_seconds:
+    was_api_down = bool(api_seconds)
+    did_pod_calls_fail = bool(pod_seconds)
+    outcome = f"was back {api_seconds:.1f} s after" if was_api_down else "stayed up when"
+    if not did_pod_calls_fail:
         from_pods = ""
-    elif api_seconds:
+    elif was_api_down:
         from_pods = f" ({pod_seconds:.0f} s for calls from pods)"
     else:
         from_pods = f" (but for {pod_seconds:.0f} s, some calls from pods failed)"

@@ -243,7 +243,8 @@ def _configure_mirror(lab: Lab, nodes: Sequence[Node], cache: Registry) -> None:
     """Configure containerd on each node to use the cache as a mirror of TEST_REGISTRY."""
     hosts_file = f"{registry.CERTS}/{TEST_REGISTRY}/hosts.toml"
     lab.command(f"cat {hosts_file}: {cache.url}     (on every node)")
-    registry.point(nodes, TEST_REGISTRY, None, cache)
+    registry_for_pushes = None  # the nodes need only the mirror
+    registry.point(nodes, TEST_REGISTRY, registry_for_pushes, cache)
 
 
 def _require_image_only_upstream(
@@ -403,14 +404,16 @@ def parse_pods(text: str) -> list[PulledPod]:
     for item in json.loads(text)["items"]:
         if "deletionTimestamp" in item["metadata"]:
             continue
-        statuses: Sequence[Any] = item["status"].get("containerStatuses") or [{}]
-        state = statuses[0].get("state") or {}
+        # The pod has one container, which has no status until the kubelet reports it.
+        statuses = item["status"].get("containerStatuses")
+        container_status: dict[str, Any] = statuses[0] if statuses else {}
+        state = container_status.get("state") or {}
         pod = PulledPod(
             name=item["metadata"]["name"],
             node=item["spec"].get("nodeName", ""),
             image=item["spec"]["containers"][0]["image"],
             waiting_reason=(state.get("waiting") or {}).get("reason", ""),
-            ready=bool(statuses[0].get("ready")),
+            ready=bool(container_status.get("ready")),
         )
         pods.append(pod)
     return pods

@@ -5,8 +5,8 @@ they still serve. The drill then repeats the freeze with the controller manager 
 what Gardener's dependency watchdog does in this situation. This time no request may fail.
 
 `timers` are the cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds
-since the drill began. `bystanders` are the user's own pods. `assume_killable` and
-`assume_drainable` end the drill as inconclusive if the fault would delete their data.
+since the drill began. `bystanders` are the user's own pods. `assume_killable` ends the drill as
+inconclusive if the fault would delete their data.
 
 A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
 must fail, to prove that the drill can detect a failure. `hello` is the sample web application that

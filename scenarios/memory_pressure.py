@@ -5,8 +5,8 @@ if the cluster's configuration limits its memory; only such a worker can be fill
 the host.
 
 `lab.aim` returns the worker that runs the pods of a Service which the user asked to measure (a
-"watched" Service), or None. `bystanders` are the user's own pods. `assume_killable` and
-`assume_drainable` end the drill as inconclusive if the fault would delete their data.
+"watched" Service), or None. `bystanders` are the user's own pods. `assume_drainable` ends the drill
+as inconclusive if the fault would delete their data.
 
 A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
 must fail, to prove that the drill can detect a failure. `hello` is the sample web application that

@@ -7,8 +7,8 @@ the resulting average.
 
 A `Window` is a (start, end) pair in seconds since the drill began. `lab.aim` returns the worker
 that runs the pods of a Service which the user asked to measure (a "watched" Service), or None.
-`bystanders` are the user's own pods. `assume_killable` and `assume_drainable` end the drill as
-inconclusive if the fault would delete their data.
+`bystanders` are the user's own pods. `assume_killable` ends the drill as inconclusive if the fault
+would delete their data.
 
 A drill breaks a cluster on purpose and judges the result. `hello` is the sample web application
 that it deploys. `lab` is its handle on the cluster and the report:
@@ -281,7 +281,8 @@ def _require_address_moved(lab: Lab, until_replaced: Window, recovery_limit: flo
 
 
 def _format_summary(recovery_seconds: float, replacement_seconds: float) -> str:
-    outcome = f"recovered in {recovery_seconds:.1f} s" if recovery_seconds else "lost no request"
+    has_lost_requests = bool(recovery_seconds)
+    outcome = f"recovered in {recovery_seconds:.1f} s" if has_lost_requests else "lost no request"
     return (
         f"a worker died; the drill's Service {outcome}, "
         f"and its pods were replaced in {replacement_seconds:.0f} s"
@@ -296,9 +297,12 @@ def _note_dead_node_port(lab: Lab) -> None:
     """
     if not lab.has_probe("service"):
         return
-    # The probe's recovery after the kill. Its `seconds` is None if it did not recover in time.
+    # The probe has a recovery after each fault and each undo. The first follows the kill.
     after_kill = lab.figures("service").recoveries[0]
-    if after_kill and after_kill.seconds is None:
+    if not after_kill:
+        return
+    has_recovered_before_undo = after_kill.seconds is not None
+    if not has_recovered_before_undo:
         failed = f"{after_kill.failed} of {after_kill.samples} requests"
         lab.note(f"the dead worker's node port failed until the undo ({failed} to all workers)")
 

@@ -2,8 +2,7 @@
 
 The load balancer is not told in advance, so it must notice each reboot by its health checks. etcd
 must keep its quorum, and the Service must lose no request. `bystanders` are the user's own pods.
-`assume_killable` and `assume_drainable` end the drill as inconclusive if the fault would delete
-their data.
+`assume_drainable` ends the drill as inconclusive if the fault would delete their data.
 
 A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
 must fail, to prove that the drill can detect a failure. `hello` is the sample web application that

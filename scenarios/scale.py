@@ -198,15 +198,18 @@ def require_old_cluster(lab: Lab, old_addresses: dict[str, str], old_members: li
 
 def require_unnoticed_removals(lab: Lab, resizer: _Resizer, *, had_balancer: bool) -> None:
     """Require that no read through the load balancer failed while control planes left."""
-    if resizer.first_plane_removal_at is None:  # no control plane was added, so none was removed
+    began_at = resizer.first_plane_removal_at
+    if began_at is None:  # no control plane was added, so none was removed
         return
     if had_balancer:
         probe = "api-read"  # all probes use the load balancer anyway
     else:
         probe = BALANCER_PROBE
         lab.require_downtime(probe, at_most=3)
-    ended_at = lab.now() if resizer.balancer_unused_at is None else resizer.balancer_unused_at
-    window = (resizer.first_plane_removal_at, ended_at)
+    ended_at = resizer.balancer_unused_at
+    if ended_at is None:  # the load balancer is still in use
+        ended_at = lab.now()
+    window = (began_at, ended_at)
     lab.require_downtime(probe, at_most=0, between=window, when="control planes leave")
 
 

@@ -236,10 +236,11 @@ def reboot_one_of_several(lab: Lab, control_planes: Sequence[str]) -> None:
     """Reboot the last control plane, unless it is the only one, and wait until its pods serve."""
     if len(control_planes) == 1:
         return
-    lab.say(f"a control plane reboots: {control_planes[-1]}")
-    with lab.fault(StopNode(control_planes[-1]), role="a self-hosted control plane"):
+    last_plane = control_planes[-1]
+    lab.say(f"a control plane reboots: {last_plane}")
+    with lab.fault(StopNode(last_plane), role="a self-hosted control plane"):
         pass  # the fault shuts the node down, and its undo starts it again
-    _await_hosted_pods(lab, control_planes[-1:], within=120, predicted=15)
+    _await_hosted_pods(lab, [last_plane], within=120, predicted=15)
     _await_end_of_checkpoints(lab, control_planes)
 
 
@@ -364,7 +365,8 @@ def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
     # One node after another: each change takes its node's API down for a moment.
     for node in nodes:
         lab.from_now()
-        drained_nodes = [node] if len(nodes) > 1 else []
+        has_load_balancer = len(nodes) > 1
+        drained_nodes = [node] if has_load_balancer else []
         with _keep_out_of_balancer(lab, drained_nodes):
             _restart_with_shared_ports(lab, node)
 
@@ -391,6 +393,7 @@ def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]])
     labelled_nodes: list[str] = []
     for group in groups:
         labelled_nodes += group
+        # A single group has all control planes, so no other could serve while it is drained.
         drained_nodes = group if len(groups) > 1 else []
         with _keep_out_of_balancer(lab, drained_nodes):
             _start_hosted_pods(lab, components, group, labelled_nodes)

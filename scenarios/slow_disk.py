@@ -1,9 +1,8 @@
 """The drill `slow-disk`: delay etcd's disk syncs on a follower, the leader, and all members.
 
 `DiskCheck.play` delays the syncs of some members for a while, and records the effects.
-`lab.endpoint.swapped` is set if the user's own load balancer configuration (`--endpoint`) is in
-front of the API. The drill then also checks that the load balancer does not take every API server
-out of service when etcd is slow.
+If the user's own load balancer configuration (`--endpoint`) is in front of the API, the drill also
+checks that the load balancer does not take every API server out of service when etcd is slow.
 
 A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
 must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
@@ -35,10 +34,11 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS_MS, healed: bool = Tru
         healed: whether the last delay ends; False is a negative control.
     """
     workload.run_hello(lab, replicas=1)
-    request_interval = 0.5 if lab.endpoint.swapped else 0.25
+    has_users_balancer = bool(lab.endpoint.swapped)
+    request_interval = 0.5 if has_users_balancer else 0.25
     lab.baseline(seconds=3, inside=None, every=request_interval)
     check = DiskCheck(lab)
-    if lab.endpoint.swapped:
+    if has_users_balancer:
         check.watch_endpoint()
     # Measure a sync without a delay, to learn the overhead of the tool that injects it (strace).
     check.calibrate()
@@ -51,7 +51,7 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS_MS, healed: bool = Tru
 
     lab.verify()
     check.sum_up()  # writes the report's summary
-    if lab.endpoint.swapped:
+    if has_users_balancer:
         check.require_endpoint(UNREACHABLE_LIMIT_SECONDS)
     lab.require_writes()
     lab.require_linearizable()

@@ -54,6 +54,8 @@ WRITABLE_DELAY_MS = 100
 # Seconds for which each delay of the leader lasts, or twice the delay if that is longer.
 FAULT_SECONDS = 6
 PING_COUNT = 50
+# Stands for the delay that caused an election, if none did.
+NO_ELECTION = 0
 
 Window = tuple[float, float]
 
@@ -123,43 +125,43 @@ def delay_the_service(lab: Lab) -> Window:
 def delay_the_leader(lab: Lab, delays: Sequence[int]) -> tuple[int, Window]:
     """Delay the packets of etcd's leader ever longer, until etcd elects another.
 
-    Return the delay in milliseconds that caused the election, or 0 if none did. Also return the
+    Return the delay in milliseconds that caused the election, or NO_ELECTION. Also return the
     part of the run in which the delay was WRITABLE_DELAY_MS.
     """
     possible_delays = {min(delay, LONGEST_DELAY_MS) for delay in delays}
-    writable_window = (0.0, 0.0)
+    writable_window = (0.0, 0.0)  # empty until the leader has survived that delay
     for delay in sorted({WRITABLE_DELAY_MS, *possible_delays}):
         if not _does_leader_survive(lab, delay):
             return delay, writable_window
         if delay == WRITABLE_DELAY_MS:
             writable_window = lab.span()  # (start, end) of the last fault
-    return 0, writable_window
+    return NO_ELECTION, writable_window
 
 
 def require_election(lab: Lab, election_delay: int, *, tolerated: int, certain: int) -> None:
     """Require that etcd elected another leader between two delays, in milliseconds.
 
     Args:
-        election_delay: the delay that caused an election; 0 if none did.
+        election_delay: the delay that caused an election, or NO_ELECTION.
         tolerated: a delay that must not cause an election.
         certain: a delay that must cause one.
     """
     longest_delay = min(certain, LONGEST_DELAY_MS)
-    lab.fact(
-        "etcd lost its leader at a delay of",
-        f"{election_delay} ms" if election_delay else f"more than {longest_delay} ms",
-    )
-    outcome = (
-        f"it lost its leader at {election_delay} ms"
-        if election_delay
-        else "it never elected another"
-    )
+    had_election = election_delay != NO_ELECTION
+    if had_election:
+        threshold = f"{election_delay} ms"
+        outcome = f"it lost its leader at {election_delay} ms"
+    else:
+        threshold = f"more than {longest_delay} ms"
+        outcome = "it never elected another"
+    lab.fact("etcd lost its leader at a delay of", threshold)
+
     requirement = f"etcd keeps its leader up to {min(tolerated, longest_delay)} ms"
     if certain <= LONGEST_DELAY_MS:
         requirement += f", and elects another by {certain} ms"
         lab.require(requirement, election_delay > tolerated, outcome)
     else:
-        lab.require(requirement, not election_delay or election_delay > tolerated, outcome)
+        lab.require(requirement, not had_election or election_delay > tolerated, outcome)
         lab.note(
             "with this --election-timeout, "
             f"no delay of up to {LONGEST_DELAY_MS} ms is sure to cause an election"

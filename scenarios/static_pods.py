@@ -69,6 +69,8 @@ STATIC_POD = "by-file"
 DAEMON_SET = "by-controller"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 HASH_ANNOTATION = "kubernetes.io/config.hash"
+# Stands for the container of a pod that has none. The report shows its ID as "none".
+NO_CONTAINER = Container("none", "", 0)
 
 
 @scenario(control_planes=1, workers=1, shared=True)
@@ -85,6 +87,7 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
         "(staticPodPath in its configuration)"
     )
     # Keep the probe pod off the worker. It has no controller, so a drain would remove it for good.
+    # A cluster that kubedrill did not create may show no control planes.
     probe_candidates = lab.control_planes() or lab.workers()
     lab.baseline(seconds=5, inside=probe_candidates[-1].name)
     has_directory = worker.run(["test", "-d", MANIFESTS], check=False).status == 0
@@ -332,7 +335,9 @@ def time_a_removal(lab: Lab, worker: Node) -> None:
     mirror = _mirror_name(worker, name)
 
     def count_remains() -> tuple[int, int]:
-        return len(containers(worker, mirror)), len(_filter_by_name(lab.pods(STATIC_POD), mirror))
+        container_count = len(containers(worker, mirror))
+        pod_count = len(_filter_by_name(lab.pods(STATIC_POD), mirror))
+        return container_count, pod_count
 
     def is_gone(counts: tuple[int, int]) -> CheckResult:
         container_count, pod_count = counts
@@ -559,9 +564,9 @@ def _await_static_pod(lab: Lab) -> PodSnapshot:
 
 
 def _find_container(lab: Lab, worker: Node, pod: str) -> Container:
-    """Return a running container of a pod on the worker, or a placeholder if there is none."""
+    """Return a running container of a pod on the worker, or NO_CONTAINER."""
     pod_containers = lab.read(lambda: containers(worker, pod))
-    return pod_containers[-1] if pod_containers else Container("none", "", 0)
+    return pod_containers[-1] if pod_containers else NO_CONTAINER
 
 
 def _find_kubelet_error(worker: Node, file: str) -> str:

@@ -298,7 +298,8 @@ def require_short_outages(lab: Lab, *, has_several_planes: bool) -> None:
 
 def collect_logs_unless_passed(lab: Lab) -> None:
     """Save the nodes' logs if the drill has not passed. The restore will erase them."""
-    has_passed = lab.requirements and all(requirement.ok for requirement in lab.requirements)
+    was_judged = bool(lab.requirements)
+    has_passed = was_judged and all(requirement.ok for requirement in lab.requirements)
     if has_passed:
         return
     directory = cluster.log_folder(lab.cluster.spec.name)

@@ -6,8 +6,7 @@ in the failing zone and must show an outage.
 `timers` are the cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds
 since the drill began. `lab.aim` returns the worker that runs the pods of a Service which the user
 asked to measure (a "watched" Service), or None. `bystanders` are the user's own pods.
-`assume_killable` and `assume_drainable` end the drill as inconclusive if the fault would delete
-their data.
+`assume_killable` ends the drill as inconclusive if the fault would delete their data.
 
 A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
 must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
@@ -174,7 +173,7 @@ def predict_dns_outage(lab: Lab, zone: FailingZone) -> float:
 def run_both_applications(lab: Lab, zone: FailingZone, *, spread: bool) -> None:
     """Run hello across the zones, and the application `unspread` in the failing zone alone."""
     deployment = partial(workload.deployment, tolerate=TOLERATION_SECONDS, linger="2s", grace=5)
-    hello_node = "" if spread else zone.worker
+    hello_node = "" if spread else zone.worker  # the negative control keeps hello in the zone
     # `over` is the node label to spread by, and `near` a node that the pods prefer.
     hello = deployment("hello", REPLICAS, spread=spread, over=ZONE, near=hello_node)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
