@@ -85,4 +85,6 @@ def place_inventories(sources: Sequence[str], paths: Sequence[str]) -> list[str]
             if is_inside and any(path.startswith(f"{directory}/") for path in full_paths):
                 places.append(f"{directory}/{_INVENTORY_FILE_NAME}")
                 break
-    return list(dict.fromkeys(places)) or [f"{HOME}/{_INVENTORY_FILE_NAME}"]
+    if not places:
+        return [f"{HOME}/{_INVENTORY_FILE_NAME}"]
+    return list(dict.fromkeys(places))

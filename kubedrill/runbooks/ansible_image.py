@@ -60,7 +60,6 @@ def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], No
         base_image, say, "ansible", fetch_script, "Python and ssh for Ansible"
     )
     progress = cache.timed(say, f"fetching ansible-core {CORE_VERSION}", "fetched Ansible")
-    # `workplace` is a temporary directory.
     with progress, cache.locked_temporary_directory(paths.cache()) as directory:
         wheels = _download_wheels(directory)
         # Each entry is a directory in the container, and a tar archive to unpack there.
@@ -75,7 +74,7 @@ def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], No
             archives=archives,
             keep=name,
         )
-        if result.status:
+        if result.status != 0:
             raise _make_build_error("Ansible could not be installed", result.output)
 
 

@@ -16,6 +16,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
+from typing import NamedTuple
 
 from kubedrill.results.run import Phase, Window
 
@@ -49,7 +50,8 @@ class TaskLog:
         running = [task for task in self.tasks if task.start <= end and start <= task.end]
         names = list(dict.fromkeys(f'"{task.name}"' for task in running))
         if names:
-            return f"during the task {' or '.join(names[-3:])}"
+            last_three_names = names[-3:]
+            return f"during the task {' or '.join(last_three_names)}"
         if self.tasks and start > self.tasks[-1].end:
             return "after the last task"
         return "early"
@@ -91,6 +93,11 @@ class ProgramRun:
     start: float
     end: float = math.inf
     server: str = ""
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the process had not ended when the log was read."""
+        return self.end == math.inf
 
 
 @dataclass
@@ -230,6 +237,14 @@ def _parse_runs(text: str, run_start: float) -> list[ProgramRun]:
     return runs
 
 
+class _Outage(NamedTuple):
+    """A period in which a node, or its member of etcd, was down."""
+
+    name: str
+    start: float
+    end: float
+
+
 def list_down_together(histories: Mapping[str, NodeHistory], window: Window) -> list[str]:
     """Return the largest group of nodes and etcd members that were down at the same time.
 
@@ -241,12 +256,12 @@ def list_down_together(histories: Mapping[str, NodeHistory], window: Window) -> 
     for node, history in histories.items():
         for kind, (start, end) in history.list_outages():
             name = node if kind == REBOOT else f"etcd on {node}"
-            outages.append((name, start, end))
+            outages.append(_Outage(name, start, end))
     latest_start = window_end + _SHUTDOWN_SECONDS
-    last_end = max((end for _, start, end in outages if start <= latest_start), default=0)
+    last_end = max((outage.end for outage in outages if outage.start <= latest_start), default=0)
     # The group can grow only when an outage begins, so only these moments need a check.
-    moments = [max(start, window_start) for _, start, _ in outages if start < last_end]
+    moments = [max(outage.start, window_start) for outage in outages if outage.start < last_end]
     groups = []
     for moment in moments:
-        groups.append([name for name, start, end in outages if start <= moment < end])
+        groups.append([outage.name for outage in outages if outage.start <= moment < outage.end])
     return max(groups, key=len, default=[])

@@ -15,7 +15,6 @@ import re
 import tarfile
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import product
 from pathlib import Path
 
 from kubedrill.errors import InvalidSpec
@@ -138,8 +137,11 @@ def _find_directory(file: Path, *, is_playbook: bool) -> Path:
     """
     # Look for either marker in the file's directory and its parent. One level further up, only
     # ansible.cfg counts.
-    candidates = list(product(("ansible.cfg", "roles"), file.parents[:2]))
-    candidates += product(("ansible.cfg",), file.parents[2:3])
+    near_directories = file.parents[:2]
+    far_directories = file.parents[2:3]  # empty if the file is close to the root
+    candidates = [("ansible.cfg", directory) for directory in near_directories]
+    candidates += [("roles", directory) for directory in near_directories]
+    candidates += [("ansible.cfg", directory) for directory in far_directories]
     for marker, directory in candidates:
         if is_playbook and (directory / marker).exists() and not _contains_home(directory):
             return directory
@@ -211,4 +213,6 @@ def _find_reason_to_leave_out(file: Path, directory: Path) -> str:
         return ""
     secret_kinds = [kind for kind, pattern in _SECRETS.items() if re.search(pattern, content)]
     # A kubeconfig with an embedded key matches both patterns, and counts as a kubeconfig.
-    return secret_kinds[-1] if secret_kinds else ""
+    if KUBECONFIG in secret_kinds:
+        return KUBECONFIG
+    return secret_kinds[0] if secret_kinds else ""

@@ -102,6 +102,7 @@ class InventoryMap:
         self._nodes_from_flag = {name: self._select_nodes(value) for name, value in chosen.items()}
         # By the name of a group: what it holds, as a value of `--group` such as 'workers'.
         self._kind_by_group = list_usual_groups() | dict(chosen)
+        # A host that is no node of Kubernetes has the role ''.
         self._role_by_host = self._find_roles()
         self.hosts = self._assign_hosts()
 
@@ -117,9 +118,8 @@ class InventoryMap:
             if name not in self._nodes_from_flag and name not in _IMPLICIT_GROUPS:
                 entry["children"] = dict.fromkeys(group.children)
         hosts = {node.name: self._list_variables(node) for node in self._nodes}
-        content["all"] = {**content.pop("all", {}), "hosts": hosts}
-        # Put the group `all` first.
-        return {"all": content.pop("all"), **content}
+        group_all = {**content.pop("all", {}), "hosts": hosts}
+        return {"all": group_all, **content}
 
     def list_groups(self) -> dict[str, list[InventoryNode]]:
         """Return the nodes of each known group. A group may be empty.
@@ -186,8 +186,11 @@ class InventoryMap:
         unknown = []
         for part in re.split("[:,]", without_subscripts):
             name = part.strip().removeprefix("&")
-            # Skip exclusions (!), regular expressions (~), templates, and known names.
-            if not name or name[0] in "!~" or "{{" in hosts or fnmatch.filter(known_names, name):
+            is_exclusion_or_regex = name.startswith(("!", "~"))
+            is_template = "{{" in hosts
+            if not name or is_exclusion_or_regex or is_template:
+                continue
+            if fnmatch.filter(known_names, name):
                 continue
             is_made_later = any(fnmatch.fnmatch(name, pattern) for pattern in made_groups)
             if name in user_names or not is_made_later:

@@ -122,7 +122,8 @@ class JumpHost:
             entrypoint=["sh", "-c", _RUN_UNTIL_HEARTBEAT_STOPS],
         )
         self._docker.act("start", self.node.name)
-        own_store = f"{STORES}/{next(iter(cluster_stores))}"
+        cluster_version = next(iter(cluster_stores))
+        own_store = f"{STORES}/{cluster_version}"
         self._set_up(own_store, other_names)
         return {name: self.read(name) for name in ("key", "key.pub", "kubeconfig")}
 
@@ -201,8 +202,8 @@ class JumpHost:
         # The first line is the exit status, which is empty while the runbook runs.
         status, *lines, unfinished = text.split("\n")
         self._lines_read += len(lines)
-        # After a full batch of lines, more output may be left for the next call.
-        has_ended = status and len(lines) < _MAX_LINES
+        may_have_more_output = len(lines) >= _MAX_LINES
+        has_ended = status != "" and not may_have_more_output
         if has_ended and unfinished:
             lines.append(unfinished)
         for line in lines:

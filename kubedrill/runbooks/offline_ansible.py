@@ -108,12 +108,11 @@ class OfflineAnsible:
         """
         # For each path in the container: the content and the file mode.
         texts: dict[str, tuple[bytes, int]] = {}
-        directories = (".", posixpath.dirname(self._files.main) or ".")
+        playbook_directory = posixpath.dirname(self._files.main) or "."
+        directories = (".", playbook_directory)
         for path, content in self._files.contents.items():
-            if any(
-                _REQUIREMENTS_FILE_NAME.fullmatch(posixpath.relpath(path, base))
-                for base in directories
-            ):
+            relative_paths = [posixpath.relpath(path, base) for base in directories]
+            if any(map(_REQUIREMENTS_FILE_NAME.fullmatch, relative_paths)):
                 texts[f"/build/{len(texts)}.yml"] = (content, 0o644)
         if not texts:
             return ""
@@ -156,7 +155,7 @@ class OfflineAnsible:
         )
         if result.status == _TIMEOUT_EXIT_STATUS:
             raise as_refusal(self._files.main, f"loading took more than {_TIMEOUT} s")
-        if result.status:
+        if result.status != 0:
             _, _, last_line = result.stderr.strip().rpartition("\n")
             raise as_refusal(self._files.main, last_line or "?")
         summary = json.loads(result.stdout)

@@ -184,7 +184,8 @@ def _require_guardable(cluster: Cluster) -> None:
         )
         raise FaultRefused(message, todo=["leave out the setting network, to use flannel"])
     for node in cluster.nodes:
-        if node.run(["test", "-e", _LOGIND_CONFIG_FILE], check=False, show=False).status:
+        file_test = node.run(["test", "-e", _LOGIND_CONFIG_FILE], check=False, show=False)
+        if file_test.status != 0:
             message = (
                 f"an older kubedrill created {node.name}, which cannot reboot as a server does"
             )
@@ -198,7 +199,7 @@ def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:
     node.run(["sh", "-c", script], timeout=cluster.limit(60))
     # Flush the firewall on purpose, and check that its rules come back.
     trial = ["sh", f"{HOME}/try_rules.sh", *guard.RUNBOOK_TABLE.split()]
-    if node.run(trial, check=False, timeout=cluster.limit(60)).status:
+    if node.run(trial, check=False, timeout=cluster.limit(60)).status != 0:
         raise FaultRefused(
             f"the firewall of {node.name} does not return after a flush, so no runbook starts",
             todo=[f"see why: invoke exec {node.name} 'journalctl --unit kubedrill-guard'"],

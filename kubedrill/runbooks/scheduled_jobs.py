@@ -39,7 +39,8 @@ def parse(output: str) -> list[str]:
     jobs = []
     for paragraph in output.split("\n\n"):
         values = _parse_values(paragraph)
-        if "Id" in values and values["Id"] not in older_units and _is_unfinished_job(values):
+        is_new_unit = "Id" in values and values["Id"] not in older_units
+        if is_new_unit and _is_unfinished_job(values):
             jobs.append(values["Id"])
         # USEC and MODE describe a scheduled shutdown. Ignore modes such as dry-reboot: `shutdown
         # -k` only warns.

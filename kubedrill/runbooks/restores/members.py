@@ -55,6 +55,11 @@ class MemberView:
     peers: tuple[Peer, ...] = ()
     directory: str = ""
 
+    @property
+    def is_responding(self) -> bool:
+        """Whether the member has responded. If not, only `node`, `url` and `directory` are set."""
+        return self.keys is not None
+
 
 def read(node: Node, prefix: str) -> MemberView:
     """Return the state of a node's etcd member, with its keys below a prefix."""

@@ -4,9 +4,8 @@ Before the restore, the drill `etcd-disaster` writes two markers, which are Conf
 exists only in the snapshot, and AFTER_SNAPSHOT only in the live cluster. After a correct restore,
 every etcd member and every API server shows IN_SNAPSHOT, and none shows AFTER_SNAPSHOT.
 
-A `MemberView` is what one etcd member reports. Its `keys` are the markers that it has, or None if
-it does not respond. A `Flaw` is a problem in words, with advice on how to fix it. This module does
-no I/O.
+A `MemberView` is what one etcd member reports. Its `keys` are the markers that it has. A `Flaw`
+is a problem in words, with advice on how to fix it. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ class RestoreTrace:
 
 def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace]) -> list[Flaw]:
     """Return a flaw unless each member that responds has the data of the snapshot."""
-    responding = [member for member in members if member.keys is not None]
+    responding = [member for member in members if member.is_responding]
     restored = [member.node for member in responding if is_restored(member.keys)]
     restored += _list_restored_but_silent(members, traces)
     unchanged = [member for member in responding if AFTER_SNAPSHOT in (member.keys or ())]
@@ -80,7 +79,7 @@ def _list_restored_but_silent(
     A restored member serves no client until a quorum of restored members has joined it.
     """
     written = {(trace.node, trace.directory) for trace in traces}
-    silent = [member for member in members if member.keys is None]
+    silent = [member for member in members if not member.is_responding]
     return [member.node for member in silent if (member.node, member.directory) in written]
 
 
@@ -112,7 +111,7 @@ def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTra
 
 def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
     """Return the flaws in etcd's membership. Each node should be a voter of the same cluster."""
-    responding = [member for member in members if member.keys is not None]
+    responding = [member for member in members if member.is_responding]
     count = _count_clusters(responding)
     if count > 1:
         count_word = _NUMBER_WORDS.get(count, count)
@@ -151,12 +150,15 @@ def _count_clusters(members: Sequence[MemberView]) -> int:
 
 
 def _are_in_one_cluster(first: MemberView, second: MemberView) -> bool:
-    return first.cluster == second.cluster and len(first.peers) > 1 and len(second.peers) > 1
+    have_same_id = first.cluster == second.cluster
+    # A member's list of peers includes the member itself.
+    both_know_others = len(first.peers) > 1 and len(second.peers) > 1
+    return have_same_id and both_know_others
 
 
 def list_silent_members(members: Sequence[MemberView]) -> list[Flaw]:
     """Return a flaw if members do not respond."""
-    silent = [member.node for member in members if member.keys is None]
+    silent = [member.node for member in members if not member.is_responding]
     advice = "put etcd's manifest back, and start the kubelet; the report has etcd's log"
     return [Flaw(f"etcd does not respond on {', '.join(silent)}", advice)] if silent else []
 

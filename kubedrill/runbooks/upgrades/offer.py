@@ -73,9 +73,10 @@ def require_valid_step(start: str, target: str) -> None:
     todo = [f"write --upgrade-to {next_minor}"]
     if versions.number(target_minor) > versions.number(next_minor):
         raise InvalidSpec(f"from {start} to {target} is more than one minor version", todo=todo)
-    is_comparable = versions.is_exact(start) and versions.is_exact(target)
+    have_patch_versions = versions.is_exact(start) and versions.is_exact(target)
     is_older_minor = versions.number(target_minor) < versions.number(start_minor)
-    if is_older_minor or (is_comparable and versions.number(target) <= versions.number(start)):
+    is_no_newer_patch = have_patch_versions and versions.number(target) <= versions.number(start)
+    if is_older_minor or is_no_newer_patch:
         raise InvalidSpec(f"the cluster has {start}, so {target} is no upgrade", todo=todo)
 
 

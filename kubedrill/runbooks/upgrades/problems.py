@@ -12,7 +12,6 @@ does no I/O.
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -126,8 +125,9 @@ def list_old_programs(
         The kubelets that were installed but not restarted, which is the runbook's mistake; and all
         other old programs, for which a step may have failed.
     """
-    # Both map a problem to the names of its nodes. The first key is (state, time of installation).
+    # Node names, by what the kubelet runs and when the new one was installed, both in words.
     not_restarted: dict[tuple[str, str], list[str]] = {}
+    # Node names, by a problem such as 'kube-proxy runs 1.33.4'.
     outdated: dict[str, list[str]] = {}
     for node in nodes:
         for program in _PROGRAMS_BY_ROLE.get(node.role, (_KUBELET,)):
@@ -142,7 +142,9 @@ def list_old_programs(
             else:
                 outdated.setdefault(f"{program} {state}", []).append(node.name)
     advice = "on every node, install kubeadm, run kubeadm upgrade, and then install the kubelet"
-    others = [Flaw(f"{state} on {', '.join(names)}", advice) for state, names in outdated.items()]
+    others = []
+    for problem, names in outdated.items():
+        others.append(Flaw(f"{problem} on {', '.join(names)}", advice))
     missing_restarts = []
     for (state, moment), names in not_restarted.items():
         missing_restarts.append(_describe_missing_restart(state, moment, names))
@@ -151,7 +153,7 @@ def list_old_programs(
 
 def _find_running(history: NodeHistory, program: str) -> ProgramRun | None:
     """Return the newest process of a program that has not ended; None if there is none."""
-    runs = [run for run in history.runs if run.program == program and run.end == math.inf]
+    runs = [run for run in history.runs if run.program == program and run.is_running]
     return runs[-1] if runs else None
 
 
