@@ -77,7 +77,8 @@ class Caretaker:
 
     def unhealthy(self, lab: Lab) -> list[str]:
         """Return why the cluster is not healthy after the drill; empty if it is healthy."""
-        within = recovery.PLUGIN_RESTART if self.plugin else 60
+        has_users_plugin = bool(self.plugin)
+        within = recovery.PLUGIN_RESTART if has_users_plugin else 60
         try:
             lab.expect_quietly(
                 lambda: status.cluster_status(self.cluster),

@@ -64,7 +64,8 @@ def with_endpoint(drill: Scenario, name: str) -> Scenario:
     needs = layout.arrange(setup).needs
     # Settings that the set-up needs are no longer optional for the drill.
     prefers = tuple(key for key in drill.prefers if key not in needs)
-    enlarged_drill = replace(drill.within(needs), prefers=prefers)
+    drill_with_needs = drill.within(needs)
+    enlarged_drill = replace(drill_with_needs, prefers=prefers)
     # The default set-up is the cluster's own load balancer, so nothing has to be swapped.
     if name == directory.DEFAULT:
         return enlarged_drill
@@ -137,7 +138,9 @@ def _await_working_endpoint(lab: Lab) -> None:
         log = endpoint.read_log(host, program)
         # HAProxy marks fatal errors with ALERT, and nginx with emerg.
         alerts = [line for line in log if "ALERT" in line or "emerg" in line]
-        evidence = alerts[:3] or [*log[-5:], *endpoint.run_checks(host)]
+        evidence = alerts[:3]
+        if not alerts:
+            evidence = [*log[-5:], *endpoint.run_checks(host)]
         raise _build_setup_error(f"{program} stopped on {host.node}", evidence)
     try:
         lab.expect_quietly(

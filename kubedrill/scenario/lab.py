@@ -341,22 +341,30 @@ class Lab:
         self.from_now()
         with self.folded(""):
             baseline.await_cluster(self, self.cluster)
-        if inside == "":
-            inside = (self.workers() or self.control_planes())[-1].name
-        self._start_sampling(inside or "", every, seconds)
-        if inside:
+        pod_node = self._choose_pod_node(inside)
+        has_probe_pod = pod_node != ""
+        self._start_sampling(pod_node, every, seconds)
+        if has_probe_pod:
             self._await_probes()
         began_at = self.now()
         self.hold(seconds)
         self.services.watched.record_ready_pods(self.api)
         baseline.require_probe_pods(self)
-        if inside and any(service.inside for service in self.monitor.own_services):
+        if has_probe_pod and any(service.inside for service in self.monitor.own_services):
             self.services.require_responses()
         baseline.require_working_probes(
             self, self.monitor, lambda: self.excuse([(began_at, self.now())])
         )
         # In repeated runs, this waits for a random time, to vary the moment of the first fault.
         self.moments.pause(HEARTBEAT_SECONDS)
+
+    def _choose_pod_node(self, wanted: str | None) -> str:
+        """Return the node of the probe pod for the argument `inside`; '' for no such pod."""
+        wants_default_node = wanted == ""
+        if wants_default_node:
+            candidates = self.workers() or self.control_planes()
+            return candidates[-1].name
+        return wanted or ""
 
     def _start_sampling(self, pod_node: str, every: float, baseline_seconds: float) -> None:
         """Start all probes, and log that. `pod_node` gets the probe pod; '' for no such pod."""
@@ -439,12 +447,14 @@ class Lab:
         A fault that is still in the journal has not been undone, and so has no end.
         """
         self._timed_from = self.now()
+        undone_names = []
         for fault, entry, start in injections:
-            healed_at = None if self._journal.has(entry) else self._timed_from
+            is_undone = not self._journal.has(entry)
+            healed_at = self._timed_from if is_undone else None
             fault_effects.record_hits(fault, self.cluster, self.services.watched)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
-        new_spans = self.spans[len(self.spans) - len(injections) :]
-        undone_names = [span.name for span in new_spans if span.healed is not None]
+            if is_undone:
+                undone_names.append(fault.name)
         if undone_names:
             self._narrator.step("undone: " + ", ".join(undone_names), "heal")
 
@@ -809,9 +819,10 @@ class Lab:
         """
         load = self.host_load()
         delays = moments or [(0.0, self.now())]
+        has_limit = bool(at_most)
         excuses = []
         for start, end in delays:
-            excess = end - start - at_most if at_most else None
+            excess = end - start - at_most if has_limit else None
             excuses.append(load.excuse((start, end), excess))
         return excuses[0] if all(excuses) else None
 
@@ -831,7 +842,8 @@ class Lab:
         """
         requirement = self._excuse_if_untested(requirement)
         excuse = None
-        if not requirement.ok and (moments or requirement.kind == "within"):
+        is_about_time = bool(moments) or requirement.kind == "within"
+        if not requirement.ok and is_about_time:
             excuse = self.excuse(moments, at_most)
         requirement = rules.with_excuse(requirement, excuse)
         was_host_slow = requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES)

@@ -61,7 +61,8 @@ def _measure(lab: Lab, seconds: float) -> None:
         # Start sampling. Unlike a real drill, go on even if the cluster is unhealthy already.
         lab.baseline(_BASELINE_SECONDS)
     except (Inconclusive, Unmet) as error:
-        if not lab.monitor.names():  # sampling could not begin
+        has_sampling_begun = bool(lab.monitor.names())
+        if not has_sampling_begun:
             raise
         lab.say(f"the cluster works badly already: {error}")
     lab.change(
@@ -107,6 +108,11 @@ def _wait_and_report(lab: Lab, seconds: float) -> None:
     )
 
 
+def _measure_length(window: tuple[float, float]) -> float:
+    start, end = window
+    return end - start
+
+
 def _report_outages(lab: Lab) -> None:
     """Log each probe that had failed requests, with the start of its longest outage.
 
@@ -114,8 +120,9 @@ def _report_outages(lab: Lab) -> None:
     """
     for name in lab.monitor.samples():
         figures = lab.figures(name)
-        if figures.windows:
-            start, _ = max(figures.windows, key=lambda window: window[1] - window[0])
+        outages = figures.windows
+        if outages:
+            start, _ = max(outages, key=_measure_length)
             title = lab.monitor.find_probe(name).title
             description = notes.describe_failures(figures)
             lab.say(f"{title}: failed requests: {description}, from {start:.0f} s on")

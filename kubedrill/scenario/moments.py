@@ -40,12 +40,12 @@ class Moments:
 
     def pause(self, period: float = _CHECK_INTERVAL) -> None:
         """Wait for a random fraction of `period` seconds, or of a longer load balancer interval."""
-        if self._random is None:
+        if self._random is None:  # `seed` was not called, so pauses are off
             return
         periods = [period]
-        # `swapped` describes the user's own load balancer, if the drill uses one.
-        if self._endpoint.swapped:
-            periods += _list_check_intervals(self._endpoint.swapped)
+        users_balancer = self._endpoint.swapped
+        if users_balancer:
+            periods += _list_check_intervals(users_balancer)
         longest_period = min(max(periods), _LONGEST_PAUSE)
         self._hold(round(self._random.random() * longest_period, 2))
 

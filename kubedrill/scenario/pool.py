@@ -81,6 +81,11 @@ class Pool:
         # The names of the clusters that were given to a drill without an undo.
         self._spent: set[str] = set()
 
+    @property
+    def _has_named_cluster(self) -> bool:
+        """Whether the user has named a cluster, so that no other one may be used."""
+        return bool(self._name)
+
     def cluster(self, drill: Scenario) -> Cluster:
         """Return a healthy cluster that fits a drill. Create one if none fits.
 
@@ -163,13 +168,14 @@ class Pool:
                 reasons = _list_reasons_to_reject(drill, candidate)
             if name in self._spent:
                 reasons = ["an earlier drill has changed it, and has no undo"]
-            if reasons and self._name:
+            if reasons and self._has_named_cluster:
                 raise self._build_rejection(name, drill, reasons)
             if reasons or candidate is None:
                 continue
-            # Skip a cluster whose kernel lacks features, if a new cluster may do better.
+            # Skip a cluster whose kernel lacks features, since a new cluster may do better.
             missing_features = support.list_missing_on_nodes(candidate, drill.kernel)
-            if missing_features and not self._name and name not in self._created:
+            may_try_new_cluster = not self._has_named_cluster and name not in self._created
+            if missing_features and may_try_new_cluster:
                 continue
             support.require_none_missing(platform, drill, candidate.spec, missing_features)
             # Make later hints to the user name this cluster.
@@ -194,7 +200,9 @@ class Pool:
 
         Raise before that if the host's kernel lacks something that the drill needs.
         """
-        if not (drill.reuse or self._fresh or self._created) and platform.provider.clusters():
+        # Explain once why the user's clusters are passed over, unless `--fresh` has asked for that.
+        needs_explanation = not drill.reuse and not self._fresh and not self._created
+        if needs_explanation and platform.provider.clusters():
             self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
         name = self._choose_name(platform)
         self._spent.discard(name)  # a removed cluster may have had this name
@@ -243,7 +251,9 @@ class Pool:
                 "with `network: none`, a new cluster has no pod network",
                 todo=[f"name your plugin in the file of --config: {HOW_TO_INSTALL}"],
             )
-        if not spec.has_flannel or "network" in drill.needs or spec.imported.like:
+        # `like` names the cluster whose settings were copied, including its network.
+        was_network_chosen = "network" in drill.needs or bool(spec.imported.like)
+        if not spec.has_flannel or was_network_chosen:
             return
         for name in platform.provider.clusters():
             other = None if is_for_drills(name) else self._attach(platform, name)
@@ -269,7 +279,7 @@ class Pool:
 
     def _list_candidates(self, platform: Platform, drill: Scenario) -> list[str]:
         """Return the names of the clusters that a drill may use, this pool's own first."""
-        if self._name:
+        if self._has_named_cluster:
             return [self._name]
         if self._fresh or not drill.reuse:
             return list(self._created)
@@ -288,7 +298,6 @@ class Pool:
         """
         # Refuse an unknown name before locking it.
         checkpoints.require_checkpoint(platform.provider, self._name, self._checkpoint)
-        # `lock_cluster` locks the cluster against other kubedrill processes.
         with lock_cluster(self._name):
             dry_run.stop_before_change(
                 f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', "
@@ -307,7 +316,7 @@ class Pool:
         try:
             return cluster.attach(platform.provider, name)
         except KubedrillError:
-            if self._name:
+            if self._has_named_cluster:
                 raise
             return None
 

@@ -219,7 +219,8 @@ class ProbeLimits:
         for limit, description in planned_limits:
             # Once a limit is missed, skip the one for the whole run: it would report the same
             # outage again.
-            if is_missed and limit.window is None:
+            covers_whole_run = limit.window is None
+            if is_missed and covers_whole_run:
                 break
             seconds = self.require(probe, limit, when or description)
             longest = max(longest, seconds)

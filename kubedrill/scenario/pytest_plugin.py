@@ -154,8 +154,9 @@ class DrillItem(pytest.Item):
         if self.drill.runbook:
             pytest.skip(f"has no undo; to run it: invoke scenario {name}")
         provider = self.drill.needs.get("provider", CONTAINERS)
-        has_vms = request.cluster or f"provider={provider}" in request.settings
-        if KINDS[provider].is_vm and not has_vms:
+        # A cluster that the user has named may consist of VMs.
+        may_have_vms = request.cluster or f"provider={provider}" in request.settings
+        if KINDS[provider].is_vm and not may_have_vms:
             pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
 
     def _get_cluster(self) -> Cluster:
@@ -172,7 +173,8 @@ class DrillItem(pytest.Item):
             raise DrillInconclusive(f"{NOT_BUILT}: {error}", "other") from error
 
         # An existing cluster does not have to have the settings that the drill only prefers.
-        if request.cluster or request.watches_services:
+        needs_existing_cluster = bool(request.cluster) or request.watches_services
+        if needs_existing_cluster:
             drill = drill.without_preferred_settings()
         try:
             return self.pool.cluster(drill.within(settings))
@@ -251,7 +253,8 @@ class DrillItem(pytest.Item):
     def _require_name_for_services(self) -> None:
         """Raise if `--service` is used with a drill that would get a new, empty cluster."""
         request = self.request
-        if request.watches_services and not (self.drill.reuse or request.cluster or request.fresh):
+        gets_unwanted_new_cluster = not (self.drill.reuse or request.cluster or request.fresh)
+        if request.watches_services and gets_unwanted_new_cluster:
             raise DrillInconclusive(
                 f"{self.drill.name} runs on a cluster of yours only if you name it, and a new "
                 "cluster would lack the Services of --service; add --name CLUSTER"
@@ -430,8 +433,9 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     # Create clusters with an audit log only if all drills test controllers. Other drills, and the
     # user of a kept cluster, may want to configure their own audit log.
     drills = [item for item in session.items if isinstance(item, DrillItem)]
-    is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
-    gets_audit_log = is_audited and not (request.keep or request.config)
+    all_test_controllers = all(item.drill.controllers and not item.endpoint for item in drills)
+    gets_audit_log = all_test_controllers and not (request.keep or request.config)
+    # The pool's default advice is a whole command, which would lack these flags.
     has_own_files = request.endpoint or request.runbook
     session.stash[_POOL] = Pool(
         plane_files=audit_log.build_cluster_files if gets_audit_log else None,

@@ -53,8 +53,9 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     with_excuses = replace(without_notes, requirements=tuple(requirements))
     new_run = recalculate(with_excuses, samples, folder)
     # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
-    # that of a rehearsal (it has `cells`), which may come from another run's requirements.
-    if not is_final and not saved.cells:
+    # that of a rehearsal, which may come from another run's requirements.
+    is_rehearsal = bool(saved.cells)
+    if not is_final and not is_rehearsal:
         new_run = _with_new_verdict(new_run)
     new_run = notes.note_failed_requests(new_run)
     run.save(new_run, folder)

@@ -207,7 +207,6 @@ def measure(
 
     The caller may adjust the verdict, and then saves the run with `Measured.keep`.
     """
-    # `lock_cluster` locks the cluster against other kubedrill processes.
     with (
         lock_cluster(cluster.spec.name, _describe_for_lock(drill)),
         contextlib.ExitStack() as stack,
@@ -328,23 +327,29 @@ def _wind_down(
     monitor.complete()
 
     # Missing samples are no further doubt if the drill ended inconclusively before sampling began.
-    expects_samples = bool(monitor.names()) or not ending.untrustworthy
+    has_sampled = bool(monitor.names())
+    expects_samples = has_sampled or not ending.untrustworthy
     doubts = _list_probe_doubts(lab, expects_samples=expects_samples)
     doubts += map(RunDoubt, [*lab.doubts, *undo_errors])
-    # An empty set of probes keeps the run from passing, but invalidates no measurement.
-    doubts += [RunDoubt(reason, probes=frozenset()) for reason in health_problems]
+    doubts += map(_doubt_only_the_pass, health_problems)
     # Nothing was sampled, and the drill's error is the reason.
-    if doubts and ending.error and not monitor.names():
+    if doubts and ending.error and not has_sampled:
         doubts.append(RunDoubt(ending.error))
-    if ending.late and not undo_errors and not health_problems:
+    has_undo_timed_out = ending.late
+    if has_undo_timed_out and not undo_errors and not health_problems:
         ending = _excuse_late_undo(ending, lab, stopped_at)
     elif health_problems and not undo_errors and not ending.untrustworthy:
         ending = _excuse_late_recovery(ending, lab, stopped_at, doubts)
     unused_flags = _check_user_flags(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
-    doubts += [RunDoubt(reason, probes=frozenset()) for reason in unused_flags]
+    doubts += map(_doubt_only_the_pass, unused_flags)
     return ending, doubts
+
+
+def _doubt_only_the_pass(reason: str) -> RunDoubt:
+    """Return a doubt that keeps the run from passing, but invalidates no probe's measurements."""
+    return RunDoubt(reason, probes=frozenset())
 
 
 def _excuse_late_undo(ending: Ending, lab: Lab, stopped_at: float) -> Ending:

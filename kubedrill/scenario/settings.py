@@ -82,8 +82,9 @@ def _add_setting(
     """Return settings with one more value, at `key` and the keys below it."""
     nested: Any = value
     if (key, *subkeys) in _LIST_SETTINGS:
+        (list_name,) = subkeys
         section = settings.get(key)
-        earlier_items = section.get(subkeys[0], []) if isinstance(section, Mapping) else []
+        earlier_items = section.get(list_name, []) if isinstance(section, Mapping) else []
         nested = [*earlier_items, value]
     for subkey in reversed(subkeys):
         nested = {subkey: nested}
@@ -108,7 +109,8 @@ def read_file(
     """
     chosen = chosen or {}
     counts = {key: needs[key] for key in ("controlPlanes", "workers")}
-    if file.is_dir():
+    is_twin = file.is_dir()
+    if is_twin:
         counts = _count_nodes_of_twin(file, counts, chosen)
     elif not config_file.read(file, foreign.expand_k3d_variables).content:
         raise InvalidSpec(
@@ -122,7 +124,7 @@ def read_file(
     if spec.imported.edits:
         extra_args = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
         spec = _drop_overridden_edits(spec, extra_args, say)
-    left_out = ["name"] if file.is_dir() else ["name", *counts]
+    left_out = ["name"] if is_twin else ["name", *counts]
     return {key: value for key, value in spec.as_settings().items() if key not in left_out}
 
 

@@ -41,8 +41,7 @@ def list_missing_on_host(
     """
     if not wanted or not spec.kind.shares_kernel:
         return []
-    # Reading the features needs a working Docker, and an image that `require_image` builds if
-    # necessary.
+    # Reading the features needs a working Docker, and an image to run there.
     platform.provider.check()
     surroundings.require_usable_docker(platform.docker, spec)
     surroundings.ensure_inspection_image(platform.docker, spec, console)

@@ -23,8 +23,9 @@ def ran_out_of_time(error: BaseException | None) -> bool:
     if isinstance(error, TimedOut):
         return not _is_permanent(error.__cause__)
     if isinstance(error, CommandFailed):
-        # A status of None means that kubedrill ended the command at its time limit.
-        return error.status is None or bool(_TIMED_OUT.search(error.output))
+        # A command has no exit status if kubedrill has ended it at its time limit.
+        was_ended_at_limit = error.status is None
+        return was_ended_at_limit or bool(_TIMED_OUT.search(error.output))
     if isinstance(error, client.ApiUnavailable):
         return bool(_TIMED_OUT.search(str(error)))
     if isinstance(error, KubedrillError):
@@ -35,6 +36,5 @@ def ran_out_of_time(error: BaseException | None) -> bool:
 def _is_permanent(error: BaseException | None) -> bool:
     """Return whether the last error of a wait is one that more time would not have ended."""
     if isinstance(error, CommandFailed):
-        # `unanswered` recognizes an API that is unavailable for the moment.
         return not (ran_out_of_time(error) or client.is_connection_failure(error.output))
     return isinstance(error, client.ApiForbidden)

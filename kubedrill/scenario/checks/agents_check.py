@@ -106,15 +106,16 @@ class AgentsCheck:
         plugin_name = self._plugin.name
         silent_nodes = self._await_data(plugin_name, surviving_nodes, died_at)
 
+        are_tied_to_dead_node = dead_node == self.only_server
         setting_at_fault = ""
-        if dead_node == self.only_server:
+        if are_tied_to_dead_node:
             setting_at_fault = _API_HOST_SETTINGS.get(plugin_name, _USUAL_API_HOST_SETTING)
         requirement = lost_agents.require_none(
             plugin_name, dead_node, silent_nodes, len(surviving_nodes), setting_at_fault
         )
         # An overloaded host can excuse a slow reconnection, but not agents that are configured with
         # the dead server.
-        excusable_windows = [] if setting_at_fault else [(died_at, lab.now())]
+        excusable_windows = [] if are_tied_to_dead_node else [(died_at, lab.now())]
         lab.add_requirement(requirement, excusable_windows)
 
     def _await_data(self, plugin_name: str, nodes: list[str], died_at: float) -> list[str]:

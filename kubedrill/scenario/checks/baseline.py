@@ -114,7 +114,8 @@ def require_working_probes(
         # An overload from outside (a CPU limit, or other programs) can excuse any failing probe.
         # Load from the nodes' own work cannot excuse a probe that has never succeeded.
         is_outside_load = excuse is not None and excuse.overload in ("limit", "others")
-        if not is_outside_load and not all(monitor.has_worked(name) for name in failing_probes):
+        have_all_worked = all(monitor.has_worked(name) for name in failing_probes)
+        if not is_outside_load and not have_all_worked:
             excuse = None
         reason = f"before any fault, all requests failed on: {', '.join(failing_probes)}"
         raise Inconclusive(reason, excuse) from error

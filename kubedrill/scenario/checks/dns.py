@@ -82,7 +82,8 @@ def check_answers(lookup: DnsAnswers) -> CheckResult:
     """
     if not lookup.answers:
         # `ask` leaves the address empty if it found no pod of `hello` to query from.
-        unready_application = "CoreDNS" if lookup.address else SERVICE
+        had_client_pod = bool(lookup.address)
+        unready_application = "CoreDNS" if had_client_pod else SERVICE
         return False, f"no pod of {unready_application} is ready"
     mistakes = []
     for pod, address in lookup.answers.items():

@@ -75,15 +75,13 @@ class FailoverCheck:
     def __init__(self, lab: Lab, within: float) -> None:
         self._lab = lab
         self._endpoint = lab.endpoint
-        # A limit from `--within` replaces the default, which is the last argument.
+        # `pop_user_limit` returns the limit from `--within`, or else its last argument.
         api_limit = lab.probe_limits.pop_user_limit("api-read", RECOVERY_TIME, within)
         # The seconds that each probe may take to recover.
         self._limits = dict.fromkeys(PROBES, api_limit)
         self._limits["watch"] = lab.probe_limits.pop_user_limit("watch", RECOVERY_TIME, api_limit)
         self._played_faults: list[_PlayedFault] = []
-        # For each undo so far: whether the recovery from it has a time limit. If clients recover
-        # only through the undo, the outage lasts until the node has started, so it merely has to
-        # end.
+        # For each undo so far: whether the recovery from it has a time limit.
         self._is_undo_limited: list[bool] = []
         # Whether the endpoint has worked whenever no fault was in place.
         self._endpoint_works = True
@@ -91,7 +89,10 @@ class FailoverCheck:
 
     def active_node(self) -> str:
         """Return the node through which the probes reach the API."""
-        return (self._endpoint.list_active() or self._endpoint.list_nodes())[0]
+        active_nodes = self._endpoint.list_active()
+        if active_nodes:
+            return active_nodes[0]
+        return self._endpoint.list_nodes()[0]
 
     def active_server(self) -> str:
         """Return a control plane that gets requests: the active node, if that is one."""
@@ -127,6 +128,8 @@ class FailoverCheck:
 
         self._await_return(title, servers)
         self._endpoint_works = self._await_probes_succeed(_LONGEST_FAULT_SECONDS)
+        # If clients recovered only through the undo, their outage lasted until the node had
+        # started. Such an outage has no time limit, as long as it has ended.
         is_undo_limited = has_recovered or not self._endpoint_works
         self._is_undo_limited.append(is_undo_limited)
         self._print_recoveries("it comes back", is_limited=is_undo_limited, of_undo=True)
@@ -165,7 +168,9 @@ class FailoverCheck:
         for number, played in enumerate(self._played_faults, 1):
             failover = self._judge_fault(number, played)
             endpoint.failovers.append(failover)
-            if number <= len(self._is_undo_limited):  # Ctrl-C may have ended the last wait
+            # Ctrl-C may have ended the wait after the last undo.
+            was_undo_observed = number <= len(self._is_undo_limited)
+            if was_undo_observed:
                 endpoint.failovers.append(self._judge_undo(number, played))
             if played.is_limited:
                 limited_failovers.append(failover)
@@ -222,7 +227,8 @@ class FailoverCheck:
     def _choose_duration(self, harm: Harm) -> float:
         """Return how long a fault must last before good requests prove that failures have ended."""
         proxy = self._endpoint.layout.proxy
-        if proxy is None or harm in (Harm.API_STOPS, Harm.PROXY_DIES):
+        closes_connections = harm in (Harm.API_STOPS, Harm.PROXY_DIES)
+        if proxy is None or closes_connections:
             return _SHORTEST_FAULT_SECONDS
         # Without a health check, or with a mere TCP check of a node that still has power, the proxy
         # never notices the fault.
@@ -311,11 +317,11 @@ class FailoverCheck:
         for probe, limit in self._limits.items():
             if played.is_limited:
                 self._lab.require_recovery(probe, limit, between=played.span, when=when)
-            after_fault, *_ = self._list_recoveries(probe, number)
+            after_fault, *_after_undo = self._list_recoveries(probe, number)
             probe_recoveries.append(after_fault)
-        reasons = (
-            self._explain_slow_failover(played, probe_recoveries) if self._was_slow(when) else []
-        )
+        reasons = []
+        if self._was_slow(when):
+            reasons = self._explain_slow_failover(played, probe_recoveries)
         failover = Failover(played.title, when, (), tuple(reasons))
         measurements = [recoveries.as_measurement(item) for item in probe_recoveries]
         return failovers.with_recoveries(failover, measurements)
@@ -359,8 +365,10 @@ class FailoverCheck:
         known_reasons = []
         if played.harm is Harm.CUT_OFF:
             known_reasons = causes.explain_outage_after_partition(self._endpoint.layout)
-        reasons = tuple(known_reasons or [causes.UNKNOWN_CAUSE]) if self._was_slow(when) else ()
-        failover = Failover("it comes back", when, (), reasons, is_return=True)
+        reasons = []
+        if self._was_slow(when):
+            reasons = known_reasons or [causes.UNKNOWN_CAUSE]
+        failover = Failover("it comes back", when, (), tuple(reasons), is_return=True)
         return failovers.with_recoveries(failover, measurements)
 
     def _list_recoveries(self, probe: str, fault_number: int) -> list[Recovery]:

@@ -66,7 +66,8 @@ def blame_election(lab: Lab, timers: Timers) -> None:
     Call this once etcd has lost its leader.
     """
     timeout = timers.etcd_timeout
-    if timeout <= Timers.etcd_timeout:  # the default
+    default_timeout = Timers.etcd_timeout
+    if timeout <= default_timeout:
         return
     reason = (
         f"etcd has --election-timeout={1000 * timeout:g}, "
@@ -150,7 +151,9 @@ def await_api(
 def await_apis(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the API of every control plane responds."""
     # With several control planes, each has its own probe: cp-1, cp-2 and so on.
-    probes = [name for name in lab.monitor.names() if name.startswith("cp-")] or ["api-read"]
+    probes = [name for name in lab.monitor.names() if name.startswith("cp-")]
+    if not probes:
+        probes = ["api-read"]
     await_answer(
         lab, "the API of every control plane responds", probes, within=within, predicted=predicted
     )
@@ -170,11 +173,14 @@ def await_members(lab: Lab, *, within: float, predicted: float | None = None) ->
 def await_balancer(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the load balancer uses every control plane."""
     planes = names(lab.control_planes())
-    # `swapped` is the user's own load balancer, from `--endpoint`. Unlike kubedrill's, it does not
-    # report which servers it uses.
-    if lab.endpoint.swapped:
-        layout = lab.endpoint.swapped
-        await_endpoint(lab, layout.control_planes if layout.proxy else layout.control_planes[:1])
+    # Unlike kubedrill's load balancer, that of `--endpoint` does not report which servers it uses.
+    users_balancer = lab.endpoint.swapped
+    if users_balancer:
+        expected_servers = users_balancer.control_planes
+        # Without a proxy, only the node that holds the floating address gets requests.
+        if not users_balancer.proxy:
+            expected_servers = expected_servers[:1]
+        await_endpoint(lab, expected_servers)
         return
 
     def uses_all(servers: Sequence[Target]) -> CheckResult:

@@ -108,7 +108,7 @@ class RestoreCheck:
         self._began_at = self._lab.now()
         session.run()
         session.await_background_jobs()
-        if session.problem:
+        if session.has_broken_off:
             reasons = filter(None, [session.problem, excuses.find(session.output)])
             session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
         session.flag_unchecked_work(session.list_unchecked_work())
@@ -116,7 +116,9 @@ class RestoreCheck:
 
     def require_working_cluster(self) -> None:
         """Require the snapshot's data, one etcd, and a cluster that acts on a new write."""
-        if not self._session.problem and self._require_restored() and self._require_new_pods():
+        # Each check runs only if the one before it has passed.
+        is_restored = not self._session.has_broken_off and self._require_restored()
+        if is_restored and self._require_new_pods():
             self._report_success()
             recovery.await_answer(
                 self._lab, "writes succeed", ["api-write"], within=_CONTROLLER_TIMEOUT
@@ -129,7 +131,8 @@ class RestoreCheck:
     def sum_up(self) -> None:
         """Add the outage of writes to the summary. Call this once sampling has ended."""
         lab = self._lab
-        if lab.summary:
+        has_succeeded = bool(lab.summary)  # only `_report_success` writes a summary
+        if has_succeeded:
             lab.summary += f"; writes were down for {lab.figures('api-write').longest:.0f} s"
 
     def _report_success(self) -> None:
@@ -177,6 +180,7 @@ class RestoreCheck:
     def _require_in_time(self, text: str, remaining_flaws: Sequence[Flaw], waited: Window) -> None:
         """Add a requirement whose flaws a busy host could explain."""
         requirement = flaws.require_none(text, remaining_flaws, "each node runs a new pod")
+        # A failure that counts as `proven` could not be excused.
         self._lab.add_requirement(replace(requirement, proven=False), [waited])
 
     def _await_no_flaws(
@@ -205,9 +209,9 @@ class RestoreCheck:
             *problems.list_wrong_members(self._members),
             *problems.list_silent_members(self._members),
         ]
-        path = f"/api/v1/namespaces/{self._lab.namespace}/configmaps"
         if etcd_flaws:
             return etcd_flaws
+        path = f"/api/v1/namespaces/{self._lab.namespace}/configmaps"
         markers_by_server = {name: _list_names(api, path) for name, api in self._servers.items()}
         return problems.list_wrong_servers(markers_by_server)
 

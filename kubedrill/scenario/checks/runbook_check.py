@@ -77,8 +77,8 @@ class RunbookCheck:
         lab = self._lab
         session = self._session
         planes = lab.control_planes()
-        # With one control plane, a worker has the second pod.
-        lab.monitor.standby_node = (planes[1:] or lab.workers())[-1].name
+        second_pod_node = planes[-1] if len(planes) > 1 else lab.workers()[-1]
+        lab.monitor.standby_node = second_pod_node.name
         # Sample only twice a second. Booting nodes use up the CPU, and requests that wait for it
         # would look like an outage.
         lab.baseline(seconds=5, inside=planes[0].name, every=0.5)
@@ -128,10 +128,11 @@ class RunbookCheck:
                 f"{Work.RESTORE.advice}"
             )
         session.flag_unchecked_work(unchecked)
-        if self._upgrade and session.problem:
+        if not session.has_broken_off:
+            return
+        if self._upgrade:
             self._upgrade.judge_aborted_runbook()
         else:
-            # This adds nothing if there is no problem.
             session.add_undecided(RUNS_TO_ITS_END, session.problem)
 
     def _judge_unhealthy_cluster(self, timeout: TimedOut, wait_began: float) -> None:
@@ -153,7 +154,8 @@ class RunbookCheck:
             *wholeness.list_stopped_balancers(lab),
         ]
         self._require_whole(damage)
-        if self._pods_before - self._list_pods():
+        replaced_pods = self._pods_before - self._list_pods()
+        if replaced_pods:
             self._changes.append("replaced or restarted pods")
         lab.await_watched()
         recovery.await_requests(lab)
@@ -192,8 +194,11 @@ class RunbookCheck:
     def _record_long_outages(self, probe: str, at_most: float) -> None:
         """Record each outage of a probe that was longer than `at_most` seconds as a harm."""
         for outage in self._lab.figures(probe).gaps:
-            if outage.bad and outage.longest > at_most:
-                self._harm_windows.append((outage.since, outage.begun))
+            has_failed_requests = outage.bad > 0
+            if has_failed_requests and outage.longest > at_most:
+                earliest_start = outage.since
+                latest_start = outage.begun
+                self._harm_windows.append((earliest_start, latest_start))
 
     def require_evidence(self) -> None:
         """Keep a runbook from passing if it missed hosts, changed nothing, or upgraded wrongly."""
@@ -201,7 +206,11 @@ class RunbookCheck:
         session.flag_unknown_groups()
         if self._upgrade:
             self._upgrade.require_upgraded(is_healthy=self._is_healthy)
-        elif not (self._changes or session.problem or session.list_unknown_groups()):
+            return
+        if self._changes:
+            return
+        # A runbook that broke off, or missed its hosts, is flagged for that already.
+        if not session.has_broken_off and not session.list_unknown_groups():
             session.add_undecided(
                 "the runbook changes something",
                 "nothing was rebooted, restarted, drained or renewed",
@@ -243,6 +252,7 @@ class RunbookCheck:
             if history.reboots:
                 _, booted = history.reboots[-1]
                 boots[name] = booted + session.start_timestamp
+        # A reboot that has not ended lasts until infinity.
         down = [name for name in boots if boots[name] == math.inf]
         if down:
             return False, f"not booted again: {', '.join(down)}"
@@ -266,7 +276,7 @@ class RunbookCheck:
         """Describe each node that is still cordoned, and record when it was cordoned."""
         cordoned = wholeness.list_cordoned(self._lab)
         for tainted_timestamp in cordoned.values():
-            if tainted_timestamp and not self._session.problem:
+            if tainted_timestamp and not self._session.has_broken_off:
                 # The taint's timestamp is rounded down to a whole second.
                 tainted_at = tainted_timestamp - self._session.start_timestamp
                 self._harm_windows.append((tainted_at - _TAINT_DELAY, tainted_at + 1))
@@ -284,14 +294,11 @@ class RunbookCheck:
         """
         seen = "; ".join(damage) or "it is"
         rule = {"kind": rules.CLUSTER_INTACT}
+        is_damage_certain = bool(damage) and not waited
         whole = Requirement(
-            "the cluster is whole afterwards",
-            seen,
-            not damage,
-            rule,
-            proven=bool(damage and not waited),
+            "the cluster is whole afterwards", seen, not damage, rule, proven=is_damage_certain
         )
-        if damage and self._session.problem:
+        if damage and self._session.has_broken_off:
             whole = rules.mark_undecided(
                 Requirement(whole.text, seen, False, rule), "the runbook broke off"
             )

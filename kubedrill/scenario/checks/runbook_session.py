@@ -88,7 +88,7 @@ class RunbookSession:
         self._lab = lab
         self._console = Console()
         self._checked_work = checked_work
-        self._loaded: LoadedRunbook | None = None
+        self._loaded: LoadedRunbook | None = None  # set by `begin`
         self._files = files.collect(runbook)
         self.runbook = placeholders.fill(runbook, {**self._list_addresses(), **(values or {})})
         self.name = self._files.main
@@ -105,6 +105,11 @@ class RunbookSession:
         self.problem = ""
         self.start_timestamp = 0.0
         self.ended_at = 0.0
+
+    @property
+    def has_broken_off(self) -> bool:
+        """Whether the runbook failed, ran out of time, or left jobs that did not end."""
+        return bool(self.problem)
 
     def _list_addresses(self) -> dict[str, str]:
         """Return the values of placeholders such as {worker-1} and {endpoint}: IP addresses."""
@@ -209,7 +214,7 @@ class RunbookSession:
         self.start_timestamp = node_clock.measure_seconds_ahead(self.jump_host.node, lab.now)
         lab.change(f"running {self.name}")
         self.jump_host.start(self.runbook, self._loaded)
-        status = None
+        status = None  # the exit status, unless the wait times out
         with contextlib.suppress(TimedOut), live_line.waiting_for("the runbook"):
             status = lab.expect_quietly(
                 lambda: self.jump_host.follow(self._show_output_line),
@@ -223,9 +228,9 @@ class RunbookSession:
         if status is None:
             self.end()
             self.problem = f"it did not end within {MAX_MINUTES} minutes"
-        elif status:
+        elif status != 0:
             self.problem = self._describe_failure(status)
-        reason = f": {self.problem}" if self.problem else ""
+        reason = f": {self.problem}" if self.has_broken_off else ""
         lab.say(f"the runbook has ended{reason}")
 
     def _read_jump_host_logs(self) -> None:
@@ -245,7 +250,7 @@ class RunbookSession:
 
         One of these jobs may be about to reboot a node.
         """
-        if self.problem:
+        if self.has_broken_off:
             return
         leftovers: list[str] = []
 
@@ -313,7 +318,8 @@ class RunbookSession:
             if history.reboots:
                 lab.services.watched.mark_nodes_hit([node])
             for name, (start, end) in history.list_outages():
-                lab.spans.append(FaultSpan(name, node, "", start, end if end < math.inf else None))
+                has_ended = end < math.inf
+                lab.spans.append(FaultSpan(name, node, "", start, end if has_ended else None))
             with contextlib.suppress(KubedrillError):  # the node is down
                 self._blocked[node] = preparation.list_blocked(lab.node(node))
         lab.spans.sort(key=lambda span: span.injected)

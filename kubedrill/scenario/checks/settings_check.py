@@ -54,8 +54,9 @@ class SettingsCheck:
         descriptions = edits.describe_all(self.lost, spec.node_keys())
         compared_count = sum(len(settings) for settings in self._settings_before.values())
         self._lab.add_requirement(lost_settings.require_none(descriptions, compared_count))
-        # For a twin (`like` names its original), explain how to declare that an edit survives.
-        if descriptions and spec.imported.like:
+        is_twin = bool(spec.imported.like)
+        if descriptions and is_twin:
+            # This note explains how to declare that an edit survives.
             self._lab.note(edits.PATCH_CAVEAT)
         self._note_untested_settings()
 

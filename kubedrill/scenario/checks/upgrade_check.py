@@ -44,9 +44,8 @@ class UpgradeCheck:
             nodes = [node for node in nodes if node.name == failure.node]
             place = f'the task "{failure.task}" failed on {failure.node}'
         else:
-            place = (
-                f"it broke off {session.log.describe_moment((session.ended_at, session.ended_at))}"
-            )
+            moment = session.log.describe_moment((session.ended_at, session.ended_at))
+            place = f"it broke off {moment}"
         causes = self._diagnose(nodes)
         if causes.mistakes:
             first, *others = causes.mistakes
@@ -71,7 +70,7 @@ class UpgradeCheck:
             flaws.require_none("no kubelet is ever newer than its API servers", skews, "none was")
         )
         if is_healthy:
-            if not session.problem:
+            if not session.has_broken_off:
                 self._require_new_version(nodes)
             self._require_settings(nodes)
         self._warn_of_unheld_packages(nodes)

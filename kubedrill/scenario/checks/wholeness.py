@@ -86,8 +86,8 @@ def list_stopped_balancers(lab: Lab) -> list[str]:
     """Return a sentence for each program of the user's load balancer that does not run."""
     # Ignore a node that is down: the health check reports it.
     with contextlib.suppress(KubedrillError):
-        # `swapped` is set if `--endpoint` has replaced kubedrill's load balancer with the user's.
-        stopped_programs = lab.endpoint.list_stopped() if lab.endpoint.swapped else []
+        has_users_balancer = bool(lab.endpoint.swapped)
+        stopped_programs = lab.endpoint.list_stopped() if has_users_balancer else []
         return [f"{program} is stopped on {host.node}" for host, program in stopped_programs]
     return []
 
@@ -116,7 +116,9 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
         lifecycle.is_whole(state, nodes, booted=[], since=since, resumed=nodes, flannel=has_flannel)
     ]
     for node, booted_at in boots.items():
-        results.append(lifecycle.is_whole(state, nodes, [node], booted_at, flannel=has_flannel))
+        booted_nodes = [node]
+        result = lifecycle.is_whole(state, nodes, booted_nodes, booted_at, flannel=has_flannel)
+        results.append(result)
     return min(results)  # a failure, if there is one: False sorts first
 
 

@@ -73,9 +73,15 @@ class ApiRequest:
         return self.status < 300
 
     @property
+    def is_resuming(self) -> bool:
+        """Whether the request names a revision to go on from, instead of reading all objects."""
+        return self.revision > 0
+
+    @property
     def has_timed_out(self) -> bool:
         """Whether the server has ended the watch after its timeoutSeconds."""
-        if self.end is None or self.timeout <= 0:
+        has_timeout = self.timeout > 0
+        if self.end is None or not has_timeout:
             return False
         # Allow for 10 % of inaccuracy in the logged times.
         return self.end - self.start >= 0.9 * self.timeout

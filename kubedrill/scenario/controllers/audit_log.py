@@ -149,8 +149,9 @@ class AuditLog:
         output = node.run(["env", "LC_ALL=C", "sh", "-c", script], show=False).stdout
         file_names, *lines, _unfinished_line = output.split("\n")
         self._lines_read[node.name] += len(lines)
-        # The log was rotated, so line numbers have shifted. Start from the first line next time.
-        if self._file_names.get(node.name, file_names) != file_names:
+        was_rotated = self._file_names.get(node.name, file_names) != file_names
+        if was_rotated:
+            # Line numbers have shifted, so start from the first line next time.
             self._lines_read[node.name] = 0
         self._file_names[node.name] = file_names
         return lines
@@ -160,9 +161,14 @@ class AuditLog:
 
         A leader may have restarted as a standby, and need not open its old watches again.
         """
-        started = self._pod_starts.get(request.client)
+        container_start = self._pod_starts.get(request.client)
+        if container_start is None:  # the client is no known pod, but a kubelet, for example
+            return True
+        # The end of a cut request is only assumed: its container may have been gone by then.
         last_seen = request.start if request.is_cut else request.end
-        return started is None or last_seen is None or last_seen > started
+        if last_seen is None:  # the request is still open
+            return True
+        return last_seen > container_start
 
     def rewind(self) -> None:
         """Read from the beginning again: after a power cut, a log may have lost its end."""

@@ -98,7 +98,7 @@ def _restart_api_servers(lab: Lab, nodes: list[str]) -> None:
     with live_line.waiting_for("the API server to restart"):
         for node in nodes:
             for step in api_server.list_restart_steps(node):
-                # `mend` runs one step on its node.
+                # Run the step on its node.
                 perform.mend(lab.cluster, step)
 
 

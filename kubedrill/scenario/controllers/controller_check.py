@@ -154,8 +154,9 @@ class ControllerCheck:
             healthy_time = self._healthy_times.get(timer.reaction.name)
             self._reaction_times.append(timer.read(healthy_time))
         self._recovery_window = (fault.zero, lab.now())
-        # Unless only single pods were frozen, the fault has ended all watches.
-        if not fault.frozen:
+        # Only a fault that freezes single pods leaves the other watches open.
+        has_ended_all_watches = not fault.frozen
+        if has_ended_all_watches:
             self._log.mark_cut(fault.since)
 
     def _await_watches_and_reactions(
@@ -208,6 +209,7 @@ class ControllerCheck:
         rows = comparison.list_rows(limit)
         for index, row in enumerate(rows):
             if isinstance(row, ControllerRow):
+                # `known` is the longer limit of a workload that was late in the baseline, too.
                 rows[index] = replace(row, known=lab.controllers.find_allowance(row.name, limit))
         return rows
 
@@ -256,17 +258,19 @@ class ControllerCheck:
         lab.assume_true("the audit log shows watches", bool(rows or frozen), f"{len(rows)} rows")
 
         demands = lab.controllers
+        # Only `invoke rehearse` sets `has_requests`. Otherwise, the user's services count.
         if demands.has_requests is None:
             demands = replace(demands, has_requests=bool(lab.monitor.own_services))
         all_rows = coverage.add_doubts([*rows, *unmeasured_rows], self.workloads, frozen, demands)
         observations: list[Observation] = list(all_rows)
 
         user_rows = [row for row in rows if is_users(row.name)]
-        if demands.restarts is not None and counts_restarts:
+        allowed_restarts = demands.restarts  # None allows any number
+        if allowed_restarts is not None and counts_restarts:
             count = f"{len(user_rows)} workloads"
             lab.assume_true("a pod of yours watches the API", bool(user_rows), count)
             for row in user_rows:
-                observations.append(RestartCount(row.name, row.restarts, demands.restarts))
+                observations.append(RestartCount(row.name, row.restarts, allowed_restarts))
 
         user_reactions = {reaction.name for reaction in demands.reactions}
         user_times = [time for time in self._reaction_times if time.name in user_reactions]
@@ -293,8 +297,10 @@ class ControllerCheck:
         lab = self._lab
         requirement = controllers.as_requirement(observation)
         # `after` is the recovery time in seconds; None if the controller never recovered.
-        is_timed = isinstance(observation, ControllerRow | ReactionTime) and observation.after
-        may_be_late = is_timed or isinstance(observation, RestartCount)
+        has_recovery_time = (
+            isinstance(observation, ControllerRow | ReactionTime) and observation.after
+        )
+        may_be_late = has_recovery_time or isinstance(observation, RestartCount)
         if requirement.state == "not met":
             excuse = lab.excuse([self._recovery_window]) if may_be_late else lab.too_slow()
             requirement = rules.with_excuse(requirement, excuse)
@@ -317,10 +323,11 @@ def _find_deadline(row: ControllerRow | Unmeasured, limit: float) -> float:
     # Without evidence, wait only if a rare request or an interrupted wait may still come.
     if isinstance(row, Unmeasured):
         return limit if row.reason in (NoEvidence.RARE, NoEvidence.WAITING) else 0
-    # The workload has recovered already.
-    if row.after is not None:
+    has_recovered = row.after is not None
+    if has_recovered:
         return 0
-    return max(limit, row.known) + OVERTIME_SECONDS
+    allowance_from_baseline = row.known
+    return max(limit, allowance_from_baseline) + OVERTIME_SECONDS
 
 
 def _poll_timers(timers: Sequence[ReactionTimer]) -> list[str]:

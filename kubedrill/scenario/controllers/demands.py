@@ -52,7 +52,8 @@ class ControllerDemands:
         is_set_by_user: whether the user has set `within`, so that nothing may raise it.
         baseline: the seconds that each controller and reaction took in an earlier rehearsal.
         bystanders: the workloads that existed before the rehearsal installed the application.
-        has_requests: whether the user has named requests to measure. None outside a rehearsal.
+        has_requests: whether the user has named requests to measure. Only a rehearsal sets it. With
+            None, the drill checks whether `--url` or `--service` was given.
         lost_pods: the pods that did not connect again after the API servers were restarted to
             enable the audit log.
         lost_resources: the resources that have fewer watches since that restart.

@@ -102,7 +102,9 @@ def _list_finished_watches(requests: Sequence[ApiRequest], moment: float) -> lis
     for watches in _group_by_key(requests, "watch").values():
         watch = watches[0]
         # A watch that comes again after the fault was only pausing.
-        if len(watches) == 1 and watch.end and watch.end <= moment and not watch.is_cut:
+        was_repeated = len(watches) > 1
+        has_ended_by_itself = watch.end and watch.end <= moment and not watch.is_cut
+        if has_ended_by_itself and not was_repeated:
             finished.append(watch)
     return finished
 
@@ -144,12 +146,15 @@ def _measure_watch_habit(watches: Sequence[ApiRequest], moment: float) -> Habit:
 def _is_wait(watch: ApiRequest, finished: Iterable[ApiRequest], moment: float) -> bool:
     """Return whether a watch that was never renewed looks like a wait that ends by itself."""
     has_short_timeout = 0 < watch.timeout <= _SHORT_TIMEOUT_SECONDS
-    if watch.name and (watch.resource in _SHORT_LIVED_RESOURCES or has_short_timeout):
+    is_for_one_object = bool(watch.name)
+    if is_for_one_object and (watch.resource in _SHORT_LIVED_RESOURCES or has_short_timeout):
         return True
     # It is also a wait if the pod had a similar watch that ended by itself, and this one has not
     # yet lasted much longer.
     for other in finished:
-        is_alike = other.resource == watch.resource and bool(other.name) == bool(watch.name)
+        # A watch with a name is for a single object, and one without a name for many.
+        has_same_scope = bool(other.name) == bool(watch.name)
+        is_alike = other.resource == watch.resource and has_same_scope
         is_young = (
             watch.seconds_open_until(moment)
             < 2 * other.seconds_open_until(moment) + MIN_WATCH_SECONDS

@@ -118,8 +118,10 @@ class Leaders:
         self._check = check
         self._containers_before = self._list_running()
         self._frozen_at = lab.now()
-        # For each leader that got a successor: whether that is a new process of its own pod.
-        self._has_restarted: dict[Leader, bool] = {}
+        # The leaders whose Lease another process has taken.
+        self._replaced_leaders: set[Leader] = set()
+        # Those among them whose successor is a new process in the same pod.
+        self._restarted_leaders: set[Leader] = set()
 
     def _list_running(self) -> set[tuple[str, str, int]]:
         """Return the pod, name and attempt of each running container."""
@@ -205,7 +207,11 @@ class Leaders:
             if holder == leader.identity and not self._has_retaken(leader):
                 fix = "" if leader.standbys else "; fix: run two pods, or add a liveness probe"
                 return False, f"{leader.pod} holds it{fix}"
-            self._has_restarted[leader] = self._has_retaken(leader)
+            if self._has_retaken(leader):
+                self._restarted_leaders.add(leader)
+            else:
+                self._restarted_leaders.discard(leader)
+            self._replaced_leaders.add(leader)
             return True, ""
 
         within = leader.takeover_limit
@@ -249,19 +255,19 @@ class Leaders:
         still_running = self._containers_before & self._list_running()
         survivors = {pod for pod, _name, _attempt in still_running}
         # The old process has exited, which is a correct way to stand down.
-        if leader.pod not in survivors or self._has_restarted.get(leader):
+        if leader.pod not in survivors or leader in self._restarted_leaders:
             return StandingDown(after=round(lab.now() - old_leader.woke, 1))
         if lab.now() < old_leader.deadline:
             return None
         # The old leader holds the Lease: either it took it back, or it never lost it.
         if self._read_holder(leader) == leader.identity:
-            had_lost_lease = leader in self._has_restarted
+            had_lost_lease = leader in self._replaced_leaders
             work = "it has taken the Lease back" if had_lost_lease else ""
             return StandingDown(after=None, work=work)
         self._give_leaders_work(progress)
         judgement = old_leader.judge(self._check.read_log())
         quiet_until = progress.quiet_since + lab.cluster.limit(_QUIET_SECONDS)
-        if not judgement.work and lab.now() < quiet_until:
+        if not judgement.has_kept_working and lab.now() < quiet_until:
             return None
         return judgement
 
@@ -278,12 +284,14 @@ class Leaders:
         self, time: ReactionTime, leader: Leader, outcome: StandingDown
     ) -> ReactionTime:
         """Return the result of the reaction, corrected by what the old leader has done."""
-        if outcome.work:
+        if outcome.has_kept_working:
             problem = f"two leaders are active, since {leader.pod} goes on ({outcome.work})"
             fix = "fix: exit as soon as the Lease cannot be renewed"
             return replace(time, after=None, problem=f"{problem}; {fix}")
-        if outcome.after is not None:
-            return replace(time, after=outcome.after)
-        had_successor = leader in self._has_restarted
+        seconds_to_stop = outcome.after
+        if seconds_to_stop is not None:
+            return replace(time, after=seconds_to_stop)
+        # The old leader was quiet, but that proves nothing.
+        had_successor = leader in self._replaced_leaders
         reason = _NO_WORK if had_successor else "nobody took its Lease"
         return replace(time, after=None, problem=time.problem or reason, is_measured=False)

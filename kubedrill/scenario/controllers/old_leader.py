@@ -35,6 +35,11 @@ class StandingDown(NamedTuple):
     after: float | None
     work: str = ""
 
+    @property
+    def has_kept_working(self) -> bool:
+        """Whether the old leader was seen to go on with a leader's work."""
+        return bool(self.work)
+
 
 @dataclass(frozen=True)
 class OldLeader:
@@ -75,16 +80,16 @@ class OldLeader:
             if write.client != self.pod or not is_leader_work:
                 continue
             if write.start > self.deadline:
-                return StandingDown(None, f"{write.verb} {_name_object(write)}")
+                return StandingDown(after=None, work=f"{write.verb} {_name_object(write)}")
             last_work_at = max(last_work_at, write.start)
 
         successor_had_work = any(
             write.resource not in common_resources for write in successor_writes
         )
         if successor_had_work or self._has_stopped_watching(requests):
-            return StandingDown(round(last_work_at - self.woke, 1))
+            return StandingDown(after=round(last_work_at - self.woke, 1))
         # The pod is quiet, but it may only have had nothing to do.
-        return StandingDown(None)
+        return StandingDown(after=None)
 
     def _has_stopped_watching(self, requests: Sequence[ApiRequest]) -> bool:
         """Return whether the pod had watches that standbys lack, and has closed them all."""
@@ -96,7 +101,8 @@ class OldLeader:
             if watch.client in self.standbys and watch.start < self.frozen:
                 watched_by_standbys.add(watch.resource)
             elif watch.client == self.pod:
-                if watch.is_open_at(self.frozen) and not watch.name:
+                is_for_one_object = bool(watch.name)
+                if watch.is_open_at(self.frozen) and not is_for_one_object:
                     watched_before.add(watch.resource)
                 if watch.end is None or watch.end > self.deadline:
                     still_watched.add(watch.resource)

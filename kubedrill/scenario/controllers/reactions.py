@@ -46,17 +46,21 @@ class ReactionTimer:
         self._limit = lab.cluster.limit(lab.controllers.choose_limit(reaction.within))
         # A longer limit if the reaction was already late in an earlier reference run; otherwise 0.
         self._allowance = lab.controllers.find_allowance(reaction.name, self._limit)
-        # A reaction with `conclude` must be observed for its full time, even if the limit is
-        # shorter.
+        # A reaction with a `conclude` function works out its own result from what it has observed.
+        # So it must be observed for its full time, even if the limit is shorter.
         observation_time = lab.cluster.limit(reaction.within or 0) if reaction.conclude else 0
         self.give_up_seconds = (
             max(self._limit, self._allowance, observation_time) + OVERTIME_SECONDS
         )
-        self._started_at: float | None = None
-        self._is_changed = False
+        self._started_at: float | None = None  # set by the first poll
+        self._has_made_change = False
         self._seconds_to_effect: float | None = None
         self._problem = ""
         self.is_over = False
+
+    @property
+    def _has_seen_effect(self) -> bool:
+        return self._seconds_to_effect is not None
 
     def poll(self) -> None:
         """Make the change, or check for its effect.
@@ -69,16 +73,18 @@ class ReactionTimer:
             self._started_at = self._lab.now()
         is_late = self._lab.now() - self._started_at > self.give_up_seconds
         try:
-            if not self._is_changed:
+            if not self._has_made_change:
                 self.reaction.change(self.token)
-                self._is_changed = True
+                self._has_made_change = True
                 return
             has_effect, self._problem = self.reaction.check(self.token)
             if has_effect:
                 self._seconds_to_effect = round(self._lab.now() - self._started_at, 1)
         except KubedrillError as error:
-            self._problem = error.what if self._is_changed else f"the change failed: {error.what}"
-        self.is_over = is_late or self._seconds_to_effect is not None
+            self._problem = (
+                error.what if self._has_made_change else f"the change failed: {error.what}"
+            )
+        self.is_over = is_late or self._has_seen_effect
 
     def read(self, before: float | None = None) -> ReactionTime:
         """Return the result: the time from the first attempt of the change until its effect.
@@ -88,7 +94,7 @@ class ReactionTimer:
         """
         name = self.reaction.name
         conclude = self.reaction.conclude
-        problem = self._problem if self._seconds_to_effect is None else ""
+        problem = "" if self._has_seen_effect else self._problem
         time = ReactionTime(
             name, before, self._seconds_to_effect, self._limit, problem, self._allowance
         )

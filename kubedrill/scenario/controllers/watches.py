@@ -102,9 +102,9 @@ class WatchComparison:
         rows = []
         for name in sorted(set(self._workloads.values())):
             row = self._judge_workload(name, limit)
-            if isinstance(row, ControllerRow) or (
-                is_users(name) and not is_in_drill_namespace(name)
-            ):
+            is_measured = isinstance(row, ControllerRow)
+            is_users_workload = is_users(name) and not is_in_drill_namespace(name)
+            if is_measured or is_users_workload:
                 rows.append(row)
         return rows
 
@@ -112,7 +112,8 @@ class WatchComparison:
         """Return the row of one workload."""
         fault = self._fault
         pods = [pod for pod, workload in self._workloads.items() if workload == name]
-        affected_pods = [pod for pod in pods if not fault.frozen or pod in fault.frozen]
+        affects_all_pods = not fault.frozen
+        affected_pods = [pod for pod in pods if affects_all_pods or pod in fault.frozen]
         if not affected_pods:
             return Unmeasured(name, NoEvidence.NOT_FROZEN)
         if name not in self._present_workloads.values():
@@ -132,12 +133,12 @@ class WatchComparison:
         judged_habits = certain_habits or habits
         resumed_at = {habit: self._find_resumption(habit, pods) for habit in judged_habits}
         times = [time for time in resumed_at.values() if time is not None]
-        # `fault.zero` is the moment from which pods could watch again.
-        last_resumption = max([fault.zero, *times])
-        recovery_seconds = round(last_resumption - fault.zero, 1)
-        # Such uncertain habits can prove a recovery, but not a failure: the next request may not be
-        # due.
-        if not certain_habits and (not times or recovery_seconds > limit):
+        could_resume_at = fault.zero
+        last_resumption = max([could_resume_at, *times])
+        recovery_seconds = round(last_resumption - could_resume_at, 1)
+        has_resumed_in_time = bool(times) and recovery_seconds <= limit
+        # Uncertain habits can prove a recovery, but not a failure: the next request may not be due.
+        if not certain_habits and not has_resumed_in_time:
             reason = NoEvidence.RARE if habits else self._explain_absence(affected_pods)
             return Unmeasured(name, reason)
 
@@ -233,22 +234,23 @@ class WatchComparison:
         is_finished_wait = habit.kind not in _STEADY_HABITS and request.end is not None
         if request.verb == "list" or request.has_timed_out or is_finished_wait:
             return True
+        # A watch that is still open may yet be rejected, unless it has lasted long enough.
         minimum_seconds = 0 if request.end else _REJECTION_SECONDS
         return request.seconds_open_until(self._now) >= max(habit.lasting, minimum_seconds)
 
     def _has_valid_revision(self, watch: ApiRequest) -> bool:
         """Return False if a watch resumes from a revision that a restore of etcd has discarded."""
         fault = self._fault
-        if fault.restored is None or watch.revision <= fault.restored:
+        snapshot_revision = fault.restored
+        if snapshot_revision is None or watch.revision <= snapshot_revision:
             return True
         # The revision is above the snapshot's. It is valid only if the pod has listed since the
         # restore.
         for request in self._requests[watch.client]:
             # Some libraries list under another user agent.
             is_same = request.key._replace(agent=watch.agent) == watch.key and request.is_granted
-            reads_all_objects = request.verb == "list" or (
-                request.verb == "watch" and not request.revision
-            )
+            is_fresh_watch = request.verb == "watch" and not request.is_resuming
+            reads_all_objects = request.verb == "list" or is_fresh_watch
             if is_same and reads_all_objects and fault.since <= request.start <= watch.start:
                 return True
         return False
@@ -306,7 +308,7 @@ def _is_rejected(watch: ApiRequest) -> bool:
     The audit log does not show an error inside a response, so a very short watch counts, too.
     """
     is_brief = watch.end is not None and watch.end - watch.start < _REJECTION_SECONDS
-    has_revision = watch.verb == "watch" and watch.is_granted and watch.revision > 0
+    has_revision = watch.verb == "watch" and watch.is_granted and watch.is_resuming
     return watch.status == _HTTP_GONE or (has_revision and is_brief)
 
 

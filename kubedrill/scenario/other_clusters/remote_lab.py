@@ -70,11 +70,11 @@ class RemoteLab(Lab):
         self._foreign = cluster
         self._outage_limit = limit
         self._has_explained_pull = False
-        # `on_nodes` means that the user has allowed faults on nodes. `refusals` says which nodes
-        # must be spared even then.
-        spared_nodes = (
-            explain_refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
-        )
+        # Even if the user allows faults on nodes, some nodes must be spared.
+        allows_node_faults = cluster.on_nodes
+        spared_nodes = None
+        if allows_node_faults:
+            spared_nodes = explain_refusals(list_nodes(cluster.login.kubectl))
         self.cluster_nodes = RemoteNodes.of(cluster, spared_nodes)
         # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
         self._journal = SelfHealing(self._journal, self.cluster_nodes)
@@ -223,8 +223,9 @@ class RemoteLab(Lab):
         result = self.kubectl(
             "get", "namespace", NAMESPACE, "--ignore-not-found", "--output=name", check=False
         )
-        # Create nothing if the namespace exists, or if the user may not even look it up.
-        if result.status or result.stdout:
+        may_look_up = result.status == 0
+        exists = bool(result.stdout)
+        if exists or not may_look_up:
             return
         namespace = {
             "apiVersion": "v1",
@@ -248,6 +249,10 @@ class RemoteCaretaker(Caretaker):
         super().__init__(cluster, console)
         self._foreign = cluster
 
+    @property
+    def _allows_node_faults(self) -> bool:
+        return self._foreign.on_nodes
+
     def settings(self) -> Mapping[str, Any]:
         """Return what the report says about the cluster."""
         cluster = self.cluster
@@ -262,11 +267,10 @@ class RemoteCaretaker(Caretaker):
 
     def prepare(self, lab: Lab) -> None:
         """Remove the objects of killed runs. Raise NamespaceStuck if a namespace stays."""
-        # `rights.NODE_SHELL_NAMESPACE` is the namespace of the privileged pods that inject faults
-        # on nodes.
-        namespaces = (
-            [NAMESPACE, rights.NODE_SHELL_NAMESPACE] if self._foreign.on_nodes else [NAMESPACE]
-        )
+        namespaces = [NAMESPACE]
+        if self._allows_node_faults:
+            # Privileged pods in this namespace inject the faults on nodes.
+            namespaces.append(rights.NODE_SHELL_NAMESPACE)
         self._clear_leftovers(lab, namespaces)
 
     def unhealthy(self, lab: Lab) -> list[str]:
@@ -282,7 +286,7 @@ class RemoteCaretaker(Caretaker):
     def _remove_objects(self, lab: Lab) -> None:
         """Remove all objects of kubedrill, and the namespaces that kubedrill created."""
         removals = {NAMESPACE: objects.remove}
-        if self._foreign.on_nodes:
+        if self._allows_node_faults:
             # `hand` is the module of the privileged pods. Each undoes any fault that is left on its
             # node.
             removals[rights.NODE_SHELL_NAMESPACE] = hand.remove

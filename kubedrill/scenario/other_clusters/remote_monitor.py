@@ -135,7 +135,7 @@ class RemoteMonitor(Monitor):
 
     def _fetch_pod_samples(self) -> list[str]:
         """Read and keep the pods' samples, unless that is done. Return any error as a message."""
-        if set(self.list_pod_probe_names()) <= set(self._recordings):
+        if self._has_pod_samples():
             return []
         self._logs.stop()
         try:
@@ -170,7 +170,7 @@ class RemoteMonitor(Monitor):
         if since:
             arguments.append(f"--since-time={since}")
         result = self._foreign.login.kubectl(*arguments, check=False, timeout=30)
-        return "" if result.status else result.stdout
+        return result.stdout if result.status == 0 else ""
 
 
 def _build_deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict[str, Any]:

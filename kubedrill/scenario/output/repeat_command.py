@@ -132,10 +132,16 @@ def _mask_assignment(text: str) -> str:
 def _mask_request(text: str) -> str:
     """Mask a request of the form '[METHOD] TARGET [BODY]': shorten the target, omit the body."""
     words = text.split()
-    method = [words.pop(0)] if len(words) > 1 and words[0].isalpha() else []
-    target = [shorten_url(words[0])] if words else []
-    body = [OMITTED] if len(words) > 1 else []
-    return " ".join(method + target + body)
+    masked_words = []
+    has_method = len(words) > 1 and words[0].isalpha()
+    if has_method:
+        masked_words.append(words.pop(0))
+    if words:
+        target, *body = words
+        masked_words.append(shorten_url(target))
+        if body:
+            masked_words.append(OMITTED)
+    return " ".join(masked_words)
 
 
 def _mask_limit(text: str) -> str:

@@ -57,9 +57,9 @@ def show_verdict(summary: RunSummary, page: Path, console: Console) -> None:
 
 def lay_out_limits(summary: RunSummary) -> list[str]:
     """Return the lines of the table of limits."""
-    others_met = (
-        f"{several(summary.others_met, 'more requirement')} met" if summary.others_met else ""
-    )
+    others_met = ""
+    if summary.others_met > 0:
+        others_met = f"{several(summary.others_met, 'more requirement')} met"
     if not summary.groups:
         return [others_met.replace("more ", "")] if others_met else []
     headings = ["measured", "allowed"]
@@ -95,7 +95,8 @@ def _mention_others_met(table: list[Sequence[str]], row_count: int, others_met: 
     """
     title_index = -row_count - 1
     title_line = table[title_index]
-    if len(title_line) == 1 and width_of(title_line[0]) <= _MAX_INLINE_TITLE_WIDTH:
+    is_title_alone = len(title_line) == 1
+    if is_title_alone and width_of(title_line[0]) <= _MAX_INLINE_TITLE_WIDTH:
         table[title_index] = [f"{title_line[0]} (and {others_met})"]
     else:
         table.append([f"and {others_met}"])

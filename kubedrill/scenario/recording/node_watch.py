@@ -25,8 +25,8 @@ _IDLE_INTERVAL = 1.0
 _FAULT_INTERVAL = 0.2
 # Seconds between two polls of etcd, each of which starts a process in the node. While etcd runs,
 # rare polls are enough: an unchanged PID shows that it kept running in between.
-_RUNNING_ETCD = 15.0
-_CHANGING_ETCD = 1.0
+_STEADY_ETCD_INTERVAL = 15.0
+_CHANGING_ETCD_INTERVAL = 1.0
 # The polls of all nodes' states may take this share of a core. Polls of VMs are expensive.
 _SHARE_OF_CORE = 0.02
 # The number of polls after which their cost is considered known.
@@ -59,8 +59,8 @@ class NodeWatch:
         self._now = now
         self._node_count = node_count
         self._slowness = slowness
-        self._node_looks: list[Poll] = []
-        self._etcd_looks: list[Poll] = []
+        self._node_polls: list[Poll] = []
+        self._etcd_polls: list[Poll] = []
         self._etcd_polled_at = -math.inf
         self._quickest_poll = math.inf
         self._is_changing = False
@@ -85,13 +85,13 @@ class NodeWatch:
     def end_change(self) -> None:
         """Poll once more immediately, and then return to the usual interval."""
         self._is_changing = False
-        self._etcd_polled_at = -math.inf
+        self._make_etcd_due()
         self._wake_up.set()
 
     def read_node(self, until: float) -> tuple[StateSpan, ...]:
         """Return the periods in which the node was up or down, until some moment."""
         return timelines.build_spans_from_polls(
-            list(self._node_looks), until, self._longest_pause()
+            list(self._node_polls), until, self._longest_pause()
         )
 
     def read_etcd(self, until: float) -> tuple[StateSpan, ...]:
@@ -100,7 +100,7 @@ class NodeWatch:
         The member is also down while its node is: a paused node keeps its processes.
         """
         process = timelines.build_spans_from_polls(
-            list(self._etcd_looks), until, self._longest_pause()
+            list(self._etcd_polls), until, self._longest_pause()
         )
         node = self.read_node(until)
         up = observed.list_state_windows(process, "up")
@@ -122,31 +122,35 @@ class NodeWatch:
         """Return the wanted pause, lengthened if polling would take too much CPU."""
         # The quickest poll shows the real cost. Slower ones, such as the first, have waited for a
         # core.
-        cost = self._quickest_poll if len(self._node_looks) >= _POLLS_FOR_COST else 0
+        cost = self._quickest_poll if len(self._node_polls) >= _POLLS_FOR_COST else 0
         stretch_factor = max(1, self._node_count * cost / _SHARE_OF_CORE)
         return wanted * stretch_factor
 
     def _longest_pause(self) -> float:
         """Return the longest gap between two polls that still counts as continuous observation."""
-        return 5 * max(self._choose_pause(_IDLE_INTERVAL), _CHANGING_ETCD * self._slowness)
+        return 5 * max(self._choose_pause(_IDLE_INTERVAL), _CHANGING_ETCD_INTERVAL * self._slowness)
+
+    def _make_etcd_due(self) -> None:
+        """Let the next poll of the node include etcd."""
+        self._etcd_polled_at = -math.inf
 
     def _is_etcd_due(self) -> bool:
-        is_running = bool(self._etcd_looks) and self._etcd_looks[-1].is_up
-        pause = _RUNNING_ETCD if is_running and not self._is_changing else _CHANGING_ETCD
+        is_running = bool(self._etcd_polls) and self._etcd_polls[-1].is_up
+        is_steady = is_running and not self._is_changing
+        pause = _STEADY_ETCD_INTERVAL if is_steady else _CHANGING_ETCD_INTERVAL
         return self._now() - self._etcd_polled_at >= pause * self._slowness
 
     def _poll(self, *, is_etcd_due: bool) -> None:
         with contextlib.suppress(KubedrillError, OSError):
             began_at = self._now()
             is_running = self._node.state() == "running"
-            look = Poll(began_at, self._now(), is_running)
-            self._quickest_poll = min(self._quickest_poll, look.answered - began_at)
-            self._node_looks.append(look)
-            # A stopped node has no etcd. Reset the timer, so that etcd is polled as soon as the
-            # node runs.
+            poll = Poll(began_at, self._now(), is_running)
+            self._quickest_poll = min(self._quickest_poll, poll.answered - began_at)
+            self._node_polls.append(poll)
+            # A stopped node has no etcd. Poll etcd again as soon as the node runs.
             if self.has_etcd and not is_running:
-                self._etcd_looks.append(look)
-                self._etcd_polled_at = -math.inf
+                self._etcd_polls.append(poll)
+                self._make_etcd_due()
             elif self.has_etcd and is_etcd_due:
                 self._poll_etcd()
 
@@ -157,7 +161,7 @@ class NodeWatch:
         seconds = 5 * self._slowness
         result = self._node.run(["pidof", "etcd"], check=False, show=False, timeout=seconds)
         if result.status == 0:
-            self._etcd_looks.append(Poll(began_at, self._now(), True, result.stdout.strip()))
+            self._etcd_polls.append(Poll(began_at, self._now(), True, result.stdout.strip()))
         elif result.status == _NO_PROCESS and not result.output.strip():
             # Only without output: with output, status 1 means that the command could not run.
-            self._etcd_looks.append(Poll(began_at, self._now(), False))
+            self._etcd_polls.append(Poll(began_at, self._now(), False))

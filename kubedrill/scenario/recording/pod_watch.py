@@ -43,7 +43,7 @@ class SeenPod:
     Args:
         ready: the periods in which the pod was ready. An open one ends at infinity.
         deleted: when its deletion began.
-        gone: when it ended after that.
+        gone: when it ended after that; infinity until then.
         ends: the terminations of its containers, by container ID.
     """
 
@@ -52,6 +52,16 @@ class SeenPod:
     deleted: float | None = None
     gone: float = math.inf
     ends: dict[str, Termination] = field(default_factory=dict)
+
+    @property
+    def is_deleted(self) -> bool:
+        """Whether the pod's deletion has begun."""
+        return self.deleted is not None
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether the pod is deleted, and has not ended yet."""
+        return self.is_deleted and self.gone == math.inf
 
     def record_readiness(self, is_serving: bool, now: float) -> None:
         """Open or close a period in `ready` if the pod has begun or ceased to serve."""
@@ -88,6 +98,11 @@ class PodWatch:
         self._known_until = 0.0
         self.version = ""
 
+    @property
+    def _is_in_sync(self) -> bool:
+        """Whether all pods have been listed, and no change was lost since."""
+        return self.version != ""
+
     def follow(
         self,
         read_changes: Callable[[str], Iterable[Object]],
@@ -113,11 +128,11 @@ class PodWatch:
             return
         if change["type"] != "BOOKMARK":
             self._record_pod(change["object"], now, is_gone=change["type"] == "DELETED")
-        elif not self.version:
+        elif not self._is_in_sync:
             # This BOOKMARK ends a new list. The changes since the last known one are lost.
             self._unwatched.append((self._known_until, now))
         # The versions of listed pods are in no order, so during a list only the BOOKMARK counts.
-        if self.version or change["type"] == "BOOKMARK":
+        if self._is_in_sync or change["type"] == "BOOKMARK":
             self.version = change["object"]["metadata"]["resourceVersion"]
             self._known_until = now
 
@@ -128,15 +143,13 @@ class PodWatch:
 
     def list_stopping(self) -> set[str]:
         """Return the UIDs of the pods that are deleted, and have not ended yet."""
-        deleted = [seen_pod for seen_pod in self.list_seen() if seen_pod.deleted is not None]
-        return {
-            seen_pod.pod["metadata"]["uid"] for seen_pod in deleted if seen_pod.gone == math.inf
-        }
+        stopping_pods = [seen_pod for seen_pod in self.list_seen() if seen_pod.is_stopping]
+        return {seen_pod.pod["metadata"]["uid"] for seen_pod in stopping_pods}
 
     def list_unwatched(self, now: float) -> list[Window]:
         """Return the times whose changes are lost."""
         periods = list(self._unwatched)
-        if not self.version:
+        if not self._is_in_sync:
             periods.append((self._known_until, now))
         return periods
 
@@ -176,12 +189,12 @@ class PodWatch:
         with self._lock:
             seen_pod = self._pods_by_uid.setdefault(pod["metadata"]["uid"], SeenPod(pod))
             seen_pod.pod = pod
-            if seen_pod.deleted is None and (is_deleting(pod) or is_gone):
+            if not seen_pod.is_deleted and (is_deleting(pod) or is_gone):
                 seen_pod.deleted = now
             has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
-            if is_gone or (has_ended and seen_pod.deleted is not None):
+            if is_gone or (has_ended and seen_pod.is_deleted):
                 seen_pod.gone = min(seen_pod.gone, now)
-            seen_pod.record_readiness(objects.is_ready(pod) and seen_pod.deleted is None, now)
+            seen_pod.record_readiness(objects.is_ready(pod) and not seen_pod.is_deleted, now)
             for end in _list_terminations(pod, now):
                 seen_pod.ends.setdefault(end.status.get("containerID") or end.container, end)
 

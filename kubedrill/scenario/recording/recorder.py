@@ -169,7 +169,8 @@ class HistoryRecorder:
     def _watch_services(self) -> None:
         services = self.services
         # A reused watch covers the user's pods, so only the drill's own pods need a new one.
-        if self._pod_watches:
+        has_reused_watch = bool(self._pod_watches)
+        if has_reused_watch:
             services = [service for service in services if service.namespace == namespaces.DRILLS]
         if not services:
             return

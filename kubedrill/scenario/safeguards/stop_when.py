@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from types import FrameType
 
 from kubedrill._renamed import OldName, old_parameters
-from kubedrill.config.spec import nearest
+from kubedrill.config.value_types import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
@@ -178,8 +178,9 @@ def _find_probe(name: str, services: Sequence[UserService]) -> str:
         )
     if not service_probes and name not in PROBES:
         probe_names = [*PROBES, *(service.name for service in services)]
+        suggestion = did_you_mean(shorten_url(name), probe_names)
         raise InvalidSpec(
-            f"there is no probe '{shorten_url(name)}'{nearest(shorten_url(name), probe_names)}",
+            f"there is no probe '{shorten_url(name)}'{suggestion}",
             evidence=[f"probes: {', '.join(probe_names)}"],
             todo=[
                 "begin the limit with one of these",

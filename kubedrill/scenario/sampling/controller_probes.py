@@ -7,9 +7,8 @@ PINGING_WATCH_PROBE keeps watches with HTTP/2 pings, as client-go does. PLAIN_WA
 watches without pings, which may stay "deaf": open, but without events.
 
 `lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). `lab.monitor.api_servers` is empty if these probes cannot
-run; they are then skipped. `between` selects a period of the run, and `when` describes that period
-in the report.
+requirements (the conditions for a pass). `between` selects a period of the run, and `when`
+describes that period in the report.
 """
 
 from __future__ import annotations
@@ -50,17 +49,21 @@ class ControllerProbes:
         self._ready_since = lab.read(self._read_ready_times)
         lab.monitor.api_servers = names(lab.control_planes())
 
+    @property
+    def _are_probes_running(self) -> bool:
+        """False once `await_watches` has found that the pod's binary is too old for the probes."""
+        return bool(self._lab.monitor.api_servers)
+
     def await_watches(self) -> None:
         """Wait until each API server has a watch with pings, so that a fault of any is noticed."""
         lab = self._lab
-        if not lab.monitor.api_servers:
+        if not self._are_probes_running:
             return
-        # After an earlier fault (`lab.spans`), the watches without pings may be deaf permanently.
-        required_probes = (
-            [PINGING_WATCH_PROBE]
-            if lab.spans
-            else [READ_PROBE, PINGING_WATCH_PROBE, PLAIN_WATCH_PROBE]
-        )
+        required_probes = [READ_PROBE, PINGING_WATCH_PROBE, PLAIN_WATCH_PROBE]
+        had_earlier_fault = bool(lab.spans)
+        if had_earlier_fault:
+            # The watches without pings may be deaf permanently.
+            required_probes = [PINGING_WATCH_PROBE]
 
         def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
             if _is_binary_too_old(samples):
@@ -83,7 +86,7 @@ class ControllerProbes:
 
     def await_resumed(self, *, predicted: float | None = None) -> None:
         """Wait until all watches with pings report changes again."""
-        if self._lab.monitor.api_servers:
+        if self._are_probes_running:
             self._lab.expect(
                 "a pod's watches with pings report changes again",
                 self._lab.monitor.read_newest_pod_samples,
@@ -98,7 +101,7 @@ class ControllerProbes:
 
         Return the seconds that this took; None if the cluster's probe cannot measure it.
         """
-        if not self._lab.monitor.api_servers:
+        if not self._are_probes_running:
             return None
         return self._lab.require_recovery(
             READ_PROBE, _STALE_ENDPOINT_SECONDS, between=between, when=when
@@ -107,7 +110,7 @@ class ControllerProbes:
     def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
         limit = self.NOTICED + _RECONNECT_SECONDS
-        if self._lab.monitor.api_servers:
+        if self._are_probes_running:
             self._lab.require_downtime(PINGING_WATCH_PROBE, limit, between=between, when=when)
 
     def resumed_after(self) -> float:
@@ -118,7 +121,8 @@ class ControllerProbes:
         """Require that no worker has been NotReady since this object was created."""
         unsteady_workers = []
         for name, since in self._lab.read(self._read_ready_times).items():
-            if not since or since != self._ready_since[name]:
+            is_ready = since != ""
+            if not is_ready or since != self._ready_since[name]:
                 unsteady_workers.append(name)
         measured = f"NotReady at some time: {', '.join(unsteady_workers) or 'none'}"
         requirement = Requirement("no worker becomes NotReady", measured, not unsteady_workers)
@@ -138,7 +142,7 @@ class ControllerProbes:
 
         Also note if a watch without pings still gets no events.
         """
-        if not self._lab.monitor.api_servers:
+        if not self._are_probes_running:
             return
         explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
         self._lab.note(explanation)
@@ -146,10 +150,12 @@ class ControllerProbes:
         self._lab.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN_WATCH_PROBE)
         outages = watch_without_pings.windows
-        outage_start, outage_end = outages[-1] if outages else (0, 0)
+        if not outages:
+            return
+        outage_start, outage_end = outages[-1]
         deaf_seconds = outage_end - outage_start
-        # An outage that ends at `until`, the end of sampling, was still going on.
-        if outage_end == watch_without_pings.until and deaf_seconds > _RECONNECT_SECONDS:
+        end_of_sampling = watch_without_pings.until
+        if outage_end == end_of_sampling and deaf_seconds > _RECONNECT_SECONDS:
             deaf = f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s"
             self._lab.note(f"{deaf}; Go's client has pings")
 

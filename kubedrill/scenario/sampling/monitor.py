@@ -133,8 +133,7 @@ class Monitor:
         self._dense_interval = self._interval
         self.pod_tuning = in_pod.ProbePodTuning()
         self._samplers: dict[str, Sampler] = {}
-        # The finished samples of each probe. Empty until `stop`, so it also tells whether sampling
-        # has ended.
+        # The finished samples of each probe, which `stop` fills in.
         self._recordings: dict[str, Recording] = {}
         # Probes that ended before the others: when, and what they recorded.
         self._ended_at: dict[str, float] = {}
@@ -145,7 +144,7 @@ class Monitor:
         # After `move_pod`: when the second pod took over, and the samples of the first pod.
         self._handover = 0.0
         self._first_pod_samples: list[in_pod.PodSamples] = []
-        self._end = 0.0
+        self._end = 0.0  # when sampling ended
         self._writer: ApiWrite | None = None
         # The probe `api-write` appends numbers to lists in the API, which other probes read. This
         # is the log of all these operations, for the linearizability checker.
@@ -159,6 +158,15 @@ class Monitor:
         self._cpu_sampler: Sampler | None = None
         self.recorder = HistoryRecorder(cluster, now)
         self.doubted_probes: dict[str, frozenset[str]] = {}
+
+    @property
+    def _has_stopped(self) -> bool:
+        """Whether sampling has taken place, and has ended."""
+        return bool(self._recordings)
+
+    @property
+    def _is_sampling(self) -> bool:
+        return bool(self._samplers) and not self._has_stopped
 
     def names(self) -> list[str]:
         """Return the names of the probes that this process samples.
@@ -309,7 +317,10 @@ class Monitor:
     def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
         """Start a probe that pings these API server URLs in turn, or else the usual endpoint."""
         api_access = access(self._cluster.admin_conf())
-        endpoints = [api_access.endpoint(server) for server in servers] or [api_access.endpoint()]
+        if servers:
+            endpoints = [api_access.endpoint(server) for server in servers]
+        else:
+            endpoints = [api_access.endpoint()]
         probe = ProbeInfo(name, title, self._interval, "read", "new")
         self._add_sampler(ApiPing(probe, endpoints)).start()
 
@@ -318,7 +329,7 @@ class Monitor:
 
         This is harmless if the probe has ended or never began.
         """
-        if name in self._samplers and name not in self._ended_at and not self._recordings:
+        if name in self._samplers and name not in self._ended_at and not self._has_stopped:
             self._ended_at[name] = self._now()
             self._early_recordings[name] = self._samplers[name].stop()
 
@@ -330,7 +341,7 @@ class Monitor:
 
     def await_proven_recoveries(self) -> None:
         """Keep sampling for a little while if a probe has only just begun to recover."""
-        if self._recordings or not self._samplers:
+        if not self._is_sampling:
             return
         # SUCCESSES_NEEDED successes in a row prove a recovery. Add time for the requests that are
         # still open.
@@ -360,7 +371,7 @@ class Monitor:
     def stop(self) -> None:
         """End all sampling. A second call is harmless."""
         self.recorder.stop()
-        if self._recordings or not self._samplers:
+        if not self._is_sampling:
             return
         self._end = self._now()
         running_samplers = [
@@ -383,7 +394,7 @@ class Monitor:
 
         A second call repeats only what failed.
         """
-        if self._recordings:
+        if self._has_stopped:
             pod_errors = self._assign_doubts(self._fetch_pod_samples(), self.list_pod_probe_names())
             write_errors = self._assign_doubts(self._read_back(), ["api-write"])
             self._fetch_errors = pod_errors + write_errors
@@ -393,7 +404,8 @@ class Monitor:
 
         Return the reason if they cannot be read.
         """
-        if self._writer is None or self._stored_writes is not None:
+        is_already_read = self._stored_writes is not None
+        if self._writer is None or is_already_read:
             return []
         read_back = partial(self._writer.read_back, self._cluster.limit(READ_ALL))
         limit = self._cluster.limit(READ_BACK)
@@ -553,7 +565,7 @@ class Monitor:
         recording = self._recordings.get(name)
         if recording is None:
             todo = "in the drill, call lab.verify() before requirements"
-            if self._recordings:
+            if self._has_stopped:
                 todo = f"name one of these: {', '.join(self._recordings)}"
             raise KubedrillError(f"the probe {name} has no samples", todo=[todo])
         probe = self.find_probe(name)
@@ -578,7 +590,9 @@ class Monitor:
 
     def doubts(self) -> list[str]:
         """Return the reasons not to trust the measurements."""
-        return [*self._doubts, *self._fetch_errors] if self._recordings else ["nothing was sampled"]
+        if not self._has_stopped:
+            return ["nothing was sampled"]
+        return [*self._doubts, *self._fetch_errors]
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         """Return all probes that this process samples. `run` names the objects that they write."""
@@ -656,9 +670,13 @@ class Monitor:
         """Return the names of the probes that pods sample."""
         return [probe.probe_info.name for probe in self._list_pod_probes()]
 
+    def _has_pod_samples(self) -> bool:
+        """Return whether the samples of all probes in pods have been fetched."""
+        return set(self.list_pod_probe_names()) <= set(self._recordings)
+
     def _fetch_pod_samples(self) -> list[str]:
         """Read the pod's samples, unless that is done. Return the reason if they cannot be read."""
-        if set(self.list_pod_probe_names()) <= set(self._recordings):
+        if self._has_pod_samples():
             return []
         try:
             processes = self._read_pod_samples_in_run_time()

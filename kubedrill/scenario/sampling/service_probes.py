@@ -143,8 +143,8 @@ def list_counted_samples(probe: str, pod_samples: in_pod.PodSamples) -> Sequence
     user's Service.
     """
     samples = pod_samples.probes.get(probe, ())
-    # Only the probes of the user's services have the prefix USER_PROBE_PREFIX.
-    if not probe.startswith(USER_PROBE_PREFIX):
+    is_users_service = probe.startswith(USER_PROBE_PREFIX)
+    if not is_users_service:
         return samples
     for index, sample in enumerate(samples):
         if sample.outcome == "ok":

@@ -71,7 +71,6 @@ def await_settled_cpu(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = 
     """Wait until the host's CPU load is low or has stopped falling. Return the idle cores."""
     began_at = now()
 
-    # `state` is the result of `cpu_log.rest`.
     def is_settled(state: tuple[bool, float]) -> tuple[bool, str]:
         has_settled, idle_share = state
         return has_settled, f"{idle_share:.0%} idle"

@@ -90,7 +90,9 @@ class WaitLog:
                 self._last_seconds[file] = seconds
                 increases.append(0.0 if previous_seconds is None else seconds - previous_seconds)
         if increases:
-            _, total = totals[-1] if totals else (0.0, 0.0)
+            total = 0.0
+            if totals:
+                _time, total = totals[-1]
             total += max(0, *increases)
             totals.append((round(self._now(), 3), round(total, 3)))
 

@@ -105,8 +105,9 @@ class Services:
 
     def _select_target_nodes(self, nodes: Sequence[str]) -> tuple[list[str], str]:
         """Return the nodes that match `--target`, and a phrase for them, such as 'is in zone-a'."""
-        key, equals, value = self.target.partition("=")
-        if equals:
+        is_label = "=" in self.target
+        if is_label:
+            key, _, value = self.target.partition("=")
             role = f"has the label {self.target}"
         else:
             key = ZONE
@@ -188,17 +189,18 @@ class Services:
         monitor = self._lab.monitor
         self.watched.detect_hits(self._lab.api)
         self._warn_of_crowding()
-        if monitor.names():
+        has_sampled = bool(monitor.names())
+        if has_sampled:
             self._note_spared_services()
         for probe, samples in monitor.samples().items():
             # Diagnose only probes that have enough samples, and no success among them.
             has_succeeded = any(sample.outcome == "ok" for sample in samples)
             if len(samples) < MIN_REQUESTS or has_succeeded:
                 continue
-            if (
-                probe in monitor.list_pod_probe_names()
-                and self._diagnose(probe, samples[-1]).is_down
-            ):
+            if probe not in monitor.list_pod_probe_names():
+                continue
+            diagnosis = self._diagnose(probe, samples[-1])  # this adds the note
+            if diagnosis.is_down:
                 text = f"{monitor.find_probe(probe).title}: a pod is ready"
                 self._lab.add_requirement(Requirement(text, measured="never", ok=False))
 

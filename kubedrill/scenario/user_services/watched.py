@@ -34,14 +34,14 @@ class _ServicePods:
         service: the Service as the user has named it on the command line.
         service_object: the Service in the API; None if the user may not read it.
         initial_pods: the ready pods before the first fault; None if they are unknown.
-        is_compared: whether the present pods could be read at the last check for hits.
+        were_pods_rechecked: whether the last check for hits could read the present pods.
     """
 
     service: UserService
     service_object: Object | None
     initial_pods: list[Object] | None = None
     is_hit: bool = False
-    is_compared: bool = False
+    were_pods_rechecked: bool = False
 
     @property
     def name(self) -> str:
@@ -150,7 +150,7 @@ class WatchedServices:
             if not service.initial_pods or service.is_hit:
                 continue
             present_pods = service.read_ready_pods(api)
-            service.is_compared = present_pods is not None
+            service.were_pods_rechecked = present_pods is not None
             if present_pods is not None:
                 present_fingerprints = {_fingerprint(pod) for pod in present_pods}
                 service.is_hit = any(
@@ -191,9 +191,9 @@ class WatchedServices:
 
     def was_missed(self, probe: str) -> bool:
         """Return whether the drill meant to hit a probe's Service, but hit no Service at all."""
-        is_compared = probe in self._services and self._services[probe].is_compared
+        were_pods_rechecked = probe in self._services and self._services[probe].were_pods_rechecked
         is_any_hit = any(service.is_hit for service in self._services.values())
-        return self.was_asked_for_target and is_compared and not is_any_hit
+        return self.was_asked_for_target and were_pods_rechecked and not is_any_hit
 
     def describe_spared(
         self, *, only_unknown: bool = False, disturbed: Collection[str] = ()
@@ -211,8 +211,9 @@ class WatchedServices:
                 continue
             name = service.name
             seems_spared = bool(service.initial_pods) and not service.is_hit
-            is_unknown = service.initial_pods is None or (seems_spared and not service.is_compared)
-            if is_unknown:
+            were_pods_never_listed = service.initial_pods is None
+            is_unconfirmed = seems_spared and not service.were_pods_rechecked
+            if were_pods_never_listed or is_unconfirmed:
                 lacks_selector = service.service_object and not service.selector
                 reason = "it has no selector" if lacks_selector else "cannot list pods"
                 sentences.append(f"it is unknown whether a pod of {name} was hit ({reason})")
