@@ -3,7 +3,8 @@
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
 with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
 table with a row for each measured Service, route or workload, and a column for each event. A cell
-is the result of one row during one event.
+is the result of one row during one event. `--event` can also add a drill: a standalone failure
+scenario with its own checks ("requirements"), which gets a run of its own.
 
 `Evidence` holds everything that judging needs, except the results of the single requests (the
 samples) and the `Run` record. It is saved as rehearsal.json beside report.json, so the field names
@@ -81,6 +82,11 @@ class TableRow:
     kept_lane: str = ""
 
     @property
+    def probe_name(self) -> str:
+        """The name of the probe that measures the row, and of its samples."""
+        return self.lane
+
+    @property
     def is_shallow(self) -> bool:
         """Whether the row only connects or checks health, and so sends no real request."""
         return self.kind in (RowKind.HEALTH, RowKind.CONNECTION)
@@ -127,6 +133,11 @@ class Eviction:
     stuck: tuple[str, ...] = ()
     not_ready: float = 0.0
 
+    @property
+    def is_not_ready_time_known(self) -> bool:
+        """Whether `not_ready` was recorded."""
+        return self.not_ready != 0
+
 
 @dataclass(frozen=True)
 class Dependency:
@@ -138,6 +149,11 @@ class Dependency:
 
     service: str
     delay: float
+
+    @property
+    def was_down(self) -> bool:
+        """Whether the Service was down rather than slow."""
+        return self.delay == 0
 
 
 @dataclass
@@ -155,7 +171,9 @@ class EventPart:
         blocked: why a drain could not be carried out; '' if nothing blocked it.
         evidence: by row, what its pods logged when its requests failed.
         lost_nodes: the nodes that were dead or partitioned.
-        acted: when the fault began, if `start` was moved to a moment before it; otherwise 0.
+        acted: when the fault was injected. Only the first part of an event sets this: its `start`
+            is about a second earlier, to include the requests that were already in flight. In the
+            other parts it is 0, and the fault begins at `start`.
         budgets: the PodDisruptionBudgets that allowed no eviction when the drain was blocked.
     """
 
@@ -177,6 +195,11 @@ class EventPart:
     def window(self) -> Window:
         """The start and the end."""
         return self.start, self.end
+
+    @property
+    def fault_start(self) -> float:
+        """When the fault was injected."""
+        return max(self.start, self.acted)
 
 
 class EventFailure(StrEnum):
@@ -205,12 +228,13 @@ class PlayedEvent:
     """What happened in one event.
 
     Args:
-        parts: None if the event was not played.
+        parts: its faults; None if the event was not played.
         problem: why the event did not complete or could not be played; '' if it completed.
-        setback: the kind of that failure. Ignore it if `problem` is empty.
+        verify_problem: the result of the user's own check, the shell command in `--verify`: why it
+            failed, or '' if it passed. None if there is no result, as without that flag.
+        setback: the stored name of `failure_kind`.
         failing_rows: the rows whose requests were still failing when the event gave up.
-        verify_problem: why `--verify` failed; '' if it passed; None if it gave no result.
-        verify_failure: the kind of that failure: 'status 1', or 'timeout'.
+        verify_failure: how the command in `--verify` failed, such as 'status 1' or 'timeout'.
         harms: each affected object with what happened to it, as in 'Secret a/b: key changed'.
     """
 
@@ -222,6 +246,26 @@ class PlayedEvent:
     failing_rows: tuple[str, ...] = ()
     verify_failure: str = ""
     harms: tuple[str, ...] = ()
+
+    @property
+    def was_played(self) -> bool:
+        """Whether the event ran, even if not to its end."""
+        return self.parts is not None
+
+    @property
+    def is_incomplete(self) -> bool:
+        """Whether the event ran, but did not complete."""
+        return self.was_played and bool(self.problem)
+
+    @property
+    def failure_kind(self) -> EventFailure:
+        """Why the event did not complete. This has a meaning only if it `is_incomplete`."""
+        return self.setback
+
+    @property
+    def has_verify_result(self) -> bool:
+        """Whether the command in `--verify` has either passed or failed."""
+        return self.verify_problem is not None
 
     @property
     def window(self) -> Window:
@@ -285,8 +329,8 @@ class Conditions:
         waits: pairs of a time and the total seconds that the nodes had waited for a CPU core until
             then. Empty if the kernel does not report this.
         unsampled: by row, why a part of the run has no samples.
-        nodes_down: by row, the time spans in which all nodes with its pods were down during a drill
-            (a standalone failure scenario that `--event` adds).
+        nodes_down: by row, the time spans in which all nodes with its pods were down during a
+            drill.
         kept_connections: False if the cluster's probe is too old for keep-alive connections.
         interval: seconds between two requests that the user wanted; 0 in older runs.
         unwatched: the times in which changes of pods went unseen.
@@ -365,10 +409,13 @@ class RunOutcome:
 
     Args:
         cause: the kind of reason for an inconclusive verdict, such as 'busy'.
-        by_cells: whether the cells decided the verdict.
+        by_cells: whether the verdict comes from the cells. The reason is then a count of their
+            states.
         left_out: by event name, why the event was skipped.
-        by_requirements: whether a drill's own checks decided the verdict.
-        controllers: by drill, the results of its checks of Kubernetes controllers.
+        by_requirements: whether the verdict comes from a drill's own checks that did not pass,
+            rather than from the cells or from an error.
+        controllers: by drill name, the results of the checks that the user's Kubernetes controllers
+            work again after a fault of the control plane. Only some drills make such checks.
     """
 
     verdict: Verdict

@@ -64,7 +64,8 @@ def rehearse(
         runs_twice = settings.with_fixes and plan.manifests.has_fixes
         result = _rehearse_once(plan, site, is_last=not runs_twice)
         fixed_result = None
-        if runs_twice and result.run.cells:
+        has_results = bool(result.run.cells)
+        if runs_twice and has_results:
             console.say("the same events again, with the fixes")
             fixed_result = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))
@@ -114,7 +115,9 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
             continue
         results.append(result)
         is_main_run = run_plan is plan and drill is None
-        if (is_main_run and not result.run.cells) or (leave_in_place and not kept_installation):
+        main_run_has_no_results = is_main_run and not result.run.cells
+        installation_failed = leave_in_place and not kept_installation
+        if main_run_has_no_results or installation_failed:
             break  # the application does not even start
     return _merge_results(results, remarks)
 

@@ -85,10 +85,11 @@ class _Removal(Objects):
         (plan,) = super().plans(cluster, mark)
         # Delete the webhooks both before and after the objects. As long as a controller runs, it
         # may register its webhook again.
-        webhook_removal = (
-            [Command.shell(ANY_CONTROL_PLANE, self.webhook_removal)] if self.webhook_removal else []
-        )
-        return (replace(plan, inject=(), undo=(*webhook_removal, *plan.undo, *webhook_removal)),)
+        undo = tuple(plan.undo)
+        if self.webhook_removal:
+            delete_webhooks = Command.shell(ANY_CONTROL_PLANE, self.webhook_removal)
+            undo = (delete_webhooks, *undo, delete_webhooks)
+        return (replace(plan, inject=(), undo=undo),)
 
 
 def remove_afterwards(
@@ -287,15 +288,12 @@ def move_dns_to_control_plane(lab: Lab, *, move_back: bool) -> Iterator[None]:
     with contextlib.ExitStack() as undo:
         if any(pod.node not in control_planes for pod in pods) and not _is_dns_pinned(lab):
             node = control_planes[0]
+            pin = _build_dns_patch_command(label_value="")
             if move_back:
-                undo.enter_context(
-                    apply_with_undo(
-                        lab,
-                        Script(node, _build_dns_patch_command(""), _build_dns_patch_command(None)),
-                    )
-                )
+                unpin = _build_dns_patch_command(label_value=None)
+                undo.enter_context(apply_with_undo(lab, Script(node, pin, unpin)))
             else:
-                lab.node(node).run(["sh", "-c", _build_dns_patch_command("")])
+                lab.node(node).run(["sh", "-c", pin])
             lab.say("CoreDNS moves to the control plane, so that events hit only your pods")
         yield
 

@@ -336,7 +336,8 @@ def _enable_policy_api(lab: Lab, undo: contextlib.ExitStack | None) -> None:
         undo.enter_context(adjustments.apply_with_undo(lab, change))
     else:
         # Carry out the change directly, without recording an undo.
-        plan = change.plans(lab.cluster, "")[0]
+        injection_id = ""
+        plan = change.plans(lab.cluster, injection_id)[0]
         for action in plan.inject:
             perform.perform(lab.cluster, action)
     for node in nodes:

@@ -75,7 +75,7 @@ class Applier:
         self.timeout = duration(plan.settings.timeout)
         self.secrets = list_secrets(plan.settings)
         self._moves_dns_back = site.is_borrowed or plan.tests_controllers
-        self._stays = leave_in_place
+        self._leave_in_place = leave_in_place
         self._is_first_installation = True
         self._webhook_removal_script = ""
 
@@ -137,7 +137,7 @@ class Applier:
         )
         self._prepare_cluster(fitted)
         self._adapt_chart_pods(chart_objects, everything, fitted)
-        if helm and with_chart and not self._stays:
+        if helm and with_chart and not self._leave_in_place:
             self._undo.callback(helm.uninstall)
         # Foundations are the Namespaces and the generated classes, which are applied first.
         foundations = guards.list_foundations(
@@ -158,7 +158,7 @@ class Applier:
             scope = admission.Scope(chart_objects, own_namespaces)
             self._undo.enter_context(
                 admission.install_policies(
-                    self._lab, self._site, mutations, scope, leave_in_place=self._stays
+                    self._lab, self._site, mutations, scope, leave_in_place=self._leave_in_place
                 )
             )
 
@@ -207,7 +207,8 @@ class Applier:
         Raises:
             Inconclusive: the user's cluster already has one of the objects.
         """
-        objects = guards.with_namespaces(objects, *([helm.namespace] if helm else []))
+        helm_namespaces = [helm.namespace] if helm else []
+        objects = guards.with_namespaces(objects, *helm_namespaces)
         everything = [*guards.list_stubs(objects, self._list_api_groups()), *created]
         stubs = list({ObjectKey.of(item): item for item in everything}.values())
         existing = _find_existing(self._lab, stubs)
@@ -216,7 +217,7 @@ class Applier:
             guards.require_no_conflict(existing | records, chart_objects)
             objects = [item for item in objects if not guards.exists(item, existing)]
         new = [item for item in stubs if not guards.exists(item, existing)]
-        if new and not self._stays:
+        if new and not self._leave_in_place:
             self._webhook_removal_script = adjustments.build_webhook_removal(self._lab, new)
             self._undo.enter_context(
                 adjustments.remove_afterwards(self._lab, new, self._webhook_removal_script)
@@ -253,7 +254,7 @@ class Applier:
             lab.note(note)
         if fitted.labels:
             self._undo.enter_context(
-                adjustments.label_workers(lab, fitted.labels, leave_in_place=self._stays)
+                adjustments.label_workers(lab, fitted.labels, leave_in_place=self._leave_in_place)
             )
 
     def apply(self, objects: Sequence[Located]) -> None:

@@ -178,7 +178,7 @@ class _NodeLabels:
 
     def __init__(self, fitted: Fit, cluster_resources: ClusterResources) -> None:
         self._fitted = fitted
-        self._offer = cluster_resources
+        self._cluster_resources = cluster_resources
 
     def satisfy_affinity(self, terms: Sequence[object]) -> None:
         """Make the first of the nodeSelectorTerms match, unless any term already matches."""
@@ -226,7 +226,11 @@ class _NodeLabels:
 
     def _list_values(self, key: str) -> list[str]:
         """Return the values of a label, those of workers first."""
-        nodes = [self._fitted.labels, *self._offer.workers, *self._offer.control_planes]
+        nodes = [
+            self._fitted.labels,
+            *self._cluster_resources.workers,
+            *self._cluster_resources.control_planes,
+        ]
         return list(dict.fromkeys(labels[key] for labels in nodes if key in labels))
 
 

@@ -187,7 +187,9 @@ def _test_routes(
         codes = [int(line) for line in lines if line.isdecimal()]
         if len(codes) == len(requests):
             # Each route has two requests: through its controller, and to its Service.
-            statuses[:] = map(Statuses, codes[::2], codes[1::2])
+            controller_codes = codes[0::2]
+            direct_codes = codes[1::2]
+            statuses[:] = map(Statuses, controller_codes, direct_codes)
         return statuses
 
     def all_work(newest: Sequence[Statuses]) -> CheckResult:
@@ -227,9 +229,8 @@ def _is_final(route: PlannedRoute, statuses: Statuses, settings: Settings) -> bo
 def _works(route: PlannedRoute, statuses: Statuses, settings: Settings) -> bool:
     if statuses.is_redirected:
         return False
-    return routing.build_probe(route, settings).is_good(
-        statuses.via_controller
-    ) or _is_refused_by_application(route, statuses)
+    probe = routing.build_probe(route, settings)
+    return probe.is_good(statuses.via_controller) or _is_refused_by_application(route, statuses)
 
 
 def _is_refused_by_application(route: PlannedRoute, statuses: Statuses) -> bool:
@@ -260,8 +261,7 @@ def judge_routes(
             working.append(route)
             is_good = routing.build_probe(route, settings).is_good(codes.via_controller)
             expected.append(0 if is_good else codes.via_controller)
-        # Both requests got a server error.
-        elif min(codes) >= _SERVER_ERROR:
+        elif codes.via_controller >= _SERVER_ERROR and codes.direct >= _SERVER_ERROR:
             raise Unmet(
                 f"before any fault, {route.backend} responds to {route.name} with {codes.direct}"
             )

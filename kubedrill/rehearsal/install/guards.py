@@ -105,7 +105,7 @@ def list_fake_crds(left_out: Sequence[Located]) -> list[Located]:
         metadata = {"name": f"{plural}.{group}", "namespace": "default", "annotations": annotations}
         header = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
         content = {**header, "metadata": metadata, "spec": {**spec, "versions": served_versions}}
-        # `like` gives the CRD the source file of that object, for error messages.
+        # Give the CRD the source file of a left-out object, for error messages.
         crds.append(left_out[0].copy_with(content))
     return crds
 

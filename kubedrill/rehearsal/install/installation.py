@@ -111,7 +111,7 @@ def install(
     *,
     leave_in_place: bool,
 ) -> Iterator[Installed]:
-    """Yield the application once it is ready, and remove it afterwards unless it `leave_in_place`.
+    """Yield the application once it is ready, and remove it afterwards unless `leave_in_place`.
 
     Args:
         site: the cluster. It is `is_borrowed` if it is an existing one of the user's.

@@ -141,5 +141,8 @@ def _is_stale(key: str, uses: Mapping[str, bool]) -> bool:
         uses: for each key of the Secret that the pod uses, whether its value is fixed. The key ''
             stands for all keys.
     """
-    are_fixed = [is_fixed for used, is_fixed in uses.items() if used in ("", key)]
-    return any(are_fixed) or (bool(are_fixed) and references.is_password(key))
+    matching_keys = [used for used in uses if used in ("", key)]
+    if not matching_keys:
+        return False
+    is_fixed = any(uses[used] for used in matching_keys)
+    return is_fixed or references.is_password(key)

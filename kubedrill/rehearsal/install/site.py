@@ -243,14 +243,16 @@ def merge_cluster_needs(plan: RehearsalPlan, *, is_borrowed: bool, kept: bool) -
     if plan.tests_controllers:
         arguments = {}
     settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": arguments}
-    needs = Scenario(
-        EVENTS_RUN_NAME, "", "", lambda _: None, {"workers": 2} if is_borrowed else settings
-    )
+    if is_borrowed:
+        # An existing cluster keeps its own settings. It only needs enough workers.
+        settings = {"workers": 2}
+    needs = Scenario(EVENTS_RUN_NAME, "", "", lambda _: None, settings)
     # Merge in each drill's requirements. `without_preferred_settings` keeps only those that it
     # cannot do without.
     for drill in plan.drills:
         wanted = drill.without_preferred_settings() if is_borrowed or drill.controllers else drill
-        needs = replace(needs, needs=wanted.within(needs.needs).needs)
+        merged = wanted.within(needs.needs)
+        needs = replace(needs, needs=merged.needs)
     if is_borrowed:
         return needs
     for drill in plan.drills:

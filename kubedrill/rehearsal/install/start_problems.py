@@ -124,7 +124,9 @@ def find_problems(
                 namespaced_name(item), text, patience=0, is_own_fault=True, pods=(item,)
             )
         if list_hooks(item):
-            hooks |= {namespaced_name(pod): item for pod in (item, *_list_owned_pods(item, pods))}
+            hooks[namespaced_name(item)] = item
+            for pod in _list_owned_pods(item, pods):
+                hooks[namespaced_name(pod)] = item
     for pod in pods:
         yield from _find_missing_prerequisite(
             pod, hooks.get(namespaced_name(pod), pod), missing, outlook
@@ -213,7 +215,7 @@ def _find_rejected_pods(
     messages = []
     for event in sorted(events, key=objects.last_seen):
         subject = event["involvedObject"]
-        if (subject.get("namespace"), *_identify_controller(subject)) == (namespace, kind, name):
+        if _identify_controller(subject) == (kind, name) and subject.get("namespace") == namespace:
             messages.append(event.get("message") or "")
     if not messages:
         return

@@ -81,6 +81,7 @@ class Startup:
         on_poll: Callable[[_Items], object] | None = None,
     ) -> None:
         self._on_poll = on_poll
+        self._replaces_working_version = on_poll is not None
         self._lab = lab
         self._application = application
         self._excuse = excuse
@@ -196,18 +197,20 @@ class Startup:
                 # An overloaded host already explains the timeout.
                 if isinstance(error, Inconclusive) and error.cause == "busy":
                     raise
-                text = f"after {timeout:g} s, {last_state}" if self._on_poll else str(error)
+                text = str(error)
+                if self._replaces_working_version:
+                    text = f"after {timeout:g} s, {last_state}"
                 raise self._explain_timeout(text) from error
 
     def _explain_timeout(self, text: str) -> _StartAbandoned:
         """Return the error for a timeout: `text`, with the pods' failed probes and their logs."""
         items = self._lab.read(self._application.list_own)
         crashes = list(start_problems.find_crashes(items))
-        pods = [crash.pod for crash in crashes] or self._list_unhealthy_pods()
+        pods = [crash.pod for crash in crashes] if crashes else self._list_unhealthy_pods()
         text = "; ".join([text, *self._list_failed_probes(pods)])
         text = f"{self._with_logs(text, pods)}; to wait longer: --timeout"
-        replaces_working_version = bool(self._on_poll)
-        return _StartAbandoned(text, is_own_fault=bool(crashes) or replaces_working_version)
+        is_own_fault = bool(crashes) or self._replaces_working_version
+        return _StartAbandoned(text, is_own_fault=is_own_fault)
 
     def _poll(self) -> _Items:
         """Return the application's objects. Raise if waiting cannot help."""
@@ -261,7 +264,8 @@ class Startup:
             for item in uncrashed_pods
             if objects.is_ready(item) or _has_succeeded(item)
         }
-        if not working <= self._seen_working:
+        newly_working = working - self._seen_working
+        if newly_working:
             self._seen_working |= working
             self._crashes_before = {crash.subject: crash.count for crash in crashes}
         # Keep waiting while an operator or a pod that is still starting may end the crashes.
@@ -286,7 +290,8 @@ class Startup:
             return ready, why
         now = self._lab.now()
         uids = {item["metadata"]["uid"] for item in items}
-        if uids != self._known_uids or not self._uids_changed_at:
+        is_first_poll = self._uids_changed_at == 0
+        if uids != self._known_uids or is_first_poll:
             self._known_uids = uids
             self._uids_changed_at = now
         if not ready:

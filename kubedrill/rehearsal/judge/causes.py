@@ -140,12 +140,12 @@ def select_advice(advice: Sequence[Advice], disruption: Disruption) -> list[Advi
 
 def explain_event_failure(event: PlayedEvent, advice: Sequence[Advice]) -> list[str]:
     """Return what may explain why an event did not complete."""
-    if event.setback is EventFailure.BLOCKED:
+    if event.failure_kind is EventFailure.BLOCKED:
         return [item.text for item in select_advice(advice, Disruption.BLOCKED_DRAIN)]
     if event.kind.disruption is Disruption.RELEASE:
         return [item.text for item in select_advice(advice, Disruption.RELEASE)]
     dependency = event.parts[-1].dependency if event.parts else None
-    if not dependency or dependency.delay or event.setback is EventFailure.NO_ROOM:
+    if dependency is None or not dependency.was_down or event.failure_kind is EventFailure.NO_ROOM:
         return []
     problem = f"it did not recover after {dependency.service} had closed its connections"
     return [f"{problem}; fix: connect again after a connection is lost"]
@@ -229,7 +229,8 @@ class FailedRequests:
                 and burst.symptoms in warm_up_burst.symptoms
                 and self._has_young_pod(burst.start)
             ):
-                burst = replace(burst, moments=(burst.moments & NO_POD) | NEW_POD)
+                no_pod_if_set = burst.moments & NO_POD
+                burst = replace(burst, moments=NEW_POD | no_pod_if_set)
             elif burst.moments == NEW_POD:
                 warm_up_burst = burst
             yield burst
@@ -280,7 +281,9 @@ class FailedRequests:
         That points to a stopping pod. A faulty new pod would also fail new connections.
         """
         last_moment = (end - WATCH_LAG_SECONDS, end)
-        on_new, *on_kept = (series.select(last_moment) for series in self._measured.series)
+        new_connections, *kept_connections = self._measured.series
+        on_new = new_connections.select(last_moment)
+        on_kept = [series.select(last_moment) for series in kept_connections]
         return bool(on_new) and not count_failed(on_new) and any(map(count_failed, on_kept))
 
     def _list_containers_after_sigterm(self, failed: Sample) -> tuple[str, ...]:
@@ -356,13 +359,9 @@ class FailedRequests:
     def _list_fatal_ends(self) -> list[containers.FailedContainer]:
         """Return the containers that failed when requests did. The kubelet reports them late."""
         bursts = [burst for burst in self._bursts if burst.symptoms & (ABSENT | CUT)]
-        times = [
-            (
-                burst.start - (self._report_delay or WATCH_LAG_SECONDS),
-                burst.end + 2 * WATCH_LAG_SECONDS,
-            )
-            for burst in bursts
-        ]
+        seconds_before = self._report_delay if self._is_client else WATCH_LAG_SECONDS
+        seconds_after = 2 * WATCH_LAG_SECONDS
+        times = [(burst.start - seconds_before, burst.end + seconds_after) for burst in bursts]
         failed = containers.list_failed(self._pods, self._event)
         return [container for container in failed if is_within(container.end.time, times)]
 

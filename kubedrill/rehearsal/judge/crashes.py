@@ -35,7 +35,7 @@ def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> CrashLoss
     """Return the worst loss of a row in any part of an event."""
     worst = CrashLoss(0.0, 0.0)
     for part in parts:
-        if part.eviction is None or not part.eviction.not_ready:
+        if part.eviction is None or not part.eviction.is_not_ready_time_known:
             continue
         # There is one series of requests for new connections, and one for keep-alive connections.
         for series in measured.series:

@@ -46,7 +46,6 @@ def list_needed(measured: MeasuredRow, events: Sequence[PlayedEvent]) -> list[st
     needed = []
     for event in events:
         for dependency, _ in find_impacts(measured, event):
-            # Without a delay, the Service was down rather than slow.
-            if not dependency.delay:
+            if dependency.was_down:
                 needed.append(dependency.service)
     return needed

@@ -4,8 +4,8 @@ A rehearsal (the `rehearse` command) installs the user's application in a test c
 with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
 line of the result table: a Service, route or workload that is measured. A probe sends one request
 again and again from kubedrill's probe pod; each result is a sample. A row has one series of samples
-over new connections, and may have a second over keep-alive ("kept") connections. In stored data, a
-probe is called a "lane". This module does no I/O.
+over new connections, and may have a second over keep-alive ("kept") connections. `run.lanes`
+describes the probes. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -104,9 +104,11 @@ def _collect_series(
     with_kept: bool,
 ) -> list[RequestSeries]:
     """Return a row's series over new connections, then the one over kept connections, if any."""
-    has_kept_connections = row.kept_lane and with_kept
+    probe_names = [row.probe_name]
+    keep_alive_probe_name = row.kept_lane
+    if keep_alive_probe_name and with_kept:
+        probe_names.append(keep_alive_probe_name)
     series = []
-    probe_names = [row.lane, row.kept_lane] if has_kept_connections else [row.lane]
     for name in probe_names:
         # A probe that never ran has no description, so make up a placeholder.
         probe = probes.get(name) or ProbeInfo(name, row.name, 0.1, "service", "new")

@@ -107,7 +107,7 @@ class RowJudge:
                 for period in self._list_periods(part):
                     yield LimitWindow((period.start, period.end), part, period)
             elif kind == RECOVERY:
-                if part.eviction and part.eviction.not_ready:
+                if part.eviction and part.eviction.is_not_ready_time_known:
                     yield LimitWindow((part.eviction.not_ready, part.eviction.nodes_returned), part)
             elif self._event.kind.nature is EventCategory.DEPENDENCY:
                 yield LimitWindow(part.window, part)
@@ -141,8 +141,11 @@ class RowJudge:
             sampled = recoveries.clip_periods(self.measured.faults, part.end)
             # A drill (a standalone failure scenario) is one part, but injects its own faults.
             faults = [period for period in sampled if period.start >= part.start]
-            return faults or [Period(part.start, part.end, part.start, "failure")]
-        start = max(part.start, part.acted)
+            if faults:
+                return faults
+            # No fault was recorded, so the whole drill counts as one failure.
+            return [Period(part.start, part.end, part.start, "failure")]
+        start = part.fault_start
         # kubedrill decides how long the dependency is down, so count from the end of that fault.
         if nature is EventCategory.DEPENDENCY:
             _, fault_end = part.held
@@ -156,6 +159,8 @@ class RowJudge:
         """Describe the conditions under which a series was measured, for `judge_limit`."""
         others = [other for other in self.measured.series if other is not series]
         window_start, window_end = span.window
+        wanted_interval = self._conditions.interval  # 0 in older runs, which did not record it
+        sends_under_half_as_often = 0 < 2 * wanted_interval < series.probe.interval
         return judge.Sampling(
             series.probe,
             until=window_end,
@@ -168,8 +173,7 @@ class RowJudge:
             others=others[0].select(span.window) if others else (),
             max_wait=CLIENT_TIMEOUT_SECONDS if self.row.kind is RowKind.CLIENT else 0,
             is_slow=series.is_slow,
-            # Whether the probe sent less than half as often as the user asked for.
-            is_seldom=0 < 2 * self._conditions.interval < series.probe.interval,
+            is_seldom=sends_under_half_as_often,
             is_secondary=series is not self.measured.series[0],
             is_settled=bool(span.period and span.period.is_settled),
         )
@@ -180,12 +184,13 @@ class RowJudge:
         """Check one series against the limit `wanted` in one window, allowing for the baseline."""
         samples = series.select(span.window)
         sampling = self._build_sampling(series, span)
-        # Only the user's own client program has a `max_wait`: it waits for each operation.
-        is_client = bool(sampling.max_wait)
+        is_client = self.row.kind is RowKind.CLIENT
         if kind == DOWNTIME and kind not in self._users_limits and is_client:
             samples = self._excuse_unavoidable_failures(samples)
-        # The time by which the fault had certainly begun.
-        in_place = span.period.in_place if span.period and span.period.after == "fault" else None
+        # The time by which the fault had certainly begun; None if the window follows no fault.
+        in_place = None
+        if span.period and span.period.after == "fault":
+            in_place = span.period.in_place
 
         def judge_with(at_most: float) -> judge.LimitResult:
             limit = RequestLimit(kind, at_most, span.window, in_place)

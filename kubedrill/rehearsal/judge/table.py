@@ -102,7 +102,7 @@ class _EventJudge:
         row = judge.row
         measured = judge.measured
         cell = Cell(row.name, self._kind.name, "ok", request=row.request, kind=row.kind.value)
-        if self._event.parts is None:
+        if not self._event.was_played:
             return self._mark_not_played(cell)
         if row.kind is RowKind.SLOW and self._kind.nature is not EventCategory.PLANNED:
             return self._leave_unmeasured(cell, _ONLY_PLANNED_NOTE)
@@ -114,11 +114,9 @@ class _EventJudge:
         # A row that only connects or checks health cannot show that it needs another Service. If it
         # saw no failure, report it as not measured rather than as passed.
         cannot_show_dependency = row.is_shallow and self._is_dependency
-        if (
-            cannot_show_dependency
-            and not (failed or impacts)
-            and (is_hit or self._has_several_services())
-        ):
+        saw_no_effect = not (failed or impacts)
+        may_have_dependency = is_hit or self._has_several_services()
+        if cannot_show_dependency and saw_no_effect and may_have_dependency:
             return self._leave_unmeasured(
                 _add_warnings(cell, failed_containers), SHALLOW_REQUEST_NOTE
             )
@@ -273,30 +271,31 @@ class _EventJudge:
         """Yield a cell for an event that did not complete, and one for `--verify`."""
         event = self._event
         advice = self._evidence.advice
-        if event.problem and event.parts is not None:
+        if event.is_incomplete:
             explanations = [
                 *self._describe_last_failures(),
                 *causes.explain_event_failure(event, advice),
             ]
             harms = event.harms
-            if event.setback is EventFailure.STILL_FAILING:
+            if event.failure_kind is EventFailure.STILL_FAILING:
                 harms = tuple(f"{row}: requests fail" for row in event.failing_rows)
             cell = Cell(
-                COMPLETION_ROW, self._kind.name, "ok", problem=str(event.setback), harms=harms
+                COMPLETION_ROW, self._kind.name, "ok", problem=str(event.failure_kind), harms=harms
             )
             yield self._judge_check(
                 cell, event.problem, explanations, self._find_doubt_about_timeout()
             )
-        if event.verify_problem is not None:
+        if event.has_verify_result:
             cell = Cell(VERIFY_ROW, self._kind.name, "ok", problem=event.verify_failure)
             is_release = self._kind.disruption is Disruption.RELEASE
             release_advice = causes.select_advice(advice, Disruption.RELEASE)
             explanations = [item.text for item in release_advice] if is_release else []
-            yield self._judge_check(cell, event.verify_problem, explanations, None)
+            yield self._judge_check(cell, event.verify_problem or "", explanations, doubt=None)
 
     def _judge_check(
         self, cell: Cell, problem: str, explanations: Sequence[str], doubt: Doubt | None
     ) -> JudgedCell:
+        """Return the cell of a check. `problem` says why it failed; '' if it passed."""
         claim = self._build_claim(CHECK, cell.service, "it passes", problem, doubt)
         baseline = limits.find_baseline(self._limits, cell.service, self._kind)
         if limits.excuses_check(baseline, cell):
@@ -321,11 +320,11 @@ class _EventJudge:
 
     def _find_doubt_about_timeout(self) -> Doubt | None:
         """Return why the application may not be to blame if the time of an event ran out."""
-        setback = self._event.setback
+        failure_kind = self._event.failure_kind
         start, end = self._event.window
-        if setback is EventFailure.NO_ROOM:
+        if failure_kind is EventFailure.NO_ROOM:
             return Doubt.NO_ROOM
-        if setback not in (EventFailure.NOT_READY, EventFailure.STILL_FAILING):
+        if failure_kind not in (EventFailure.NOT_READY, EventFailure.STILL_FAILING):
             return None
         if self._conditions.slowdown > 1:
             return Doubt.SLOW_NODES
@@ -339,7 +338,7 @@ class _EventJudge:
             last_failures = self._list_failed(judge, _LAST_SECONDS)
             if not all(map(judge.is_excused, last_failures)):
                 return None
-        since = start if setback is EventFailure.NOT_READY else end - _LAST_SECONDS
+        since = start if failure_kind is EventFailure.NOT_READY else end - _LAST_SECONDS
         return Doubt.BUSY if self._conditions.load.explains((since, end)) else None
 
 

@@ -193,6 +193,7 @@ def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunO
     if "failed" in states:
         return RunOutcome("failed", cause="", reason="", cells=cells, by_cells=True)
     if states & {"undecided", "not played"}:
+        # `undecided` is the kind of doubt about a claim, such as 'busy'; '' if there is no doubt.
         causes = {claim.requirement.undecided for item in judged for claim in item.claims} - {""}
         cause: Cause = "busy" if causes == {"busy"} else "other"
         return RunOutcome("inconclusive", cause, "", cells, by_cells=True)

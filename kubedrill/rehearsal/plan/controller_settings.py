@@ -52,9 +52,7 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
     example = "write: controllers: {within: 2m, restarts: 0}"
     texts = _read_texts(entry, ("within", "restarts"), f"{where}: controllers", example)
     restarts = texts.get("restarts")
-    if restarts is not None and not (
-        restarts.isdecimal() and len(restarts) <= _MAX_RESTARTS_DIGITS
-    ):
+    if restarts is not None and not _is_restart_count(restarts):
         raise InvalidSpec(f"{where}: restarts takes 0 or more, not '{restarts}'", todo=[example])
     try:
         within = duration(texts["within"]) if "within" in texts else DEFAULT_LIMIT_SECONDS
@@ -65,6 +63,10 @@ def read_limits(entry: object, where: str) -> ControllerLimits:
         raise InvalidSpec(problem, todo=[example])
     max_restarts = None if restarts is None else int(restarts)
     return ControllerLimits(within, max_restarts, is_firm="within" in texts)
+
+
+def _is_restart_count(text: str) -> bool:
+    return text.isdecimal() and len(text) <= _MAX_RESTARTS_DIGITS
 
 
 def read_reactions(entries: object, where: str) -> tuple[UserReaction, ...]:

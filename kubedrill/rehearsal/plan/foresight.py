@@ -43,6 +43,10 @@ class _MissingObject(NamedTuple):
     needed_by: str
     may_appear: bool
 
+    def describe(self) -> str:
+        """Return, for example, 'Secret db, which the Deployment shop/web needs'."""
+        return f"{self.kind} {self.name}, which {self.needed_by} needs"
+
 
 def list_obstacles(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator[str]:
     """Yield a line for each thing that cannot work in a rehearsal's cluster.
@@ -58,10 +62,9 @@ def list_obstacles(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator
             for _, why in item.refusals:
                 yield f"the API would refuse the {item['kind']} {item.name}: {why}"
     yield from (advice.text for advice in plan.advice if advice.rule in _FATAL_RULES)
-    for kind, name, needed_by, may_appear in _list_missing(plan):
-        if not may_appear:
-            problem = f"your files have no {kind} {name}, which {needed_by} needs"
-            yield f"{problem}; add it with --needs PATH"
+    for missing in _list_missing(plan):
+        if not missing.may_appear:
+            yield f"your files have no {missing.describe()}; add it with --needs PATH"
     for workload in inventory.workloads:
         if workload.replicas and workload.kind != "DaemonSet":
             yield from _list_unmet_needs(workload, plan)
@@ -73,9 +76,9 @@ def list_obstacles(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator
 
 def list_expected(plan: RehearsalPlan) -> Iterator[str]:
     """Yield a line for each object that the files lack, but that one of their pods may create."""
-    for kind, name, needed_by, may_appear in _list_missing(plan):
-        if may_appear:
-            yield f"the {kind} {name}, which {needed_by} needs; else add it with --needs PATH"
+    for missing in _list_missing(plan):
+        if missing.may_appear:
+            yield f"the {missing.describe()}; else add it with --needs PATH"
 
 
 def _list_missing(plan: RehearsalPlan) -> Iterator[_MissingObject]:

@@ -33,6 +33,8 @@ from kubedrill.scenario.safeguards.stop_when import Limit
 
 # The name in `--within` that stands for every row with ordinary requests.
 ALL_ROWS = "all"
+# The row of a limit whose name stands for no row, such as a Service that does not exist yet.
+_NO_ROW = ""
 _ACCEPTABLE_FAILURES = (failures.KILLED, failures.CRASHED)
 
 
@@ -46,7 +48,7 @@ def parse_within(
     """Return the limits in texts such as 'shop/cart 5s', 'drain shop/cart 1%' or 'all p99 200ms'.
 
     A text gives one limit for each row that it names. If it names no row, it gives a single limit
-    with the row ''.
+    with `_NO_ROW`.
 
     Args:
         rows_by_name: for each name that the user may write, the rows that it stands for.
@@ -72,7 +74,9 @@ def parse_within(
         # `api`.
         limit = Limit.parse_within(" ".join(["api", *words]))
         shown_name = name.partition(":")[0]
-        for row in rows or [""]:
+        if not rows:
+            rows = [_NO_ROW]
+        for row in rows:
             limits.append(GivenLimit(event, row, limit.kind or DOWNTIME, limit.seconds, shown_name))
     return tuple(limits)
 

@@ -38,7 +38,7 @@ class Manifests:
 
     Args:
         namespace: the default for objects that name none.
-        allowed: the findings that the user accepts, from `--allow`.
+        allowed: the values of `--allow`: the fixes that the user has confirmed as safe.
         later_hooks: the Helm hooks that only an upgrade or a rollback runs.
         previous: the old version, if the findings are for a release.
         chart: the Helm chart that some of the objects come from. Helm renders it again to install.
@@ -75,10 +75,9 @@ class Manifests:
     def inventory(self) -> Inventory:
         """The objects with the API's defaults filled in, as the `checkup` rules read them."""
         hooks = replace(self, objects=self.later_hooks).namespaced_objects
-        inventory = replace(
-            defaults.inventory(self.namespaced_objects, "", (), hooks), previous=self.previous
-        )
-        # Mark the findings of `--allow` as accepted.
+        inventory = defaults.inventory(self.namespaced_objects, later_hooks=hooks)
+        inventory = replace(inventory, previous=self.previous)
+        # The rules read `--allow` from annotations of the workloads.
         CheckupGate(allowed=self.allowed).annotate(inventory)
         return inventory
 

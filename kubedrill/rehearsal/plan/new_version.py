@@ -103,12 +103,10 @@ class Upgrade:
         lacking = _list_ports(old) - _list_ports(self.manifests.inventory)
         retired = []
         for name, probe in rows.probes.items():
-            # `place` is the namespace and the name of the Service that the probe calls.
             service = old.by_key.get(("Service", *own_service.read_namespace_and_name(probe)))
-            if (
-                service_probes.get_service_name(probe),
-                own_service.choose_port(probe, service),
-            ) in lacking:
+            service_name = service_probes.get_service_name(probe)
+            port = own_service.choose_port(probe, service)
+            if (service_name, port) in lacking:
                 retired.append(name)
         return retired
 

@@ -323,9 +323,17 @@ def _build_manifests(
 
 def _read_versions(settings: Settings, needed: Installation) -> versions.Versions:
     """Read the application's manifests or chart, and the old version that `--from` names."""
-    manifest_sources = (settings.filename, settings.chart, settings.values, settings.namespace)
-    sources = versions.Sources(*manifest_sources, settings.from_, needed.objects, settings.set)
-    return versions.read(replace(sources, release=settings.release_name))
+    sources = versions.Sources(
+        filename=settings.filename,
+        chart=settings.chart,
+        values=settings.values,
+        namespace=settings.namespace,
+        old=settings.from_,
+        installed=needed.objects,
+        settings=settings.set,
+        release=settings.release_name,
+    )
+    return versions.read(sources)
 
 
 def _plan_release_events(

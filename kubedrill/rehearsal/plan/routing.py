@@ -221,7 +221,6 @@ def build_rows(
     rows = []
     probes: dict[str, UserService] = {}
     for route, status in zip(planned_routes, extra_statuses, strict=True):
-        # `beside` numbers the probe if another one has the same name.
         probe = own_service.make_name_unique(build_probe(route, settings, status), probes.values())
         controller = "kubedrill's Traefik" if route.needs_traefik else route.controller
         request = f"GET through {controller}"

@@ -191,7 +191,6 @@ class _TableBuilder:
     def add_slow_rows(self, slow_probes: Sequence[UserService]) -> None:
         """Add a row for each long-running request that `--slow` gives."""
         for slow_probe in slow_probes:
-            # The probe gets a number if another one has the same name.
             probe = own_service.make_name_unique(slow_probe, self.probes.values())
             row = _build_row(probe.name, probe, is_given=True)
             slow_row = replace(row, request=f"slow {row.request}", kind=RowKind.SLOW)

@@ -1,7 +1,7 @@
 """Choose the request with which a rehearsal measures each Service.
 
 A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A probe (an
+with events such as a rollout, a drain or a node failure, and measures the downtime. A probe (a
 `UserService`) describes a request that kubedrill's probe pod sends to a Service again and again.
 Each probe becomes a row of the result table.
 
@@ -233,7 +233,6 @@ def _key_by_row_name(probes: Sequence[UserService]) -> dict[str, UserService]:
     rows: dict[str, UserService] = {}
     for probe in probes:
         service = get_service_name(probe)
-        # `beside` numbers the probe if another one has the same name.
         numbered = own_service.make_name_unique(probe, rows.values())
         name = service if counts[service] == 1 else numbered.name
         rows[name] = numbered

@@ -15,7 +15,7 @@ from typing import Any
 
 from kubedrill.application.sources.files import SETTINGS_FILE
 from kubedrill.config import config_file
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.plan import controller_settings
 from kubedrill.rehearsal.plan.controller_settings import ControllerLimits, UserReaction
@@ -79,8 +79,9 @@ class Settings:
     clients: tuple[UserClient, ...] = ()
     reactions: tuple[UserReaction, ...] = ()
     controllers: ControllerLimits = ControllerLimits()  # noqa: RUF009
-    # These two are not keys: the working directories of `verify`, and of the reactions' commands.
+    # Not a key: the working directory of the command in `verify`.
     directory: Path = Path()
+    # Not a key: the settings file's directory, in which the commands of `reactions` run.
     file_directory: Path = Path()
 
     def __post_init__(self) -> None:
@@ -149,9 +150,8 @@ def _read_file(path: Path) -> dict[str, Any]:
         key = _FIELDS_BY_KEY.get(written_key, written_key.replace("-", "_"))
         if key not in _DEFAULTS:
             known_keys = [*(name for name in _DEFAULTS if "_" not in name), *_FIELDS_BY_KEY]
-            raise InvalidSpec(
-                f"{location}: there is no key '{written_key}'{nearest(written_key, known_keys)}"
-            )
+            guess = did_you_mean(written_key, known_keys)
+            raise InvalidSpec(f"{location}: there is no key '{written_key}'{guess}")
         if key == "clients":
             values[key] = _read_clients(value or [], location)
         elif key == "reactions":
@@ -178,7 +178,9 @@ def _read_client(entry: object, where: str) -> UserClient:
         raise InvalidSpec(f"{where}: a client takes keys and values", todo=[example])
     for key in map(str, entry):
         if key not in _CLIENT_KEYS:
-            raise InvalidSpec(f"{where}: a client has no key '{key}'{nearest(key, _CLIENT_KEYS)}")
+            raise InvalidSpec(
+                f"{where}: a client has no key '{key}'{did_you_mean(key, _CLIENT_KEYS)}"
+            )
     if "service" in entry and "workload" in entry:
         raise InvalidSpec(f"{where}: a client takes the key service or workload, but not both")
     target = "workload" if "workload" in entry else "service"

@@ -261,8 +261,7 @@ class Application:
         probed = [row for row in quick_rows if row.name in self.rows.probe_pod_requests]
         newest = probe_log.read_newest(self._lab) if probed else {}
         for row in probed:
-            # `row.lane` is the name of the row's probe.
-            last_samples = newest.get(row.lane, [])[-_GOOD_IN_A_ROW:]
+            last_samples = newest.get(row.probe_name, [])[-_GOOD_IN_A_ROW:]
             if sum(sample.outcome == "ok" for sample in last_samples) < _GOOD_IN_A_ROW:
                 failing.append(row.name)
         return failing
@@ -282,10 +281,10 @@ class Application:
     def await_slow_requests(self) -> list[str]:
         """Wait for a new request of each `--slow` row to end. Return a message for each failure."""
         rows = self.rows.filter_by_kind(RowKind.SLOW)
-        ended = probe_log.await_next(self._lab, [row.lane for row in rows]) if rows else {}
+        ended = probe_log.await_next(self._lab, [row.probe_name for row in rows]) if rows else {}
         problems = []
         for row in rows:
-            sample = ended.get(row.lane)
+            sample = ended.get(row.probe_name)
             if sample is None or sample.outcome != "ok":
                 problems.append(f"{row.name}: {sample.detail if sample else 'no response'}")
         return problems
@@ -357,12 +356,12 @@ class Application:
         except (Inconclusive, Unmet) as error:
             inventory = self._lab.read(self.inventory)
             pods = [pod for pod in inventory.pods if not is_deleting(pod)]
-            setback = EventFailure.STILL_FAILING if failing else EventFailure.NOT_READY
+            failure_kind = EventFailure.STILL_FAILING if failing else EventFailure.NOT_READY
             if any(objects.find_obstacle(pod).lacks in ("node", "image") for pod in pods):
-                setback = EventFailure.NO_ROOM
+                failure_kind = EventFailure.NO_ROOM
             text = f"after {self.timeout:g} s, {last_state}" if last_state else str(error)
             harms = [f"{workload}: not ready" for workload in readiness.list_unready(inventory)]
-            raise NotRecovered(text, setback, failing or self.failing_rows(), harms) from error
+            raise NotRecovered(text, failure_kind, failing or self.failing_rows(), harms) from error
 
     def _check_all_ready(self, inventory: Inventory) -> CheckResult:
         operated = len(readiness.list_operated_pods(inventory))

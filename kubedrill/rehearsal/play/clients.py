@@ -153,7 +153,7 @@ class _RunningClient:
         self._row = row
         self._pod_name = pod_name
         self.probe = ProbeInfo(
-            row.lane, f"{row.name}: your client", _INTERVAL_SECONDS, "service", "kept"
+            row.probe_name, f"{row.name}: your client", _INTERVAL_SECONDS, "service", "kept"
         )
 
     def is_failing(self) -> bool:

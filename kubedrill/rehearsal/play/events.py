@@ -260,7 +260,8 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
 def dependency(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Make one Service after another drop its clients, then slow; others show who needs it."""
     for service, others in _find_possible_dependents(app).items():
-        down = EventPart(f"{service} is down", lab.now(), others, dependency=Dependency(service, 0))
+        outage = Dependency(service, delay=0)
+        down = EventPart(f"{service} is down", lab.now(), hit=others, dependency=outage)
         yield down
         _hold_fault(lab, app, down, ServiceDown.of(lab.cluster, service))
         delayed = Dependency(service, _DELAY_MS / 1000)
@@ -282,11 +283,9 @@ def _find_possible_dependents(app: Application) -> dict[str, tuple[str, ...]]:
     requesting_rows = {row.name for row in calling_rows if row.kind is not RowKind.CONNECTION}
     dependents = {}
     for row in calling_rows:
-        if (
-            row.kind is RowKind.ROUTE
-            or row.service in controllers
-            or row.name in app.rows.workloads_by_client
-        ):
+        is_for_routing = row.kind is RowKind.ROUTE or row.service in controllers
+        measures_workloads = row.name in app.rows.workloads_by_client  # and so no Service
+        if is_for_routing or measures_workloads:
             continue
         service = row.service
         same_pods = app.rows_measuring(pods_by_row[row.name])

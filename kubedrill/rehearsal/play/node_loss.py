@@ -136,7 +136,13 @@ def lose_nodes(
                 stuck_rows.append(row)
             else:
                 delays[row] = NODE_GRACE - grace + toleration - _PAUSE_SECONDS
-        part.eviction = Eviction(evicted_at, lab.now(), delays, tuple(stuck_rows), not_ready_at)
+        part.eviction = Eviction(
+            time=evicted_at,
+            nodes_returned=lab.now(),
+            default_delays=delays,
+            stuck=tuple(stuck_rows),
+            not_ready=not_ready_at,
+        )
     _await_return(lab, app, lost, faults)
 
 
@@ -169,10 +175,9 @@ def _seconds_until_probed(pods: Sequence[Object]) -> float:
         for container in pod["spec"]["containers"]:
             probe = container.get("readinessProbe")
             if probe:
-                needed = (
-                    probe.get("periodSeconds", 10) + probe.get("timeoutSeconds", 1) + _PAUSE_SECONDS
-                )
-                seconds = max(seconds, needed)
+                period = probe.get("periodSeconds", 10)
+                timeout = probe.get("timeoutSeconds", 1)
+                seconds = max(seconds, period + timeout + _PAUSE_SECONDS)
     return seconds
 
 

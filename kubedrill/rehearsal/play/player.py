@@ -6,9 +6,8 @@ called once the application is ready. It plays either the plan's events or one d
 standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
 
 A row is one line of the result table: a Service, route or workload that is measured. A probe sends
-one request again and again from kubedrill's probe pod; each result is a sample. In stored data, a
-probe is called a "lane". A part of an event is one of its faults together with the recovery, such
-as the drain of one node.
+one request again and again from kubedrill's probe pod; each result is a sample. A part of an event
+is one of its faults together with the recovery, such as the drain of one node.
 
 `lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
 `lab.hold` sleeps while sampling goes on, and `lab.cluster.slowdown` is the factor by which slow
@@ -177,7 +176,8 @@ def add_samples(measured: runner.Measured, more_samples: MoreSamples) -> runner.
         write_samples(probe_samples, measured.directory, probe.name)
         end = max((sample.end for sample in probe_samples), default=run.duration)
         figures = outages.compute_figures(probe, probe_samples, faults, end)
-        run = replace(run, lanes=(*run.lanes, probe), figures=(*run.figures, figures))
+        all_probes = (*run.lanes, probe)
+        run = replace(run, lanes=all_probes, figures=(*run.figures, figures))
     return replace(measured, run=run, samples=samples)
 
 
@@ -323,14 +323,15 @@ def _summarize_event(
     event: Event, parts: Sequence[EventPart], failure: Unmet | None
 ) -> tuple[PlayedEvent, bool]:
     """Return the record of an event, and whether another one can follow."""
+    # `problem` says in words why the event did not complete, and `setback` stores the kind.
     played = PlayedEvent(event.kind, tuple(parts))
     if isinstance(failure, NotRecovered):
         played = replace(
-            played, setback=failure.setback, failing_rows=failure.rows, harms=failure.harms
+            played, setback=failure.kind, failing_rows=failure.rows, harms=failure.harms
         )
         # After a release whose pods are ready but fail requests, the rollback is still worth
         # playing.
-        is_curable = event.needs_old_version and failure.setback is EventFailure.STILL_FAILING
+        is_curable = event.needs_old_version and failure.kind is EventFailure.STILL_FAILING
         return replace(played, problem=str(failure)), is_curable
     if failure:
         return replace(played, problem=str(failure)), False
@@ -357,11 +358,14 @@ def _add_verify_result(played: PlayedEvent, problem: CheckProblem | None) -> Pla
 def _add_lead_time(lab: Lab, part: EventPart, calm_since: float) -> None:
     """Move the start of an event to a moment before its first fault, waiting if necessary.
 
-    The start is never before `calm_since`, the end of the previous event.
+    The fault also breaks the requests that are already in flight. `part.acted` gets the time of the
+    fault itself. The start is never before `calm_since`, the end of the previous event.
     """
     slowdown = lab.cluster.slowdown
-    part.start = min(part.start, max(calm_since, lab.now() - _LEAD_SECONDS * slowdown))
-    lab.hold(max(0, _LEAD_SECONDS - (lab.now() - part.start) / slowdown))
+    earliest_start = max(calm_since, lab.now() - _LEAD_SECONDS * slowdown)
+    part.start = min(part.start, earliest_start)
+    lead_so_far = (lab.now() - part.start) / slowdown
+    lab.hold(max(0, _LEAD_SECONDS - lead_so_far))
     part.acted = lab.now()
 
 
@@ -387,7 +391,7 @@ def _record_drill(
 ) -> EventPart:
     """Return the record of a drill that has just ended: its time span, rows and lost nodes."""
     rows = application.rows.all
-    hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.lane)}
+    hit_services = {row.service for row in rows if lab.services.watched.was_hit(row.probe_name)}
     # A drill of controllers disrupts the control plane, and so affects every row.
     hit = tuple(row.name for row in rows if drill.controllers or row.service in hit_services)
     part = EventPart(drill.name, start, hit, end=lab.now())
@@ -431,13 +435,13 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
     down_times: dict[str, list[Window]] = {row.service: [] for row in rows}
     for row in rows:
         # Why the probe sent nothing for a part of the run; '' if there is no special reason.
-        reason = lab.monitor.explain_missing_requests(row.lane)
+        reason = lab.monitor.explain_missing_requests(row.probe_name)
         if reason:
             unsampled[row.name] = reason
         # Only a drill needs this. An event records its lost nodes itself.
         if has_drill:
             history = lab.monitor.recorder.read()
-            down_times[row.service] += causes.list_times_without_pod(row.lane, history)
+            down_times[row.service] += causes.list_times_without_pod(row.probe_name, history)
     can_keep_connections = True
     if any(row.kept_lane for row in rows):
         can_keep_connections = probe_log.read_version(lab) >= probe_log.FIRST_VERSION_WITH_MODES

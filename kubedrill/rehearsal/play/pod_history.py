@@ -50,13 +50,15 @@ class PodHistory(PodWatch):
         lives = []
         for record in own_pods:
             spec = record.pod["spec"]
+            # `gone` is the time at which the pod disappeared; infinite if it has not.
+            is_still_stopping = record.deleted is not None and record.gone == math.inf
             life = PodLife(
                 name=namespaced_name(record.pod),
                 node=spec.get("nodeName", ""),
                 rows=tuple(list_rows(record.pod)),
                 ready=record.list_ready_times(now),
                 stopping=record.find_stopping_time(now),
-                is_gone=record.deleted is None or record.gone < math.inf,
+                is_gone=not is_still_stopping,
                 sleeps={item["name"]: _read_pre_stop_seconds(item) for item in spec["containers"]},
                 grace=grace_period(spec),
                 ends=tuple(filter(None, map(_read_failure, list(record.ends.values())))),
@@ -72,7 +74,8 @@ def _read_failure(end: Termination) -> ContainerEnd | None:
     pod = end.pod
     status = end.status.get("exitCode", 0)
     reason = end.status.get("reason", "")
-    if not status or reason in _LOST_REASONS or is_owned_by("Job", pod):
+    has_succeeded = not status
+    if has_succeeded or reason in _LOST_REASONS or is_owned_by("Job", pod):
         return None
     if not is_deleting(pod) or reason == "OOMKilled" or status in _CRASH_STATUSES:
         return ContainerEnd(time, container, failures.CRASHED, status, reason)

@@ -1,9 +1,8 @@
 """Tell whether all pods of an application are up to date and ready.
 
 The `rehearse` command polls this after it has installed the application, and after each disruption.
-An `Inventory` holds the application's workloads with their pods; its `strays` are the pods that
-belong to no workload. A `CheckResult` is a boolean with a description of the state. This module
-does no I/O.
+An `Inventory` holds the application's workloads with their pods; its `unowned_pods` belong to no
+workload. A `CheckResult` is a boolean with a description of the state. This module does no I/O.
 """
 
 from __future__ import annotations

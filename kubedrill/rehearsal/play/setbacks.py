@@ -18,16 +18,15 @@ class NotRecovered(Unmet):
     The base class `Unmet` is the error for any expectation that is not met.
 
     Args:
-        setback: the kind of failure.
         rows: the measured Services and routes whose requests went on failing.
         harms: each affected object with what happened to it, as in 'Secret a/b: key changed'.
     """
 
     def __init__(
-        self, text: str, setback: EventFailure, rows: Sequence[str] = (), harms: Sequence[str] = ()
+        self, text: str, kind: EventFailure, rows: Sequence[str] = (), harms: Sequence[str] = ()
     ) -> None:
         super().__init__(text)
-        self.setback = setback
+        self.kind = kind
         self.rows = tuple(rows)
         self.harms = tuple(harms)
 

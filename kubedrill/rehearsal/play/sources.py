@@ -90,10 +90,10 @@ class _ReadyPodSource:
 @contextlib.contextmanager
 def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
     """Poll whether a workload has a ready pod, in the background during a `with` block."""
-    # On slow nodes, `slow` and `limit` stretch the interval and the timeout.
+    # Slow nodes get a longer interval, and `cluster.limit` lengthens their timeout alike.
     interval = _INTERVAL_SECONDS * lab.cluster.slowdown
     description = ProbeInfo(
-        row.lane,  # the name under which the row's samples are stored
+        row.probe_name,
         f"{row.name}: a pod is ready",
         interval,
         "service",

@@ -93,20 +93,20 @@ def _blame_webhooks(error: NotRecovered, webhooks: Sequence[Webhook]) -> NotReco
     A proven deadlock becomes DEADLOCK, which fails the run even if the host was overloaded.
     """
     # A pod lacked a node or an image, which is not the webhooks' fault.
-    if error.setback is EventFailure.NO_ROOM:
+    if error.kind is EventFailure.NO_ROOM:
         return error
     deadlocks = [deadlock for webhook in webhooks for deadlock in webhook.find_deadlocks()]
     own_deadlocks = [deadlock for deadlock in deadlocks if deadlock.blocks_own_pods]
     deadlocks = own_deadlocks or deadlocks
     causes = [f"{deadlock.what}; fix: {deadlock.fix}" for deadlock in deadlocks]
     # The API's message proves a deadlock, but only a Deployment reports that message. For other
-    # kinds, rely on a configuration that certainly intercepts the webhook's own pods.
-    is_proven = any(
-        _UNREACHABLE_MESSAGE in str(error) or (deadlock.blocks_own_pods and not deadlock.unknown)
-        for deadlock in deadlocks
-    )
-    setback = EventFailure.DEADLOCK if is_proven else error.setback
-    return NotRecovered("; ".join([str(error), *causes]), setback, (), error.harms)
+    # kinds, rely on a configuration that intercepts the webhook's own pods, with no `unknown` fact
+    # that could prevent it.
+    is_reported = bool(deadlocks) and _UNREACHABLE_MESSAGE in str(error)
+    is_certain = any(not deadlock.unknown for deadlock in own_deadlocks)
+    is_proven = is_reported or is_certain
+    failure_kind = EventFailure.DEADLOCK if is_proven else error.kind
+    return NotRecovered("; ".join([str(error), *causes]), failure_kind, (), error.harms)
 
 
 def _start_test_pod(lab: Lab, app: Application) -> None:
@@ -131,8 +131,8 @@ def _start_test_pod(lab: Lab, app: Application) -> None:
     try:
         lab.expect("a new pod starts", read_state, lambda state: state, within=app.timeout)
     except (Inconclusive, Unmet) as error:
-        setback = EventFailure.NO_ROOM if obstacle.lacks else EventFailure.NOT_READY
-        raise NotRecovered(str(error), setback) from error
+        failure_kind = EventFailure.NO_ROOM if obstacle.lacks else EventFailure.NOT_READY
+        raise NotRecovered(str(error), failure_kind) from error
     finally:
         flags = (f"--namespace={namespaces.PROBES}", "--wait=false")
         lab.kubectl("delete", "pod", _NEW_POD_NAME, *flags, check=False)

@@ -37,9 +37,8 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
         evidence = evidence_file.load(directory)
     except (OSError, ValueError) as error:
         raise KubedrillError(problem, evidence=[f"{evidence_file.FILE} is not readable"]) from error
-    # Each row of the table has its samples under the name `row.lane`. A run that was aborted before
-    # its events has none, which is no error.
-    missing = [row.name for row in evidence.rows if row.lane not in samples]
+    # A run that was aborted before its events has no samples, which is no error.
+    missing = [row.name for row in evidence.rows if row.probe_name not in samples]
     if missing and evidence.played.events:
         raise KubedrillError(problem, evidence=[f"the samples of {missing[0]} are missing"])
     # Drop the requirements (checks) of the table's cells, which `verdict.judge` makes again. Keep
