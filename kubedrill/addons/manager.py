@@ -95,8 +95,10 @@ def remove(cluster: Cluster, say: Say) -> None:
 
 
 def _build_plan(cluster: Cluster, fault: ManageAddOns) -> Plan:
-    """Return the first of the fault's plans."""
-    return fault.plans(cluster, "")[0]
+    """Return the fault's only plan."""
+    # Other faults put this ID into the names of their files and rules. This one ignores it.
+    injection_id = ""
+    return fault.plans(cluster, injection_id)[0]
 
 
 # Released names that have moved to other modules.

@@ -85,10 +85,14 @@ class ValueFixes:
 
 
 def can_fix(finding: Finding) -> bool:
-    """Return whether a value may fix a finding, and nothing speaks against its change."""
+    """Return whether to look for a Helm value that fixes a finding."""
     is_from_chart = isinstance(finding.subject, Located) and finding.subject.is_from_chart
-    is_safe = bool(finding.patch or finding.held_back) and not finding.note
-    return is_from_chart and is_safe and finding.rule in ("one-replica", *_KNOWN_VALUES)
+    # A value has the same effect as the rule's patch. If the rule gives no patch, not even one that
+    # the user must confirm (`held_back`), then that change could do harm.
+    has_safe_change = bool(finding.patch) or finding.held_back
+    is_worth_fixing = not finding.is_note  # a note is merely informational
+    has_known_values = finding.rule == "one-replica" or finding.rule in _KNOWN_VALUES
+    return is_from_chart and has_safe_change and is_worth_fixing and has_known_values
 
 
 def find_value_fixes(
@@ -200,10 +204,7 @@ def _propose_settings(
         if replica_path:
             yield f"{_join_path(replica_path)}=2"
         return
-    # A workload's values are in the same section as its replica count: `web` for
-    # web.replicaCount, and also for web.autoscaling.minReplicas.
-    is_autoscaled = replica_path[-1:] == ("minReplicas",)
-    section = replica_path[:-2] if is_autoscaled else replica_path[:-1]
+    section = _find_section(replica_path)
     # Always try topologySpreadConstraints: values.yaml may mention it only in a comment.
     candidates = {(*section, _SPREAD_KEY): None, **leaves}
     unset_paths = [path for path, value in candidates.items() if not value]
@@ -213,7 +214,7 @@ def _propose_settings(
         return path not in leaves, -len(path), _SPREAD_KEY in path
 
     for path in sorted(unset_paths, key=priority):
-        name = tuple(key for key in path if key not in section)
+        name = _remove_section(path, section)
         suffix = _KNOWN_VALUES[finding.rule].get(name)
         if suffix:
             yield f"{_join_path(path)}{suffix}"
@@ -221,6 +222,26 @@ def _propose_settings(
             yield f"{_join_path(path)}=true,{_join_path(path[:-1])}.maxUnavailable=1"
         if finding.rule == "one-node" and name == (_SPREAD_KEY,):
             yield ",".join(_flatten(_join_path(path), [_build_spread(finding)]))
+
+
+def _find_section(replica_path: _Path) -> _Path:
+    """Return the path of a workload's section in values.yaml, given that of its replica count.
+
+    The section is `web` for both web.replicaCount and web.autoscaling.minReplicas.
+    """
+    parent = replica_path[:-1]
+    if replica_path and replica_path[-1] == "minReplicas":
+        return parent[:-1]
+    return parent
+
+
+def _remove_section(path: _Path, section: _Path) -> _Path:
+    """Return a path without the keys of a section, in the form that `_KNOWN_VALUES` uses.
+
+    For the section `web`, web.pdb.enabled becomes pdb.enabled. The path db.pdb.enabled belongs to
+    another workload. It stays as it is, and so matches no known value.
+    """
+    return tuple(key for key in path if key not in section)
 
 
 def _build_spread(finding: Finding) -> dict[str, object]:

@@ -93,10 +93,9 @@ class Problem:
 
     def why_no_patch(self) -> str:
         """Return the advice, and which tool would undo a patch; '' if there is neither."""
-        may_be_changed = self.changes or isinstance(self.subject, Workload)
-        owner = (
-            owners.describe_first_owner([self.item, self.also_changes]) if may_be_changed else ""
-        )
+        owner = ""
+        if self.changes or isinstance(self.subject, Workload):
+            owner = owners.describe_first_owner([self.item, self.also_changes])
         if self.advice and owner and self.advice != owner:
             return f"{self.advice}; also, {owner}"
         return self.advice or owner
@@ -133,6 +132,7 @@ class CheckupRule:
     def _build_finding(self, problem: Problem) -> Finding:
         """Return the finding for a problem, with a patch only if its changes are safe."""
         no_patch, held_back = self._decide_on_patch(problem)
+        # The first change is the finding's `patch`, and the others go into `more`.
         patches = () if no_patch else tuple(problem.changes)
         disruptions = self.explains
         if patches or held_back:
@@ -180,6 +180,7 @@ class CheckupRule:
                 f"kubedrill writes this fix for you only if you confirm that with {allow_flag}"
             )
         elif problem.changes and needs_consent and not problem.advice:
+            # `no_patch` tells the user to make the change in the tool that owns the object.
             no_patch += f", but only if {problem.safe_if}"
         return no_patch, held_back
 

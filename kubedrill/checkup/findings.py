@@ -63,7 +63,8 @@ class Finding:
         subject: the workload's object, or else a Service, PodDisruptionBudget or the like.
         fix: a few words for what the rule's patch does.
         disruptions: the kinds of disruption in which this problem can cause failures.
-        provable: the disruption with which a user can see the problem on a cluster, if any.
+        provable: the disruption that reproduces the problem on a live cluster; None if neither a
+            drain nor a rollout does.
         held_back: whether there would be a patch if the user allowed it.
         path: the path of the subject's field that is wrong or missing.
         culprit: the object and field to edit, if they are not the subject's.
@@ -103,9 +104,19 @@ class Finding:
         return any("replicas" in spec or "minReplicas" in spec for spec in specs)
 
     @property
-    def note(self) -> bool:
+    def is_note(self) -> bool:
         """Whether the finding is merely informational."""
         return self.severity == "note"
+
+    @property
+    def is_about_release(self) -> bool:
+        """Whether the problem arises from the step from the old version to the new one."""
+        return self.before is not None
+
+    @property
+    def field_to_edit(self) -> Culprit:
+        """The object that the user should edit, and the path of the field in it."""
+        return self.culprit or (self.subject, self.path)
 
     @property
     def accepted(self) -> bool:
@@ -122,10 +133,7 @@ class Finding:
     @property
     def place(self) -> str:
         """FILE:LINE of the subject, or of the field that a release changes; '' on a cluster."""
-        item = self.subject
-        path = self.path if self.before else ()
-        if self.before and self.culprit:
-            item, path = self.culprit
+        item, path = self.field_to_edit if self.is_about_release else (self.subject, ())
         return item.place(path) if isinstance(item, Located) else ""
 
     @property

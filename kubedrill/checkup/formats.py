@@ -5,9 +5,10 @@ reports each problem as a finding. A finding says `what` is wrong, how that `hur
 `remedy`. Its `place` is its file and line.
 
 A finding is "accepted" if the user has silenced it, and a "note" if it is merely informational.
-With `--from`, an old version is compared: a finding is "known" if that version has it, too, and its
-`before` points to the field there. A patch is "held back" until the user confirms that it is safe;
-`by_hand` has the changes that are not patched automatically. This module does no I/O.
+With `--from`, an old version is compared: a finding is "known" if that version has it, too. For a
+finding about the upgrade itself, `before` is the object and field in the old version. A patch is
+"held back" until the user confirms that it is safe; `by_hand` has the changes that are not patched
+automatically. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ class CheckupResult:
     @property
     def is_harmless_release(self) -> bool:
         """Whether two versions were compared, and there are only notes to show."""
-        return bool(self.inventory.previous) and all(finding.note for finding in self.shown)
+        return bool(self.inventory.previous) and all(finding.is_note for finding in self.shown)
 
     def group_by_workload(self) -> dict[str, list[Finding]]:
         """Return the findings of each workload, worst first, and known ones last."""
@@ -96,8 +97,7 @@ class CheckupResult:
             notes = len(self.findings) - known_count
             summary = f"nothing new but {several(notes, 'note')}" if notes else "nothing new"
             return f"{summary}; {several(known_count, 'finding')} known from the old version"
-        # There are no errors and no warnings.
-        if counts.keys() <= {"note"}:
+        if not counts["error"] and not counts["warning"]:
             if not self.inventory.serving:
                 return "no workload behind a Service was found"
             workloads = several(len(self.inventory.serving), "workload")
@@ -174,11 +174,13 @@ class _Legend:
 
     def record_impact(self, finding: Finding) -> bool:
         """Store the first impact of each rule. Return whether the legend covers this finding's."""
-        return finding.hurts in self._texts.setdefault(finding.rule, [finding.hurts])
+        if finding.rule not in self._texts:
+            self._texts[finding.rule] = [finding.hurts]
+        return finding.hurts in self._texts[finding.rule]
 
     def record_remedy(self, finding: Finding) -> bool:
         """Store the remedy of a patch, or one that notes share. Return whether it is stored."""
-        is_shared_note = finding.note and self._uses[finding.rule, finding.remedy] > 1
+        is_shared_note = finding.is_note and self._uses[finding.rule, finding.remedy] > 1
         if not finding.patch and not is_shared_note:
             return False
         text = f"patch: {finding.remedy}" if finding.patch else finding.remedy
@@ -199,7 +201,7 @@ def _describe_findings(findings: Sequence[Finding], legend: _Legend) -> Iterator
         # Service and a Deployment of the same name.
         place = "" if finding.place == findings[0].place else finding.place
         yield f"  {finding.severity:7}  {finding.what} ({_name_rule(finding)})  {place}".rstrip()
-        if finding.before:
+        if finding.is_about_release:
             yield f"{_INDENT}old version: {finding.old_place}"
         if not legend.record_impact(finding):
             yield _INDENT + finding.hurts
@@ -269,7 +271,7 @@ def _as_data(finding: Finding, inventory: Inventory) -> dict[str, Any]:
     match finding.before:
         case (Located() as old, path):
             data["before"] = _place_as_data(old, path)
-            new, new_path = finding.culprit or (finding.subject, finding.path)
+            new, new_path = finding.field_to_edit
             if isinstance(new, Located):
                 data |= _place_as_data(new, new_path)
     return data
@@ -302,7 +304,7 @@ def _format_markdown(result: CheckupResult) -> str:
 def _format_markdown_row(finding: Finding) -> str:
     text = f"{finding.what}: {finding.hurts}"
     place = finding.place
-    if finding.before:
+    if finding.is_about_release:
         place += f"; old version: {finding.old_place}"
     cells = (finding.workload, finding.severity, _name_rule(finding), text, finding.remedy, place)
     return f"| {' | '.join(map(markdown, cells))} |"

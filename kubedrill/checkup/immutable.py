@@ -84,11 +84,9 @@ def find_refused_changes(old: Located, new: Located) -> Iterator[FieldPath]:
             yield path
     for name in _IMMUTABLE_IF_BOTH_SET.get(new["kind"], ()):
         path = tuple(name.split("."))
-        if (
-            read_field(old, path)
-            and read_field(new, path)
-            and read_field(old, path) != read_field(new, path)
-        ):
+        old_value = read_field(old, path)
+        new_value = read_field(new, path)
+        if old_value and new_value and old_value != new_value:
             yield path
     yield from _find_special_cases(old, new)
 
@@ -111,9 +109,9 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
             yield from _find_service_changes(old, new)
         case "PersistentVolumeClaim":
             # A claim cannot shrink.
-            if parse_quantity(read_field(new, _CLAIM_SIZE_PATH)) < parse_quantity(
-                read_field(old, _CLAIM_SIZE_PATH)
-            ):
+            new_size = parse_quantity(read_field(new, _CLAIM_SIZE_PATH))
+            old_size = parse_quantity(read_field(old, _CLAIM_SIZE_PATH))
+            if new_size < old_size:
                 yield _CLAIM_SIZE_PATH
         case "ConfigMap" | "Secret" if old.get("immutable"):
             if read_data(old) != read_data(new):
@@ -132,10 +130,9 @@ def _find_service_changes(old: Located, new: Located) -> Iterator[FieldPath]:
         yield "spec", "clusterIP"
     # An existing load balancer cannot be given a class.
     types = {read_field(item, ("spec", "type")) for item in (old, new)}
-    gets_class = read_field(new, _LOAD_BALANCER_CLASS_PATH) and not read_field(
-        old, _LOAD_BALANCER_CLASS_PATH
-    )
-    if types == {"LoadBalancer"} and gets_class:
+    had_class = bool(read_field(old, _LOAD_BALANCER_CLASS_PATH))
+    has_class = bool(read_field(new, _LOAD_BALANCER_CLASS_PATH))
+    if types == {"LoadBalancer"} and has_class and not had_class:
         yield _LOAD_BALANCER_CLASS_PATH
 
 
@@ -223,7 +220,8 @@ def _is_subset(part: Any, whole: Any) -> bool:
         return len(part) == len(whole) and all(map(_is_subset, part, whole))
     if is_quantity(part) and is_quantity(whole):
         return parse_quantity(part) == parse_quantity(whole)
-    return bool(part == whole or not (part or whole))
+    are_both_empty = not part and not whole
+    return bool(part == whole) or are_both_empty
 
 
 def read_data(item: Located) -> dict[str, str]:

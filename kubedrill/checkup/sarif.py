@@ -58,7 +58,7 @@ def _build_result(finding: Finding, charts: ChartIndex) -> Object:
     remedy = f"fix: {finding.remedy}" if finding.patch else finding.remedy
     advice = remedy[0].upper() + remedy[1:]
     message = f"{finding.workload}: {finding.what}; {finding.hurts}. {advice}"
-    if finding.before:
+    if finding.is_about_release:
         message += f". Old version: {finding.old_place}"
     identity = ascii((finding.rule, finding.subject["kind"], finding.workload, finding.path))
     short_hash = hashlib.sha256(identity.encode()).hexdigest()[:16]
@@ -81,7 +81,7 @@ def _build_result(finding: Finding, charts: ChartIndex) -> Object:
 
 def _build_location(finding: Finding, charts: ChartIndex) -> Object:
     """Return the SARIF location of the field to edit."""
-    item, field = finding.culprit or (finding.subject, finding.path)
+    item, field = finding.field_to_edit
     logical = {"logicalLocations": [{"fullyQualifiedName": finding.workload, "kind": "resource"}]}
     if not isinstance(item, Located):
         return logical

@@ -89,9 +89,10 @@ def find_data_sign(workload: Workload) -> str:
 
 def find_declared_state(workload: Workload) -> str:
     """Return what in a manifest says that the pods hold data; '' if nothing does."""
-    if not find_persistent_data(workload) and workload.kind == "StatefulSet":
+    sign = find_persistent_data(workload)
+    if not sign and workload.kind == "StatefulSet":
         return "it is a StatefulSet, whose pods have identities"
-    return find_persistent_data(workload)
+    return sign
 
 
 def find_claim_for_one_node(workload: Workload, inventory: Inventory) -> str:

@@ -64,7 +64,10 @@ def find_team(workload: Workload, inventory: Inventory) -> Team:
 
 
 def _choose_team(workload: Workload, inventory: Inventory) -> Team:
-    ports = [port for port in workload.ports if port.is_for_clients] or workload.ports[:1]
+    ports = [port for port in workload.ports if port.is_for_clients]
+    if not ports:
+        # Take the port that clients would most likely use, which is the first.
+        ports = list(workload.ports[:1])
     teams = [Team(port.service, inventory.list_backends(port.service)) for port in ports]
     return min(teams, key=lambda team: team.min_pods)
 

@@ -30,14 +30,15 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
     table = _list_drill_figures(run)
     has_drill_figures = bool(table)
     for figures in run.figures:
-        # Skip the probes of single API servers ('cp-'): they only show which node the drill has
-        # hit.
-        is_shown = not has_drill_figures and not figures.lane.startswith("cp-")
+        # The probes of single API servers only show which node the drill has hit.
+        is_of_one_api_server = figures.lane.startswith("cp-")
+        is_shown = not has_drill_figures and not is_of_one_api_server
         if figures.samples and (is_shown or words.is_user_probe(run, figures.lane)):
             for name, figure in _measure_probe(figures):
                 table[Quantity(f"{words.name_target(run, figures.lane)}: {name}")] = figure
-    # The run was aborted, so the worst may have been still to come: there is no upper bound.
-    if run.ended:
+    was_aborted = bool(run.ended)
+    if was_aborted:
+        # The worst may have been still to come, so there is no upper bound.
         return {quantity: replace(figure, at_most=math.inf) for quantity, figure in table.items()}
     return table
 
@@ -79,6 +80,7 @@ def _measure_outage(figures: ProbeFigures, window: Window | None, fault: int) ->
     """
     gaps = outages.list_gaps_in_period(figures, window)
     longest = outages.measure_longest(gaps, fault)
+    # A gap without `bad` (failed) requests is only a pause in the sampling.
     if any(gap.bad and figures.is_unfinished(gap.end) for gap in gaps):
         return replace(longest, value=math.inf, at_most=math.inf)
     return longest

@@ -86,7 +86,8 @@ def plan(
     if compare is None:
         only_variant = Variant("all runs", tuple(settings), endpoint)
         return RunSeries("", (only_variant,), int(runs))
-    key, _, listed = (part.strip() for part in compare.partition("="))
+    key, _, listed = compare.partition("=")
+    key = key.strip()
     values = [value.strip() for value in listed.split(",")]
     if not all(values) or not 2 <= len(values) <= MAX_VARIANTS:
         example = "for example: --compare endpoint=kubeadm,keepalived"

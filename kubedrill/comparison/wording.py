@@ -129,7 +129,8 @@ def _explain_no_winner(ranking: Ranking) -> str:
     if max(distances.values()) < MIN_LEAD:
         return f"the ranges are less than {MIN_LEAD:g} s apart, which is too close to tell"
     # Explain why even the largest distance does not count.
-    quantity, better, worse = max(distances, key=distances.__getitem__)
+    widest_lead = max(distances, key=lambda lead: distances[lead])
+    quantity, better, worse = widest_lead
     spread = ranking.figures[quantity][better]
     observation = f'{better} measured less than {worse} in "{quantity.name}"'
     if spread.runs < ranking.count_runs(better):

@@ -63,7 +63,6 @@ def _clean_section(section: Mapping[str, Any], component: str) -> dict[str, Any]
     """
     cleaned: dict[str, Any] = {}
     for name, value in section.items():
-        # `kubeadm.KUBEADM_DEFAULTS` has kubeadm's defaults.
         if not value or str(value).lower() == kubeadm.KUBEADM_DEFAULTS.get(name):
             continue
         if name in _COPIED_FIELDS:

@@ -152,11 +152,9 @@ def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
             configured = static_pods.read_configuration(component, survey.cluster_config)
         edits += _list_edits(component, static_pods.read_pod(component, pod), configured)
     if node.name in survey.live_kubelet_settings:
-        configured = (
-            None
-            if survey.kubelet_config is None
-            else comparison.read_kubelet(survey.kubelet_config)
-        )
+        configured = None
+        if survey.kubelet_config is not None:
+            configured = comparison.read_kubelet(survey.kubelet_config)
         edits += _list_edits(KUBELET, survey.live_kubelet_settings[node.name], configured)
     return TwinNode(
         zone=node.zone, taints=node.taints, edits=tuple(map(_withhold_private_value, edits))
@@ -184,7 +182,7 @@ def _withhold_private_value(edit: Edit) -> Edit:
 def _has_kube_proxy(survey: SourceSurvey) -> bool:
     # Without the list of DaemonSets, assume kube-proxy unless its ConfigMap is known to be missing.
     if survey.daemon_sets is None:
-        return survey.proxy_config != {}
+        return not survey.lacks_proxy_config
     return "kube-proxy" in survey.daemon_sets
 
 
@@ -246,7 +244,7 @@ def _describe_differences(
     further_kinds: Sequence[_WorkerKind],
 ) -> Iterator[str]:
     """Yield a note for each difference between twin and source. `further_kinds` did not fit."""
-    if survey.proxy_config == {} and _has_kube_proxy(survey):
+    if survey.lacks_proxy_config and _has_kube_proxy(survey):
         yield "kube-proxy has kubeadm's defaults, since your cluster has no ConfigMap of it"
     if further_kinds:
         workers = several(sum(len(kind.names) for kind in further_kinds), "worker")

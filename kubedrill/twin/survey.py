@@ -68,6 +68,11 @@ class SourceSurvey:
     live_kubelet_settings: dict[str, Settings] = field(default_factory=dict)
     unread: list[str] = field(default_factory=list)
 
+    @property
+    def lacks_proxy_config(self) -> bool:
+        """Whether the cluster is known to have no configuration of kube-proxy."""
+        return self.proxy_config == {}
+
 
 def read(api: Kube, context: str) -> SourceSurvey:
     """Return what the user's permissions show of a cluster.
@@ -154,16 +159,18 @@ def _read_yaml(api: Kube, survey: SourceSurvey, name: str, key: str) -> Mapping[
 
 def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
     """Raise unless the ConfigMap or the static pods show that kubeadm has made the cluster."""
-    if survey.cluster_config or (
-        survey.cluster_config is None and _has_pod_of_kubeadm(survey.mirror_pods)
-    ):
+    if survey.cluster_config:
+        return
+    is_config_forbidden = survey.cluster_config is None
+    if is_config_forbidden and _has_pod_of_kubeadm(survey.mirror_pods):
         return
     todo = [
         f"check your workloads there: invoke checkup --context {context}",
         f"run the drills that need no control plane: invoke scenario drain --context {context}",
         "rehearse failures of your application: invoke rehearse --filename MANIFESTS",
     ]
-    if survey.cluster_config is None and survey.mirror_pods is None:
+    are_pods_forbidden = survey.mirror_pods is None
+    if is_config_forbidden and are_pods_forbidden:
         raise KubedrillError(
             f"cannot tell whether kubeadm made '{context}': you may not read kube-system",
             todo=["get the permissions in docs/test-your-settings.md"],

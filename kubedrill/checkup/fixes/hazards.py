@@ -38,12 +38,12 @@ def find_second_pod_hazard(workload: Workload, inventory: Inventory) -> str:
     sign = state.find_declared_state(workload)
     if sign:
         return f"{sign}; {_DATA_RISK}"
-    if find_single_pod_setting(workload):
-        return f"{find_single_pod_setting(workload)}, so probably only one pod may run"
-    if _has_no_election(workload, inventory):
-        return (
-            f"{find_missing_leader_election(workload, inventory)}, so probably only one pod may run"
-        )
+    setting = find_single_pod_setting(workload)
+    if setting:
+        return f"{setting}, so probably only one pod may run"
+    if _is_election_switched_off(workload, inventory):
+        sign = find_missing_leader_election(workload, inventory)
+        return f"{sign}, so probably only one pod may run"
     if AUTOSCALERS in inventory.unread:
         return "you may not read autoscalers, and one may own the number of pods"
     # If the workload is pinned to one node, both pods would end up there.
@@ -73,7 +73,7 @@ def guess_restart_risk(workload: Workload, inventory: Inventory) -> str:
     return ""
 
 
-def _has_no_election(workload: Workload, inventory: Inventory) -> bool:
+def _is_election_switched_off(workload: Workload, inventory: Inventory) -> bool:
     return bool(_ELECTION_OFF_SETTING.search(" ".join(settings.list_settings(workload, inventory))))
 
 
@@ -86,7 +86,7 @@ def _find_memory_setting(workload: Workload, inventory: Inventory) -> str:
 
 def find_missing_leader_election(workload: Workload, inventory: Inventory) -> str:
     """Return a sign that a workload is a controller without leader election."""
-    if _has_no_election(workload, inventory):
+    if _is_election_switched_off(workload, inventory):
         return "its leader election is switched off"
     writable_resources: set[str] = set()
     for permission in settings.list_permissions(workload, inventory):

@@ -50,7 +50,8 @@ def apply(item: Object, operations: Sequence[Object]) -> Object:
     for operation in operations:
         if operation["op"] == "test":
             continue
-        _, *steps, last = operation["path"].split("/")
+        # The path is a JSON pointer, such as /spec/replicas. A last step of '-' appends to a list.
+        *steps, last = operation["path"].removeprefix("/").split("/")
         parent: Any = patched
         for step in steps:
             parent = parent[int(step) if isinstance(parent, list) else step]

@@ -42,7 +42,7 @@ def findings_of(inventory: Inventory) -> list[Finding]:
         findings += rule.list_findings(inventory)
     if inventory.previous:
         findings = list(_mark_known(findings, inventory.previous, inventory))
-    return sorted(findings, key=lambda finding: finding.note)
+    return sorted(findings, key=lambda finding: finding.is_note)
 
 
 def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> Iterator[Finding]:
@@ -66,8 +66,8 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
         is_known = any(
             (identify(finding), severity) in old_findings for severity in at_least_as_bad
         )
-        # A finding about the upgrade itself (it has `before`) always counts as new.
-        yield replace(finding, known=is_known and not finding.before)
+        # A finding about the upgrade itself always counts as new.
+        yield replace(finding, known=is_known and not finding.is_about_release)
 
 
 def _remove_file_positions(message: str) -> str:

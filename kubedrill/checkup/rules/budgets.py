@@ -5,6 +5,10 @@ cluster. It yields a `Problem` for each case that it finds. A problem's `changes
 unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
 holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
+In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
+disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
+reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
+
 A "team" is all workloads behind one Service. A "stray" is a pod that belongs to no workload. A
 budget is `hopeless` if it allows no eviction even while all its pods are healthy.
 `workload.min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
@@ -137,8 +141,8 @@ def _report_blocked_workloads(
     if not budget.hopeless:
         summary += f" with {pod_count} pods"
     fix = {"maxUnavailable": 1} if "maxUnavailable" in spec else {"minAvailable": pod_count - 1}
-    # If the budget already has the value that we would propose, the cause is elsewhere.
-    if fix.items() <= spec.items():
+    has_fix_already = all(spec.get(key) == value for key, value in fix.items())
+    if has_fix_already:  # so the cause is elsewhere
         changes = []
         hazard = "Kubernetes cannot count the pods that it selects; see its events"
     else:
@@ -212,8 +216,9 @@ def no_budget(inventory: Inventory) -> Iterator[Problem]:
             continue
         member_ids = [id(member) for member in find_team(workload, inventory).members]
         problem = _report_missing_budget(workload, inventory, taken_names)
-        other_budget = next((elsewhere[key] for key in member_ids if key in elsewhere), None)
-        if other_budget:
+        other_budgets = [elsewhere[key] for key in member_ids if key in elsewhere]
+        if other_budgets:
+            other_budget = other_budgets[0]
             hazard = (
                 f"the PodDisruptionBudget {other_budget} would select its pods; {NAMESPACE_ADVICE}"
             )

@@ -3,6 +3,10 @@
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
 cluster. It yields a `Problem` for each case that it finds.
 
+In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
+disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
+reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
+
 With `--from`, `inventory.previous` holds the old version, and `old_field` points into it. A
 `Located` is a Kubernetes object that knows its file and line. Its `template` is the chart file that
 rendered it, `is_never_upgraded` means that it is from crds/, and `refusals` are the reasons why the

@@ -5,6 +5,10 @@ cluster. It yields a `Problem` for each case that it finds. A problem's `changes
 unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
 holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
+In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
+disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
+reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
+
 A "place" is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or
 `ZONE_LABEL`. A "team" is all workloads behind one Service; it `is_shared` if there are several. A
 problem of a team is reported once, for the member that represents it. `workload.min_replicas` is
@@ -136,9 +140,9 @@ def _check_pod_template(workload: Workload, inventory: Inventory, key: str) -> I
         return
     # Skip a Service with several workloads. Also skip pods that share a ReadWriteOnce claim: no
     # spread would help them, and the rule `shared-volume` reports that.
-    if find_team(workload, inventory).is_shared or state.find_claim_for_one_node(
-        workload, inventory
-    ):
+    if find_team(workload, inventory).is_shared:
+        return
+    if state.find_claim_for_one_node(workload, inventory):
         return
     pinned = placement.explain_pinning(workload, inventory, key)
     if placement.is_confined(workload, key):

@@ -5,6 +5,10 @@ cluster. It yields a `Problem` for each case that it finds. A problem's `changes
 unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
 holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
+In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
+disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
+reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
+
 A "team" is all workloads behind one Service. A workload "has clients" unless its Services are only
 for metrics or are placeholders. `workload.min_replicas` is the number of replicas, or the minimum
 of the workload's autoscaler. `workload.rollout` is the Argo Rollout that runs its pods, if there is
@@ -90,9 +94,8 @@ def _list_stuck_pods(workload: Workload) -> list[Object]:
 
 
 def _seconds_unready(pod: Object) -> float:
-    since = objects.find_ready_condition(pod).get("lastTransitionTime") or pod["metadata"].get(
-        "creationTimestamp"
-    )
+    last_change = objects.find_ready_condition(pod).get("lastTransitionTime")
+    since = last_change or pod["metadata"].get("creationTimestamp")
     return time.time() - objects.parse_time(since)
 
 
@@ -205,9 +208,9 @@ def _report_single_server(workload: Workload, inventory: Inventory) -> Problem:
     """Return the problem of a single pod that clients use, with a patch if a second pod is safe."""
     summary = _describe_single_pod(workload)
     impact = "the Service is down at each drain or crash, until the pod runs on another node"
-    hazard = hazards.find_second_pod_hazard(workload, inventory) or _find_stray_autoscaler(
-        workload, inventory
-    )
+    hazard = hazards.find_second_pod_hazard(workload, inventory)
+    if not hazard:
+        hazard = _find_stray_autoscaler(workload, inventory)
     suspected_risk = hazards.guess_second_pod_risk(workload, inventory)
     culprit = _find_replica_field(workload)
     problem = Problem(workload, summary, impact, field=_REPLICAS_PATH, field_to_edit=culprit)
@@ -247,8 +250,7 @@ def _report_single_worker(workload: Workload, inventory: Inventory) -> Problem:
 
 def _find_stray_autoscaler(workload: Workload, inventory: Inventory) -> str:
     """Return advice if an autoscaler in another namespace may be meant for this workload, or ''."""
-    # If only some manifests name a namespace, `list_possible_namespaces` lists those that may be
-    # the same.
+    # If only some manifests name a namespace, two namespaces may turn out to be the same.
     for namespace in inventory.list_possible_namespaces(workload.item):
         autoscaler = inventory.autoscalers_by_target.get((workload.kind, namespace, workload.name))
         if autoscaler:
@@ -268,9 +270,8 @@ def _describe_single_pod(workload: Workload) -> str:
 def _add_second_pod(workload: Workload, inventory: Inventory) -> list[Object]:
     """Return the changes for two pods, spread over nodes if a new pod template is safe."""
     spread: Object = {}
-    if not placement.has_spread(workload, HOST_LABEL) and not find_template_hazard(
-        workload, inventory
-    ):
+    is_spread_already = placement.has_spread(workload, HOST_LABEL)
+    if not is_spread_already and not find_template_hazard(workload, inventory):
         spread = in_template(placement.build_spread_fields(workload, inventory, HOST_LABEL))
     autoscaler = workload.autoscaler
     if autoscaler:

@@ -4,6 +4,10 @@ Each function with `@rule` is one check of `checkup --from`. `inventory` holds t
 `inventory.previous` the old one. The check yields a `Problem` for each case that it finds. The
 problem's `field` points into the new version, and its `old_field` into the old one.
 
+In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
+disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
+reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
+
 A `Located` is a Kubernetes object that knows its file and line. Its `template` is the Helm template
 that rendered it, and `is_never_upgraded` means that it is from a chart's crds/ directory. `key_of`
 is an object's kind, namespace and name.
@@ -127,7 +131,7 @@ def immutable_field(inventory: Inventory) -> Iterator[Problem]:
 def _find_changed_parts(old: object, new: object) -> Iterator[FieldPath]:
     """Yield the paths that differ. Added or removed labels and annotations are yielded singly."""
     for part in find_differences(old, new):
-        if part[-1:] in (("labels",), ("annotations",)):
+        if part and part[-1] in ("labels", "annotations"):
             before = immutable.read_field(old, part) or {}
             after = immutable.read_field(new, part) or {}
             yield from find_differences(before, after, part)
@@ -165,7 +169,7 @@ def _quote(value: object) -> str:
 
 def _may_be_secret(path: FieldPath) -> bool:
     """Return whether a field is in, or holds, a container's variables or command line."""
-    if path[-1:] == ("image",):
+    if path and path[-1] == "image":
         return False
     return any(key in ("env", "args", "command", "containers") for key in path[-3:])
 
@@ -358,15 +362,15 @@ def _find_port_changes(old: Located, new: Located, pod: Object) -> Iterator[Prob
         changed = Port(new, entries[name], pod)
         # The targetPort has changed to one that no container of the old pods declares.
         if changed.target not in port.names and not changed.container:
+            # A port name must be declared, but a program may listen on an undeclared number.
+            is_named_port = isinstance(changed.target, str)
             yield Problem(
                 new,
                 summary=f"its {name} leads to {changed.target}, which the old pods lack",
                 impact="requests to old pods fail until the last one has ended",
                 advice="name the port alike in both versions, and use that name as targetPort",
                 field=("spec", "ports", new["spec"]["ports"].index(changed.port)),
-                unknown_whether=""
-                if isinstance(changed.target, str)
-                else "they listen there anyway",
+                unknown_whether="" if is_named_port else "they listen there anyway",
                 old_field=before,
             )
 
@@ -531,10 +535,10 @@ def stale_config(inventory: Inventory) -> Iterator[Problem]:
         if restarts or _has_reloader(workload):
             continue
         for (kind, name), keys in references.list_uses(workload.template).items():
-            if (kind, workload.namespace, name) in changed:
-                yield from _report_stale_config(
-                    workload, *changed[kind, workload.namespace, name], keys
-                )
+            config_key = (kind, workload.namespace, name)
+            if config_key in changed:
+                old, new = changed[config_key]
+                yield from _report_stale_config(workload, old, new, keys)
 
 
 def _report_stale_config(
@@ -549,11 +553,12 @@ def _report_stale_config(
     before = immutable.read_data(old)
     after = immutable.read_data(new)
     keys = {key for key in (*before, *after) if before.get(key) != after.get(key)}
-    are_fixed = [is_fixed for key, is_fixed in uses.items() if key in ("", *keys)]
-    if not are_fixed:
+    used_changed_keys = [key for key in uses if key == "" or key in keys]
+    if not used_changed_keys:
         return
+    needs_restart = any(uses[key] for key in used_changed_keys)
     impact = "running pods keep the old values, and get the new ones at some later restart"
-    if not any(are_fixed):
+    if not needs_restart:
         impact = "the files in running pods change, but the program has to read them again"
     yield Problem(
         workload,
@@ -561,7 +566,7 @@ def _report_stale_config(
         impact=impact,
         advice="put a checksum of the content into an annotation of the pod template",
         # A chart's Secret may differ only because Helm, without a cluster, made up a password.
-        is_note=not any(are_fixed) or (new["kind"] == "Secret" and bool(new.template)),
+        is_note=not needs_restart or (new["kind"] == "Secret" and bool(new.template)),
         field=("spec", "template"),
         field_to_edit=(new, ("data",)),
         old_field=(old, ("data",)),

@@ -3,10 +3,14 @@
 Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
 cluster. It yields a `Problem` for each case that it finds.
 
+In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
+disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
+reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
+
 A `Port` links one port of a Service to the pods: `target` is its targetPort, `container` the
-container that declares that port, and `probed` tells whether a kubelet probe uses it. A "stray" is
-a pod that belongs to no workload. `inventory.list_possible_namespaces` lists the namespaces that
-may turn out to be the same as an object's, because only some manifests name one.
+container that declares that port, and `is_probed` tells whether a kubelet probe uses it.
+`inventory.list_possible_namespaces` lists the namespaces that may turn out to be the same as an
+object's, because only some manifests name one.
 """
 
 from __future__ import annotations
@@ -50,7 +54,7 @@ def no_endpoints(inventory: Inventory) -> Iterator[Problem]:
 
 
 def _list_services_to_check(inventory: Inventory) -> Iterator[Object]:
-    """Yield the Services with a selector, except those that select only stray pods."""
+    """Yield the Services with a selector, except those that select only pods of no workload."""
     for service in inventory.services:
         if not selector_of(service) or service["spec"].get("type") == "ExternalName":
             continue

@@ -5,11 +5,15 @@ cluster. It yields a `Problem` for each case that it finds. A problem's `changes
 unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
 holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
 
+In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
+disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
+reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
+
 `workload.min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
 `workload.ports[0]` is the Service port that clients most likely use: its `container` declares the
-port, its `server` is the container that responds (empty if unknown), and `probed` tells whether any
-kubelet probe uses it. A "team" is all workloads behind one Service. The functions of `state` and
-`hazards` mostly return a reason as a phrase, or ''.
+port, its `server` is the container that responds (empty if unknown), and `is_probed` tells whether
+any kubelet probe uses it. A "team" is all workloads behind one Service. The functions of `state`
+and `hazards` mostly return a reason as a phrase, or ''.
 """
 
 from __future__ import annotations
@@ -125,9 +129,8 @@ def _find_strategy_problem(workload: Workload, inventory: Inventory) -> Problem 
     if workload.kind == "DaemonSet":
         # A DaemonSet with one pod is down during an update only because there is one node. A
         # percentage is reported, since it may affect all pods on a larger cluster, too.
-        if workload.min_replicas == 1 and "%" not in str(
-            workload.item["spec"].get("updateStrategy")
-        ):
+        has_percentage = "%" in str(workload.item["spec"].get("updateStrategy"))
+        if workload.min_replicas == 1 and not has_percentage:
             return None
         return _report_all_pods_ending(
             workload, {"updateStrategy": _build_rolling_strategy(unavailable=1, surge=0)}
@@ -301,10 +304,9 @@ def _delays_own_shutdown(workload: Workload, inventory: Inventory) -> bool:
 
 def _is_always_single(workload: Workload, inventory: Inventory) -> bool:
     """Return whether no second pod will ever take over the requests of one that ends."""
-    must_be_single = hazards.find_single_pod_setting(workload) or state.find_declared_state(
-        workload
-    )
-    return bool(must_be_single) and is_only_pod_of_service(workload, inventory)
+    reason = hazards.find_single_pod_setting(workload) or state.find_declared_state(workload)
+    must_be_single = bool(reason)
+    return must_be_single and is_only_pod_of_service(workload, inventory)
 
 
 def _has_pre_stop(workload: Workload) -> bool:
