@@ -24,7 +24,7 @@ _MOVED = {
     "lesson": "kubedrill.course.syllabus",
     "lesson_page": "kubedrill.course.syllabus",
     "lessons": "kubedrill.course.syllabus",
-    "nearest": "kubedrill.course.syllabus",
+    "nearest": "kubedrill.course.syllabus:did_you_mean",
     "on_cluster": "kubedrill.course.syllabus",
 }
 if not TYPE_CHECKING:

@@ -4,9 +4,9 @@
 `check`, which tests the API, the nodes, the pod network and high availability. If everything works,
 `adopt_cluster` adds what `up` would have added.
 
-A `Question` is one check: a shell command with a description in English and Chinese. It runs on a
-control plane, on the node `at`, or in new pods on the nodes in `pods`. The "shop" is the course's
-sample application, which is deployed for the network checks.
+A `LabCheck` is a shell command with a description in English and Chinese. It runs on a control
+plane, on the node `at`, or in new pods on the nodes in `pods`. The "shop" is the course's sample
+application, which is deployed for the network checks.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from kubedrill.clusters import publishing
 from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach
 from kubedrill.course import shop
-from kubedrill.course.catalogue import Question
-from kubedrill.course.questions import run_question
+from kubedrill.course.catalogue import LabCheck
+from kubedrill.course.questions import run_check
 from kubedrill.faults.injection import inject
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.perform import on_a_control_plane
@@ -47,76 +47,76 @@ _RETRY_SECONDS = 5
 _SHORT_RETRY_SECONDS = 1
 _CURL = "curl --silent --show-error --fail-early --fail --max-time 3 --output /dev/null"
 
-# Yields pairs of a question and the seconds for which it is retried.
-_TimedQuestions = Generator[tuple[Question, float], None, None]
+# Yields pairs of a check and the seconds for which it is retried.
+_TimedChecks = Generator[tuple[LabCheck, float], None, None]
 
 
-def check(cluster: Cluster, tell: Callable[[Question, CheckResult], None]) -> bool:
+def check(cluster: Cluster, tell: Callable[[LabCheck, CheckResult], None]) -> bool:
     """Return whether the cluster works, from its API to its pods.
 
-    The first question that fails ends the check.
+    The first check that fails is the last one to run.
 
     Args:
-        tell: is called with each question and its result.
+        tell: is called with each check and its result.
     """
-    # Closing the generator removes the shop, which the generator deploys for some questions.
-    with contextlib.closing(_generate_questions(cluster)) as questions:
-        for question, within in questions:
-            result = run_question(cluster, cluster.spec.name, question, within=within)
-            tell(question, result)
+    # Closing the generator removes the shop, which the generator deploys for some checks.
+    with contextlib.closing(_generate_checks(cluster)) as checks:
+        for lab_check, within in checks:
+            result = run_check(cluster, cluster.spec.name, lab_check, within=within)
+            tell(lab_check, result)
             has_passed, _ = result
             if not has_passed:
                 return False
     return True
 
 
-def _generate_questions(cluster: Cluster) -> _TimedQuestions:
-    """Yield all questions. Each assumes that the earlier ones have passed."""
+def _generate_checks(cluster: Cluster) -> _TimedChecks:
+    """Yield all checks. Each assumes that the earlier ones have passed."""
     nodes = cluster.spec.node_keys()
     control_planes = [node for node in nodes if node.startswith("control-plane")]
     workers = [node for node in nodes if node not in control_planes]
-    api_responds = _build_question(
+    api_responds = _build_check(
         "the API responds on a control plane",
         "控制平面上的 API 有响应",
         "kubectl get --raw /readyz",
     )
     yield api_responds, _RETRY_SECONDS
-    yield from _generate_node_questions(nodes, cluster.spec.version())
+    yield from _generate_node_checks(nodes, cluster.spec.version())
     # Deploy the shop for this block only. The journal lets `heal` remove it after a crash.
     with inject(shop.build_shop_fault(), cluster, Journal.of(cluster.spec.name)):
-        yield from _generate_pod_questions(cluster, control_planes, workers)
+        yield from _generate_pod_checks(cluster, control_planes, workers)
     if len(control_planes) > 1:
-        yield from _generate_control_plane_questions(len(control_planes))
+        yield from _generate_control_plane_checks(len(control_planes))
 
 
-def _generate_node_questions(nodes: Sequence[str], version: str) -> _TimedQuestions:
+def _generate_node_checks(nodes: Sequence[str], version: str) -> _TimedChecks:
     placeholders = [_to_placeholder(node) for node in nodes]
     for node in placeholders:
         get_node = f"kubectl get node {node}"
-        has_joined = _build_question(f"{node} has joined", f"{node} 已经加入", get_node)
+        has_joined = _build_check(f"{node} has joined", f"{node} 已经加入", get_node)
         yield has_joined, _SHORT_RETRY_SECONDS
     for node in placeholders:
         await_ready = f"kubectl wait --for=condition=Ready --timeout=5s node/{node}"
-        is_ready = _build_question(f"{node} is Ready", f"{node} 处于 Ready 状态", await_ready)
+        is_ready = _build_check(f"{node} is Ready", f"{node} 处于 Ready 状态", await_ready)
         yield is_ready, _START_SECONDS
     list_versions = (
         "kubectl get nodes --output "
         """'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{"\\n"}{end}'"""
     )
     has_no_other_version = f"! {list_versions} | grep -vxF {version}"
-    all_have_version = _build_question(
+    all_have_version = _build_check(
         f"all nodes have {version}", f"所有节点都是 {version}", has_no_other_version
     )
     yield all_have_version, _SHORT_RETRY_SECONDS
 
 
-def _generate_pod_questions(
+def _generate_pod_checks(
     cluster: Cluster, control_planes: list[str], workers: list[str]
-) -> _TimedQuestions:
+) -> _TimedChecks:
     await_rollout = (
         f"kubectl --namespace {shop.NAMESPACE} rollout status deployment/{shop.WEB} --timeout=10s"
     )
-    gets_pods = _build_question(
+    gets_pods = _build_check(
         "a Deployment gets its pods", "Deployment 能得到它的 Pod", await_rollout
     )
     yield gets_pods, _START_SECONDS
@@ -124,13 +124,13 @@ def _generate_pod_questions(
     pod_urls = _list_pod_urls(cluster)
     for control_plane in control_planes:
         node = _to_placeholder(control_plane)
-        node_reaches_pods = _build_question(
+        node_reaches_pods = _build_check(
             f"{node} reaches the pods", f"{node} 能访问这些 Pod", f"{_CURL} {pod_urls}"
         )
         yield node_reaches_pods.model_copy(update={"at": control_plane}), _RETRY_SECONDS
 
     service_url = f"http://{shop.WEB}.{shop.NAMESPACE}"
-    pods_reach_all = _build_question(
+    pods_reach_all = _build_check(
         "pods reach the pods of other nodes, a Service and its name",
         "Pod 能访问其他节点上的 Pod、Service 及其域名",
         f"{_CURL} {pod_urls} {service_url} "
@@ -139,13 +139,13 @@ def _generate_pod_questions(
     yield pods_reach_all.model_copy(update={"pods": workers or control_planes}), _START_SECONDS
 
 
-def _generate_control_plane_questions(count: int) -> _TimedQuestions:
+def _generate_control_plane_checks(count: int) -> _TimedChecks:
     count_members = f"{etcd.LIST} | grep -c ', started, ' | grep -qx {count}"
-    has_all_members = _build_question(
+    has_all_members = _build_check(
         f"etcd has {count} members", f"etcd 有 {count} 个成员", count_members
     )
     yield has_all_members, _RETRY_SECONDS
-    balancer_knows_all = _build_question(
+    balancer_knows_all = _build_check(
         f"the load balancer knows {count} API servers that are ready",
         f"负载均衡器后面有 {count} 个就绪的 API server",
         loadbalancer.all_ready(count),
@@ -154,12 +154,12 @@ def _generate_control_plane_questions(count: int) -> _TimedQuestions:
 
 
 def _to_placeholder(short_name: str) -> str:
-    """Return a node's short name in braces, which a question replaces by the full name."""
+    """Return a node's short name in braces, which a check replaces by the full name."""
     return "{" + short_name + "}"
 
 
-def _build_question(english: str, chinese: str, run: str) -> Question:
-    return Question(says={"en": english, "zh": chinese}, run=run)
+def _build_check(english: str, chinese: str, run: str) -> LabCheck:
+    return LabCheck(says={"en": english, "zh": chinese}, run=run)
 
 
 def _list_pod_urls(cluster: Cluster) -> str:

@@ -1,9 +1,8 @@
 """Read and validate the labs of the course: one TOML file for each, in the directory `labs`.
 
-A "lab" (class `Repair`) is an exercise: kubedrill injects faults into a cluster, and the learner
-repairs it. A `Question` is one of the checks that decide whether the lab is solved. Every lab runs
-the "shop", a sample application whose downtime is measured. Labs prepare for the CKA exam, and can
-be combined into a mock exam.
+A "lab" is an exercise: kubedrill injects faults into a cluster, and the learner repairs it. Every
+lab runs the "shop", a sample application whose downtime is measured. Labs prepare for the CKA exam,
+and can be combined into a mock exam. The fields of the classes here are the keys of a lab's file.
 """
 
 from __future__ import annotations
@@ -45,10 +44,9 @@ def _require_all_languages(text: Mapping[str, str]) -> Mapping[str, str]:
 
 
 def _require_known_topic(topic: str) -> str:
-    if topic not in curriculum.map_topics_to_domains():
-        raise ValueError(
-            f"no topic '{topic}'{did_you_mean(topic, list(curriculum.map_topics_to_domains()))}"
-        )
+    known_topics = list(curriculum.map_topics_to_domains())
+    if topic not in known_topics:
+        raise ValueError(f"no topic '{topic}'{did_you_mean(topic, known_topics)}")
     return topic
 
 
@@ -66,7 +64,7 @@ class _Strict(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
-class Question(_Strict):
+class LabCheck(_Strict):
     """One check of a lab. The lab is solved when all its checks pass.
 
     Args:
@@ -107,7 +105,7 @@ class Cheat(_Strict):
     clean: Sequence[str] = ()
 
 
-class Repair(_Strict):
+class CourseLab(_Strict):
     """A lab, as its file describes it. docs/writing-a-lab.md has the details.
 
     Args:
@@ -117,8 +115,8 @@ class Repair(_Strict):
         covers: topics of the curriculum.
         docs: pages of documentation that help, the most useful first.
         task: whether `report` is an assignment, rather than a colleague's complaint.
-        exam: what the lab cannot share with other labs in an exam. None excludes it from exams that
-            have all their tasks open together.
+        exam: the parts of the cluster that the lab needs for itself if an exam sets up several labs
+            at once. None if the lab cannot share a cluster at all.
         tools: programs and add-ons to install for the lab.
         files: files to put into /root/NAME, by path.
         creates: objects outside the shop's namespace that the learner creates.
@@ -167,7 +165,7 @@ class Repair(_Strict):
     hurts: bool = False
     fault: Sequence[Mapping[str, Any]] = ()
     then: Sequence[str] = ()
-    ask: Sequence[Question] = Field(min_length=1)
+    ask: Sequence[LabCheck] = Field(min_length=1)
     find: Sequence[tuple[str, str]] = ()
     promised: Sequence[tuple[str, str]] = ()
     promised_later: Sequence[tuple[str, str]] = ()
@@ -181,26 +179,46 @@ class Repair(_Strict):
         """The domain of the first topic that the lab covers."""
         return curriculum.map_topics_to_domains()[self.covers[0]]
 
+    @property
+    def checks(self) -> Sequence[LabCheck]:
+        """The checks that decide whether the lab is solved."""
+        return self.ask
+
+    @property
+    def forbids_downtime(self) -> bool:
+        """Whether any downtime of the shop fails the lab."""
+        return self.unnoticed
+
+    @property
+    def can_share_cluster(self) -> bool:
+        """Whether an exam can set up this lab together with others."""
+        return self.exam is not None
+
+    @property
+    def exclusive_parts(self) -> Sequence[str]:
+        """The parts of a shared cluster that no other lab may use."""
+        return self.exam or ()
+
     def faults(self, cluster: str) -> list[Fault]:
         """Return the faults that break a cluster, in order."""
-        return [_parse_fault(self.name, step, cluster) for step in self.fault]
+        return [_parse_fault(self.name, table, cluster) for table in self.fault]
 
 
-def load_labs() -> tuple[Repair, ...]:
+def load_labs() -> tuple[CourseLab, ...]:
     """Return all labs, the easiest level first."""
     labs = [
         parse_lab(path.stem, path.read_text("utf-8"))
         for path in sorted(LABS_DIRECTORY.glob("*.toml"))
     ]
-    return tuple(sorted(labs, key=lambda repair: (repair.level, repair.minutes, repair.name)))
+    return tuple(sorted(labs, key=lambda lab: (lab.level, lab.minutes, lab.name)))
 
 
-def parse_lab(name: str, text: str) -> Repair:
+def parse_lab(name: str, text: str) -> CourseLab:
     """Parse the TOML text of the lab `name`."""
-    return Repair.model_validate({**tomllib.loads(text), "name": name})
+    return CourseLab.model_validate({**tomllib.loads(text), "name": name})
 
 
-def find_lab(name: str) -> Repair:
+def find_lab(name: str) -> CourseLab:
     """Return a lab by its name."""
     names = [path.stem for path in LABS_DIRECTORY.glob("*.toml")]
     if name not in names:
@@ -230,11 +248,11 @@ def _find_fault_class(name: str) -> type[Fault] | None:
     return None
 
 
-def _parse_fault(lab: str, data: Mapping[str, Any], cluster: str) -> Fault:
+def _parse_fault(lab_name: str, data: Mapping[str, Any], cluster: str) -> Fault:
     """Return the fault that a [[fault]] table of a lab's file describes."""
     fault_class = _find_fault_class(str(data.get("kind")))
     if fault_class is None:
-        raise ValueError(f"{lab}: there is no fault '{data.get('kind')}'")
+        raise ValueError(f"{lab_name}: there is no fault '{data.get('kind')}'")
     fields = {}
     for key, value in data.items():
         if key != "kind":
@@ -242,11 +260,13 @@ def _parse_fault(lab: str, data: Mapping[str, Any], cluster: str) -> Fault:
     try:
         fault: Fault = TypeAdapter(fault_class).validate_python(fields)
     except ValidationError as error:
-        raise ValueError(f"{lab}: {data['kind']}: {error}") from error
+        raise ValueError(f"{lab_name}: {data['kind']}: {error}") from error
     return fault
 
 
 # Aliases under which earlier releases exported these names.
+Repair = CourseLab
+Question = LabCheck
 repairs = load_labs
 on_cluster = expand_node_names
 Spoken = TranslatedText

@@ -1,14 +1,18 @@
 """A mock CKA exam: choose its labs, prepare them in one cluster, and grade them.
 
-A "lab" (class `Repair`) is an exercise in which the learner repairs or changes a cluster. In an
-exam, each lab is one "task". An exam has a time limit, a score, and one of two "forms":
+A "lab" is an exercise in which the learner repairs or changes a cluster. In an exam, each lab is
+one "task". An exam has a time limit, a score, and one of two "forms":
 - `tasks` sets up all its labs at once, weighted like the domains of the curriculum.
 - `repairs` has labs that break a node or the control plane. They would disturb each other, so they
   come in turn.
 
-A `Question` is one check of a lab. The "shop" is a sample application whose downtime is measured
-during the exam. `LabProgress` holds the timestamps at which the open tasks began (`since`) and were
-handed in (`solved`).
+An exam goes through these states:
+1. Preparation: the cluster is being broken, and the clock is stopped.
+2. Work: the clock runs, and the downtime of the "shop", a sample application, is measured.
+3. Between tasks, only in the form `repairs`: the clock is stopped until the next task is prepared.
+4. Ended: all tasks are graded, and the exam has a result.
+
+`Exam` holds the tasks and their grades. `LabProgress` holds the clock, as it does for a single lab.
 """
 
 from __future__ import annotations
@@ -25,7 +29,7 @@ from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, curriculum, practice, questions
-from kubedrill.course.catalogue import Question, Repair, expand_node_names
+from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
 from kubedrill.course.practice import LabProgress
 from kubedrill.results.run import Gap
 from kubedrill.system import paths
@@ -65,7 +69,7 @@ delete="kubectl delete pods --field-selector spec.nodeName={worker-2} --force --
 $delete --namespace kube-system --selector k8s-app=kube-dns
 $delete --namespace local-path-storage"""  # noqa: E501
 # The checks of one task, each with its result.
-TaskResults = Sequence[tuple[Question, CheckResult]]
+TaskResults = Sequence[tuple[LabCheck, CheckResult]]
 
 
 @dataclass(frozen=True)
@@ -75,9 +79,9 @@ class Exam:
     Args:
         seed: the word from which the labs were chosen.
         labs: the names of the labs, in the order of the tasks.
-        result: empty until the exam is handed in. docs/course-reference.md lists its keys.
+        result: the final result; empty until the exam ends. docs/course-reference.md has its keys.
         done: the grades of the tasks that were handed in.
-        began: the timestamp at which the first task was shown; 0 until a task is graded.
+        began: the timestamp at which the first task was shown. It is set with the first grade.
         seconds: how long the graded tasks took.
         downtime: the shop's downtime during the graded tasks, in seconds; None if it is unknown.
     """
@@ -92,11 +96,27 @@ class Exam:
     downtime: float | None = 0.0
 
     @property
+    def has_grades(self) -> bool:
+        """Whether at least one task was handed in."""
+        return bool(self.done)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether all tasks were handed in."""
+        return bool(self.result)
+
+    @property
     def open_numbers(self) -> range:
         """The numbers of the tasks that the learner may work on now, from 1."""
         first = len(self.done) + 1
-        last = len(self.labs) if self.form == FORM_AT_ONCE else min(first, len(self.labs))
-        return range(first, last + 1)
+        remaining_numbers = range(first, len(self.labs) + 1)
+        if self.form == FORM_AT_ONCE:
+            return remaining_numbers
+        return remaining_numbers[:1]
+
+    def find_lab(self, number: int) -> CourseLab:
+        """Return the lab of the task with this number, counted from 1."""
+        return catalogue.find_lab(self.labs[number - 1])
 
     def points(self) -> list[float]:
         """Return what each task is worth. All together are worth 100."""
@@ -106,14 +126,14 @@ class Exam:
         return [domain.weight / domains.count(domain) for domain in domains]
 
 
-def choose_labs(seed: str, form: str = FORM_AT_ONCE) -> list[Repair]:
+def choose_labs(seed: str, form: str = FORM_AT_ONCE) -> list[CourseLab]:
     """Return the labs for a seed. A seed gives the same labs on every machine."""
     if form == FORM_IN_TURN:
         return _choose_repairs(seed)
     return _choose_tasks(seed)
 
 
-def _choose_repairs(seed: str) -> list[Repair]:
+def _choose_repairs(seed: str) -> list[CourseLab]:
     """Return two labs with a broken node, alternating with two with a broken control plane."""
     node_labs = sorted(NODE_LABS, key=lambda name: _hash_with_seed(seed, name))
     plane_labs = sorted(CONTROL_PLANE_LABS, key=lambda name: _hash_with_seed(seed, name))
@@ -121,22 +141,19 @@ def _choose_repairs(seed: str) -> list[Repair]:
     return [catalogue.find_lab(name) for name in names]
 
 
-def _choose_tasks(seed: str) -> list[Repair]:
+def _choose_tasks(seed: str) -> list[CourseLab]:
     """Return labs that can share a cluster. Each domain gets as many as its weight calls for."""
-    # A lab's field `exam` lists the parts of the cluster that it cannot share with another lab. It
-    # is None if the lab cannot share a cluster at all.
-    candidates = [lab for lab in catalogue.load_labs() if lab.exam is not None]
+    candidates = [lab for lab in catalogue.load_labs() if lab.can_share_cluster]
     candidates.sort(key=lambda lab: _hash_with_seed(seed, lab.name))
-    chosen_labs: list[Repair] = []
+    chosen_labs: list[CourseLab] = []
     taken_parts: set[str] = set()
     for domain in curriculum.domains().values():
         free_places = round(TASK_COUNT * domain.weight / 100)
         domain_labs = [lab for lab in candidates if lab.domain.name == domain.name]
         for lab in domain_labs:
-            needed_parts = lab.exam or ()
-            if free_places and taken_parts.isdisjoint(needed_parts):
+            if free_places and taken_parts.isdisjoint(lab.exclusive_parts):
                 chosen_labs.append(lab)
-                taken_parts.update(needed_parts)
+                taken_parts.update(lab.exclusive_parts)
                 free_places -= 1
     return chosen_labs
 
@@ -149,7 +166,7 @@ def _hash_with_seed(seed: str, lab_name: str) -> bytes:
 def begin(
     cluster: Cluster,
     seed: str,
-    labs: Sequence[Repair],
+    labs: Sequence[CourseLab],
     console: Reporter,
     form: str = FORM_AT_ONCE,
 ) -> Exam:
@@ -158,7 +175,7 @@ def begin(
     Raises:
         KubedrillError: a lab could not be prepared. All labs are then undone.
     """
-    exam = Exam(seed, [lab.name for lab in labs], {}, form)
+    exam = Exam(seed, labs=[lab.name for lab in labs], result={}, form=form)
     _save_state(cluster.spec.name, exam)
     if form == FORM_IN_TURN:
         prepare_next(cluster, exam, console)
@@ -167,9 +184,9 @@ def begin(
     return exam
 
 
-def _prepare_all(cluster: Cluster, labs: Sequence[Repair], console: Reporter) -> None:
+def _prepare_all(cluster: Cluster, labs: Sequence[CourseLab], console: Reporter) -> None:
     """Break a healthy cluster for all tasks of the form `tasks`, and start the clock."""
-    spare_worker_labs = [lab for lab in labs if _SPARE_WORKER in (lab.exam or ())]
+    spare_worker_labs = [lab for lab in labs if _SPARE_WORKER in lab.exclusive_parts]
     other_labs = [lab for lab in labs if lab not in spare_worker_labs]
     further_tools: list[str] = []
     for lab in labs:
@@ -192,9 +209,9 @@ def _prepare_all(cluster: Cluster, labs: Sequence[Repair], console: Reporter) ->
 def prepare_next(cluster: Cluster, exam: Exam, console: Reporter) -> None:
     """Break a healthy cluster for the next task of the form `repairs`, and start the clock."""
     number = len(exam.done) + 1
-    lab = catalogue.find_lab(exam.labs[number - 1])
+    lab = exam.find_lab(number)
     with practice.preparing(
-        cluster, OPEN_LAB_NAME, [lab], console, stays_open=bool(exam.done)
+        cluster, OPEN_LAB_NAME, [lab], console, stays_open=exam.has_grades
     ) as setup:
         setup.set_up(lab, f"preparation of task {number} of {len(exam.labs)}")
 
@@ -210,29 +227,33 @@ def load_open_exam(cluster: str) -> Exam | None:
     if progress is None or progress.lab != OPEN_LAB_NAME or not file.exists():
         return None
     exam = Exam(**json.loads(file.read_text()))
-    is_between_tasks = exam.done and not exam.result
-    return exam if progress.since or is_between_tasks else None
+    if progress.is_clock_running:
+        return exam
+    is_between_tasks = exam.has_grades and not exam.has_ended
+    return exam if is_between_tasks else None
 
 
 def hand_in(cluster: Cluster, exam: Exam, progress: LabProgress) -> Exam:
     """Check the open tasks, and save their grades. After the last task, add the result."""
     name = cluster.spec.name
+    # In an exam, a task counts as finished when it is handed in, whether it passes or not.
     final_progress = replace(progress, solved=time.time())
-    labs = [catalogue.find_lab(exam.labs[number - 1]) for number in exam.open_numbers]
+    labs = [exam.find_lab(number) for number in exam.open_numbers]
     results_by_task = _check_tasks(cluster, labs, exam.form)
+    # There is one shop for all open tasks. The first lab names the node that measures it.
     outages = practice.read_outages(cluster, labs[0], final_progress)
     exam = add_grades(name, exam, final_progress, results_by_task, outages)
-    if exam.result:
+    if exam.has_ended:
         paths.write_atomically(locate_result_file(exam), json.dumps(exam.result, indent=1) + "\n")
     else:
-        # Stop the clock (`since` = 0) before the grades are saved. Otherwise, after a crash in
+        # Stop the clock before the grades are saved. Otherwise, after a crash in
         # between, the next task could be graded before the learner has seen it.
-        practice.save_progress(name, LabProgress(OPEN_LAB_NAME, 0.0))
+        practice.save_progress(name, LabProgress.with_stopped_clock(OPEN_LAB_NAME))
     _save_state(name, exam)
     return exam
 
 
-def _check_tasks(cluster: Cluster, labs: Sequence[Repair], form: str) -> list[TaskResults]:
+def _check_tasks(cluster: Cluster, labs: Sequence[CourseLab], form: str) -> list[TaskResults]:
     """Run the checks of the open tasks, and return their results in the order of `labs`."""
     if form == FORM_IN_TURN:
         return [practice.check_until_settled(cluster, labs[0])]
@@ -250,8 +271,8 @@ def compute_earned_share(results: TaskResults) -> float:
     task to earn anything: they either hold from the start, or catch a harmful shortcut.
     """
     part_results = []
-    for question, (has_passed, _) in results:
-        if question.part:
+    for lab_check, (has_passed, _) in results:
+        if lab_check.part:
             part_results.append(has_passed)
         elif not has_passed:
             return 0.0
@@ -276,16 +297,18 @@ def add_grades(
     points = exam.points()
     grades = list(exam.done)
     for number, results in zip(exam.open_numbers, results_by_task, strict=True):
-        lab = catalogue.find_lab(exam.labs[number - 1])
+        lab = exam.find_lab(number)
         grades.append(_grade_task(cluster, lab, points[number - 1], results))
-    downtime = None
+    downtime = None  # the total is unknown if the downtime of any task is
     if outages is not None and exam.downtime is not None:
         downtime = exam.downtime + sum(outage.measured for outage in outages)
+    shown_at = final_progress.since
+    handed_in_at = final_progress.solved
     exam = replace(
         exam,
         done=grades,
-        began=exam.began or final_progress.since,
-        seconds=exam.seconds + final_progress.solved - final_progress.since,
+        began=exam.began or shown_at,  # only the first task sets it
+        seconds=exam.seconds + handed_in_at - shown_at,
         downtime=downtime,
     )
     has_tasks_left = bool(exam.open_numbers)
@@ -294,14 +317,16 @@ def add_grades(
     return replace(exam, result=_compute_result(exam))
 
 
-def _grade_task(cluster: str, lab: Repair, points: float, results: TaskResults) -> dict[str, Any]:
+def _grade_task(
+    cluster: str, lab: CourseLab, points: float, results: TaskResults
+) -> dict[str, Any]:
     checks = [
         {
-            "says": expand_node_names(question.says["en"], cluster),
+            "says": expand_node_names(lab_check.says["en"], cluster),
             "passed": has_passed,
             "seen": detail,
         }
-        for question, (has_passed, detail) in results
+        for lab_check, (has_passed, detail) in results
     ]
     return {
         "name": lab.name,

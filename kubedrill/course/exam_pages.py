@@ -103,7 +103,7 @@ def format_open_tasks(
 
 def format_task(open_exam: Exam, number: int, cluster: str, language: str) -> Iterator[str]:
     """Yield the lines of one task, counted from 1. The lab's name is omitted: it is a hint."""
-    lab = catalogue.find_lab(open_exam.labs[number - 1])
+    lab = open_exam.find_lab(number)
     points = open_exam.points()[number - 1]
     yield _TEXTS[language]["task"].format(number, lab.domain.title[language], round(points, 1))
     yield f"   {expand_node_names(lab.report[language], cluster)}"
@@ -119,7 +119,7 @@ def format_time_left(open_exam: Exam, elapsed: float, language: str) -> str:
 def format_handing_in(open_exam: Exam, language: str) -> str:
     """Return the line that is printed before the open task of the form `repairs` is checked."""
     number = len(open_exam.done) + 1
-    lab = catalogue.find_lab(open_exam.labs[number - 1])
+    lab = open_exam.find_lab(number)
     return _TEXTS[language]["handing in"].format(
         number, format_duration(practice.compute_settle_seconds(lab))
     )
@@ -164,12 +164,11 @@ def _translate_checks(lab: str, cluster: str, language: str) -> dict[str, str]:
 
     A result stores only English texts. If an older release saved it, some may be missing here.
     """
-    return {
-        expand_node_names(question.says["en"], cluster): expand_node_names(
-            question.says[language], cluster
-        )
-        for question in (*catalogue.find_lab(lab).ask, practice.NO_DOWNTIME_CHECK)
-    }
+    translations = {}
+    for check in (*catalogue.find_lab(lab).checks, practice.NO_DOWNTIME_CHECK):
+        english = expand_node_names(check.says["en"], cluster)
+        translations[english] = expand_node_names(check.says[language], cluster)
+    return translations
 
 
 def list_domain_rows(result: Mapping[str, Any], language: str) -> Iterator[tuple[str, str, str]]:

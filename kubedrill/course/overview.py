@@ -1,6 +1,6 @@
 """Format the course's start page, and its lists of labs, in English and Chinese.
 
-A "lab" (class `Repair`) is an exercise in which the learner repairs a cluster. Labs are grouped by
+A "lab" is an exercise in which the learner repairs a cluster. Labs are grouped by
 the "domains" of the CKA curriculum. In all functions, `solved` maps the name of each solved lab to
 the learner's best time in seconds, and `language` is 'en' or 'zh'.
 """
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from kubedrill.course import curriculum, pages, study
-from kubedrill.course.catalogue import Repair
+from kubedrill.course.catalogue import CourseLab
 from kubedrill.terminal.terminal_text import width_of
 
 # The argument of `invoke course` that lists the lessons.
@@ -61,7 +61,7 @@ _TEXTS = {
 
 
 def format_start_page(
-    labs: Sequence[Repair],
+    labs: Sequence[CourseLab],
     solved: Mapping[str, float],
     language: str,
     open_lab: str = "",
@@ -100,7 +100,7 @@ def format_start_page(
 
 
 def _format_progress(
-    labs: Sequence[Repair], solved: Mapping[str, float], language: str
+    labs: Sequence[CourseLab], solved: Mapping[str, float], language: str
 ) -> Iterator[str]:
     """Yield a line with a progress bar for each domain."""
     domains = curriculum.domains().values()
@@ -120,7 +120,7 @@ def _format_progress(
 
 
 def format_labs_page(
-    labs: Sequence[Repair],
+    labs: Sequence[CourseLab],
     solved: Mapping[str, float],
     language: str,
     only: str = "",

@@ -1,9 +1,8 @@
 """Format what the command `course` prints about a lab, in English and Chinese.
 
-A "lab" (class `Repair`) is an exercise in which the learner repairs a cluster. Its "report" is the
-problem as a colleague would describe it, and each `Question` is a check of the repair, whose result
-is a pair (passed, detail). The "shop" is a sample application whose downtime is measured during the
-lab; a `Gap` is one of its outages.
+A "lab" is an exercise in which the learner repairs a cluster. Its "report" is the problem as a
+colleague would describe it. The result of each of its checks is a pair (passed, detail). The "shop"
+is a sample application whose downtime is measured during the lab; a `Gap` is one of its outages.
 
 The parameter `cluster` is the cluster's name. `adapt_hints` rewrites a suggested command the way
 the user must type it.
@@ -15,8 +14,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from kubedrill._renamed import moved_names
-from kubedrill.course.catalogue import Question, Repair, expand_node_names
+from kubedrill._renamed import moved_names, old_parameters
+from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
@@ -127,21 +126,22 @@ def format_next_commands(rows: Sequence[tuple[str, str]], language: str) -> Iter
         yield f"  {adapt_hints(command):{width}}  # {comment}"
 
 
-def find_title(repair: Repair, language: str) -> str:
+def find_title(lab: CourseLab, language: str) -> str:
     """Return the title of a lab, or else the first sentence of its report."""
-    if repair.title:
-        return repair.title[language]
-    first_sentence, *_ = _AFTER_FULL_STOP.split(repair.report[language], maxsplit=1)
+    if lab.title:
+        return lab.title[language]
+    first_sentence, *_ = _AFTER_FULL_STOP.split(lab.report[language], maxsplit=1)
     return first_sentence
 
 
+@old_parameters(repairs="labs")
 def format_lab_list(
-    repairs: Sequence[Repair], solved: Mapping[str, float], language: str
+    labs: Sequence[CourseLab], solved: Mapping[str, float], language: str
 ) -> Iterator[str]:
     """Yield a line for each lab. `solved` maps solved labs to their best times in seconds."""
     texts = _TEXTS[language]
-    width = max(len(lab.name) for lab in repairs)
-    for lab in repairs:
+    width = max(len(lab.name) for lab in labs)
+    for lab in labs:
         details = texts["about"].format(lab.level, lab.minutes)
         if lab.name in solved:
             details += f"; {texts['solved'].format(format_duration(solved[lab.name]))}"
@@ -149,18 +149,20 @@ def format_lab_list(
         yield f"  {lab.name:<{width}}  {title} ({details})"
 
 
-def format_report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
+@old_parameters(repair="lab")
+def format_report(lab: CourseLab, cluster: str, language: str) -> Iterator[str]:
     """Yield the lines that present a lab: its report or task, and the commands to type next.
 
     Args:
         cluster: the cluster in which the lab is set up; '' if the lab has not begun.
     """
     texts = _TEXTS[language]
-    text = expand_node_names(repair.report[language], cluster)
-    yield texts["task" if repair.task else "report"].format(text)
-    if repair.checkpoint:
+    text = expand_node_names(lab.report[language], cluster)
+    yield texts["task" if lab.task else "report"].format(text)
+    if lab.checkpoint:
         yield texts["saved"]
-    if cluster:
+    has_begun = bool(cluster)
+    if has_begun:
         yield texts["where"]
         commands = [
             ("invoke shell control-plane-1", texts["shell"]),
@@ -169,42 +171,43 @@ def format_report(repair: Repair, cluster: str, language: str) -> Iterator[str]:
             ("invoke course --undo", texts["give up"]),
         ]
     else:
-        yield _describe_needs(repair, language)
-        commands = [(f"invoke course --break {repair.name}", texts["begin"])]
+        yield _describe_needs(lab, language)
+        commands = [(f"invoke course --break {lab.name}", texts["begin"])]
     yield from format_next_commands(commands, language)
 
 
-def _describe_needs(repair: Repair, language: str) -> str:
+def _describe_needs(lab: CourseLab, language: str) -> str:
     texts = _TEXTS[language]
-    planes = repair.needs["controlPlanes"]
-    workers = repair.needs["workers"]
+    planes = lab.needs["controlPlanes"]
+    workers = lab.needs["workers"]
     if language == "en":
         planes = several(planes, "control-plane node")
         workers = several(workers, "worker")
-    version = texts["previous"] if repair.needs.get("kubernetes") == "previous" else ""
+    version = texts["previous"] if lab.needs.get("kubernetes") == "previous" else ""
     return texts["needs"].format(planes, workers, version)
 
 
-def format_hint(repair: Repair, number: int, cluster: str, language: str) -> str:
+@old_parameters(repair="lab")
+def format_hint(lab: CourseLab, number: int, cluster: str, language: str) -> str:
     """Return a hint; numbers begin with 1."""
     texts = _TEXTS[language]
-    if number > len(repair.hints):
+    if number > len(lab.hints):
         return texts["no more"]
-    text = expand_node_names(repair.hints[number - 1][language], cluster)
-    return texts["hint"].format(number, len(repair.hints), text)
+    text = expand_node_names(lab.hints[number - 1][language], cluster)
+    return texts["hint"].format(number, len(lab.hints), text)
 
 
 def list_check_rows(
-    found: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
+    found: Sequence[tuple[LabCheck, CheckResult]], cluster: str, language: str
 ) -> Iterator[tuple[str, str, str]]:
     """Yield a row for each check: the verdict, what it expects, and what it saw."""
-    for question, (has_passed, detail) in found:
+    for lab_check, (has_passed, detail) in found:
         verdict = "PASS" if has_passed else "FAIL"
-        yield verdict, expand_node_names(question.says[language], cluster), detail
+        yield verdict, expand_node_names(lab_check.says[language], cluster), detail
 
 
 def format_checks(
-    results: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
+    results: Sequence[tuple[LabCheck, CheckResult]], cluster: str, language: str
 ) -> Iterator[str]:
     """Yield one line for each check that passed, and two for each that failed."""
     for verdict, expectation, detail in list_check_rows(results, cluster, language):
@@ -223,8 +226,9 @@ def format_failure(expectation: str, detail: str, language: str) -> tuple[str, s
     return f"{expected_label} {expectation}", f"{seen_label} {detail}"
 
 
+@old_parameters(repair="lab")
 def format_solved(
-    repair: Repair,
+    lab: CourseLab,
     seconds: float,
     hints: int,
     gaps: Sequence[Gap] | None,
@@ -242,23 +246,24 @@ def format_solved(
     """
     texts = _TEXTS[language]
     yield texts["peeked" if peeked else "done"].format(format_duration(seconds), hints)
+    is_downtime_known = gaps is not None
     if gaps:
         yield texts["downtime"].format(sum(gap.measured for gap in gaps))
-        if repair.hurts:
+        if lab.hurts:  # the fault causes downtime, whatever the learner does
             yield texts["hurt"]
-    elif gaps is not None:
+    elif is_downtime_known:
         yield texts["no downtime"]
     commands = [
         ("invoke course --break", texts["onward"]),
         ("invoke course --solution", texts["compare"]),
         ("invoke course --undo", texts["undo"]),
     ]
-    if repair.drill:  # a failure test that measures the same kind of fault
-        commands.append((f"invoke scenario {repair.drill}", texts["drill"]))
+    if lab.drill:  # a failure test that measures the same kind of fault
+        commands.append((f"invoke scenario {lab.drill}", texts["drill"]))
     yield from format_next_commands(commands, language)
 
 
-def format_unsolved(language: str, results: Sequence[tuple[Question, CheckResult]] = ()) -> str:
+def format_unsolved(language: str, results: Sequence[tuple[LabCheck, CheckResult]] = ()) -> str:
     """Return the verdict on a lab that is not solved."""
     failed_count = sum(not has_passed for _, (has_passed, _) in results)
     template = _TEXTS[language]["unsolved" if len(results) > 1 else "unsolved one"]
@@ -266,8 +271,8 @@ def format_unsolved(language: str, results: Sequence[tuple[Question, CheckResult
 
 
 def format_advice(
-    repair: Repair,
-    results: Sequence[tuple[Question, CheckResult]],
+    lab: CourseLab,
+    results: Sequence[tuple[LabCheck, CheckResult]],
     language: str,
     *,
     waited: bool = False,
@@ -278,13 +283,13 @@ def format_advice(
         waited: whether the checks have already waited for the fix to take effect (`--wait`).
     """
     texts = _TEXTS[language]
-    failed_questions = [question for question, (has_passed, _) in results if not has_passed]
-    # A check that is not among the lab's own (`ask`) is the one for downtime, which only a new
-    # attempt can pass.
-    if any(question not in repair.ask for question in failed_questions):
-        yield texts["again"].format(repair.name)
-    elif repair.settles and not waited:
-        yield texts["settles"].format(format_duration(repair.settles))
+    failed_checks = [lab_check for lab_check, (has_passed, _) in results if not has_passed]
+    # The only check that is not the lab's own is the one for downtime. Waiting cannot make it pass.
+    has_had_downtime = any(lab_check not in lab.checks for lab_check in failed_checks)
+    if has_had_downtime:
+        yield texts["again"].format(lab.name)
+    elif lab.settles and not waited:
+        yield texts["settles"].format(format_duration(lab.settles))
 
 
 def format_installed(cluster: str, language: str) -> str:
@@ -297,24 +302,25 @@ def format_unfinished(language: str) -> str:
     return _TEXTS[language]["unfinished"]
 
 
-def format_solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
+@old_parameters(repair="lab")
+def format_solution(lab: CourseLab, cluster: str, language: str) -> Iterator[str]:
     """Yield the commands that find and fix the cause, the reason, and links to documentation."""
     texts = _TEXTS[language]
-    if repair.find:
+    if lab.find:  # commands that reveal the cause
         yield texts["find"]
-    for command, output in repair.find:
+    for command, output in lab.find:
         yield f"    {expand_node_names(command, cluster)}"
         yield f"    #   ... {expand_node_names(output, cluster)}"
     yield texts["solution"]
-    for command in repair.solution:
+    for command in lab.solution:
         # Do not indent a here-document: when it is pasted, the shell would not find its end.
         indent = "" if "<<" in command else "    "
         for line in expand_node_names(command, cluster).strip().splitlines():
             yield f"{indent}{line}"
-    yield texts["teaches"].format(repair.teaches[language])
-    if repair.docs:
+    yield texts["teaches"].format(lab.teaches[language])
+    if lab.docs:
         yield texts["docs"]
-    for url in repair.docs:
+    for url in lab.docs:
         yield f"    {url}"
 
 

@@ -1,9 +1,8 @@
 """Run a lab of the course: break a cluster, check the learner's repair, and undo the lab.
 
 Terms:
-- A "lab" (class `Repair`) is an exercise. It is "open" from its preparation until its undo.
-- A `Question` is one check of the repair, and `repair.ask` lists a lab's checks. The result of a
-  check is a pair (passed, detail).
+- A "lab" is an exercise. It is "open" from its preparation until its undo. The result of each of
+  its checks is a pair (passed, detail).
 - The "shop" is a sample application that runs during every lab. Its "customer" is a process that
   sends requests, to measure the downtime. A `Gap` is one outage.
 - A "fault" is a change to the cluster. Its undo is written to the cluster's `Journal` on disk
@@ -23,7 +22,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kubedrill._renamed import OldName, moved_names
+from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
@@ -31,8 +30,8 @@ from kubedrill.clusters.health import status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import questions, shop, steps, tools
 from kubedrill.course.belongings import Directory, ReservedObjects
-from kubedrill.course.catalogue import Question, Repair
-from kubedrill.course.questions import run_question
+from kubedrill.course.catalogue import CourseLab, LabCheck
+from kubedrill.course.questions import run_check
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import heal, inject
@@ -65,7 +64,7 @@ _COMPILED_TOOLS = ("metrics-server", "metallb")
 # the checks' pods would reveal the cause.
 _DELETE_EVENTS_TEMPLATE = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
 # The additional check of labs that must be solved without downtime.
-NO_DOWNTIME_CHECK = Question(
+NO_DOWNTIME_CHECK = LabCheck(
     says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"}
 )
 
@@ -122,6 +121,21 @@ class LabProgress:
     solved: float = 0.0
     peeked: bool = False
 
+    @classmethod
+    def with_stopped_clock(cls, lab: str) -> LabProgress:
+        """Return the progress in a lab that is being prepared."""
+        return cls(lab, since=0.0)
+
+    @property
+    def is_clock_running(self) -> bool:
+        """Whether the lab has begun, rather than being prepared or undone."""
+        return bool(self.since)
+
+    @property
+    def is_solved(self) -> bool:
+        """Whether all checks have passed once."""
+        return bool(self.solved)
+
 
 def load_progress(cluster: str) -> LabProgress | None:
     """Return the progress in the lab that is open in a cluster; None if no lab is open."""
@@ -129,32 +143,36 @@ def load_progress(cluster: str) -> LabProgress | None:
     return LabProgress(**json.loads(file.read_text())) if file.exists() else None
 
 
-def save_progress(cluster: str, practice: LabProgress) -> None:
+@old_parameters(practice="progress")
+def save_progress(cluster: str, progress: LabProgress) -> None:
     """Save the state of a cluster's open lab to its file."""
-    paths.write_atomically(fault_journals.lab_file(cluster), json.dumps(asdict(practice)))
+    paths.write_atomically(fault_journals.lab_file(cluster), json.dumps(asdict(progress)))
 
 
-def _build_empty_drill(repair: Repair) -> Scenario:
+def _build_empty_drill(lab: CourseLab) -> Scenario:
     """Return an empty drill (a failure test) with the lab's requirements for the cluster.
 
     This reuses the code with which drills create a cluster, or check that one fits.
     """
-    return Scenario(repair.name, "", "", lambda _: None, repair.needs)
+    return Scenario(lab.name, "", "", lambda _: None, lab.needs)
 
 
-def build_cluster_spec(repair: Repair, name: str) -> ClusterSpec:
+@old_parameters(repair="lab")
+def build_cluster_spec(lab: CourseLab, name: str) -> ClusterSpec:
     """Return the configuration of a new cluster for a lab."""
-    return _build_empty_drill(repair).spec(name)
+    return _build_empty_drill(lab).spec(name)
 
 
-def list_spec_mismatches(repair: Repair, spec: ClusterSpec) -> list[str]:
+@old_parameters(repair="lab")
+def list_spec_mismatches(lab: CourseLab, spec: ClusterSpec) -> list[str]:
     """Return the reasons why a cluster with this configuration does not fit a lab."""
-    return _build_empty_drill(repair).misfits(spec)
+    return _build_empty_drill(lab).misfits(spec)
 
 
-def list_obstacles(repair: Repair, cluster: Cluster) -> list[str]:
+@old_parameters(repair="lab")
+def list_obstacles(lab: CourseLab, cluster: Cluster) -> list[str]:
     """Return the reasons why a lab cannot begin in a cluster; [] if it can."""
-    mismatches = list_spec_mismatches(repair, cluster.spec)
+    mismatches = list_spec_mismatches(lab, cluster.spec)
     if mismatches:
         return mismatches
     health_problems = list_health_problems(cluster)
@@ -192,15 +210,16 @@ def list_health_problems(cluster: Cluster) -> list[str]:
     return [] if report.healthy else [f"the cluster is not healthy: {report.summary}"]
 
 
-def begin(cluster: Cluster, repair: Repair, console: Reporter | None = None) -> LabProgress:
+@old_parameters(repair="lab")
+def begin(cluster: Cluster, lab: CourseLab, console: Reporter | None = None) -> LabProgress:
     """Break a cluster for a lab, and return as soon as one of the lab's checks fails.
 
     Raises:
         KubedrillError: the lab could not be set up. Any injected faults are undone.
     """
-    with preparing(cluster, repair.name, [repair], console or Console()) as setup:
-        setup.set_up(repair, f"preparation of {repair.name}")
-    return setup.practice
+    with preparing(cluster, lab.name, [lab], console or Console()) as setup:
+        setup.set_up(lab, f"preparation of {lab.name}")
+    return setup.progress
 
 
 @dataclass
@@ -213,14 +232,14 @@ class LabSetup:
 
     cluster: Cluster
     console: Reporter
-    practice: LabProgress
+    progress: LabProgress
     has_checkpoint: bool
 
     def inject(self, *faults: Fault) -> None:
         """Inject faults that stay until the lab is undone."""
         journal = Journal.of(self.cluster.spec.name)
         for fault in faults:
-            with inject(HiddenFault(fault, self.practice.lab), self.cluster, journal) as entry:
+            with inject(HiddenFault(fault, self.progress.lab), self.cluster, journal) as entry:
                 if self.has_checkpoint:
                     journal.remove(entry)
 
@@ -228,19 +247,19 @@ class LabSetup:
         """Install the tools of a lab, such as helm."""
         self.inject(*tools.provide(self.cluster, tool_names, self.console))
 
-    def set_up(self, repair: Repair, step: str) -> None:
+    def set_up(self, lab: CourseLab, step: str) -> None:
         """Prepare a single lab, and wait for its symptom. `step` is the progress message."""
-        self.install_tools(repair.tools)
+        self.install_tools(lab.tools)
         with self.console.step(step):
-            self.cause_problem(repair)
-            _await_symptom(self.cluster, repair)
+            self.cause_problem(lab)
+            _await_symptom(self.cluster, lab)
 
-    def cause_problem(self, repair: Repair) -> None:
+    def cause_problem(self, lab: CourseLab) -> None:
         """Cause a lab's problem: write its files, inject its faults, and run its steps."""
-        if repair.files is not None:
-            self.inject(Directory(tools.LEARNER_NODE, repair.name, tuple(repair.files.items())))
-        self.inject(*repair.faults(self.cluster.spec.name))
-        for step in repair.then:
+        if lab.files is not None:
+            self.inject(Directory(tools.LEARNER_NODE, lab.name, tuple(lab.files.items())))
+        self.inject(*lab.faults(self.cluster.spec.name))
+        for step in lab.then:
             self.run(step)
 
     def run(self, step: str, *, check: bool = True) -> None:
@@ -258,8 +277,8 @@ class LabSetup:
 @contextlib.contextmanager
 def preparing(
     cluster: Cluster,
-    lab: str,
-    labs: Sequence[Repair],
+    lab_name: str,
+    labs: Sequence[CourseLab],
     console: Reporter,
     *,
     stays_open: bool = False,
@@ -269,48 +288,49 @@ def preparing(
     The lab begins, and its clock starts, when the block ends. After an error, the lab is undone.
 
     Args:
-        lab: the name of the only lab in `labs`, or the name that stands for an exam.
+        lab_name: the name of the only lab in `labs`, or the name that stands for an exam.
         stays_open: keep the exam open after an error, since its earlier tasks have earned points.
     """
     for tool in _list_uncompiled_tools(cluster, labs):
         console.say(f"first time only: {tool} must be compiled, which takes about 3 minutes")
     name = cluster.spec.name
     customer_node = labs[0].customer
-    needs_checkpoint = any(repair.checkpoint for repair in labs)
-    setup = LabSetup(cluster, console, LabProgress(lab, since=0.0), needs_checkpoint)
-    save_progress(name, setup.practice)
+    needs_checkpoint = any(lab.checkpoint for lab in labs)
+    setup = LabSetup(cluster, console, LabProgress.with_stopped_clock(lab_name), needs_checkpoint)
+    save_progress(name, setup.progress)
     try:
         if needs_checkpoint:
-            _create_checkpoint(cluster, lab, console)
+            _create_checkpoint(cluster, lab_name, console)
         with console.step("started the web shop whose downtime the lab measures"):
             _start_shop(setup, labs, customer_node)
         yield setup
-        setup.run(
-            _DELETE_EVENTS_TEMPLATE.format("default"), check=False
-        )  # the lab may have broken the API
+        # This may fail, since the lab may have broken the API.
+        setup.run(_DELETE_EVENTS_TEMPLATE.format("default"), check=False)
     except BaseException as error:
-        with console.step(f"undo of what was prepared of {lab}"):
+        with console.step(f"undo of what was prepared of {lab_name}"):
             remove_faults(cluster, lambda _: None, console)
             if not stays_open:
                 close(name)
         # A fault is refused if an object or a file that its undo would delete already exists.
         if isinstance(error, FaultRefused):
-            raise _build_name_clash_error(name, lab, error) from error
+            raise _build_name_clash_error(name, lab_name, error) from error
         raise
-    setup.practice = LabProgress(lab, time.time())
-    save_progress(name, setup.practice)
+    setup.progress = LabProgress(lab_name, since=time.time())
+    save_progress(name, setup.progress)
 
 
-def _build_name_clash_error(cluster_name: str, lab: str, refusal: FaultRefused) -> KubedrillError:
+def _build_name_clash_error(
+    cluster_name: str, lab_name: str, refusal: FaultRefused
+) -> KubedrillError:
     return KubedrillError(
-        f"{cluster_name} has something that {lab} would replace, and delete afterwards; "
+        f"{cluster_name} has something that {lab_name} would replace, and delete afterwards; "
         "nothing was changed",
         evidence=refusal.evidence,
         todo=["use a cluster of its own: add --name repair"],
     )
 
 
-def _start_shop(setup: LabSetup, labs: Sequence[Repair], customer_node: str) -> None:
+def _start_shop(setup: LabSetup, labs: Sequence[CourseLab], customer_node: str) -> None:
     """Run the shop and its customer, and reserve the objects that the labs will create."""
     # Inject the reservations first, so that they are undone after the shop. Until then, the shop's
     # PersistentVolumeClaims would keep reserved volumes from being deleted.
@@ -322,7 +342,7 @@ def _start_shop(setup: LabSetup, labs: Sequence[Repair], customer_node: str) -> 
     shop.await_customer(setup.cluster, customer_node)
 
 
-def _list_uncompiled_tools(cluster: Cluster, labs: Sequence[Repair]) -> list[str]:
+def _list_uncompiled_tools(cluster: Cluster, labs: Sequence[CourseLab]) -> list[str]:
     """Return the tools of some labs that this machine has yet to compile."""
     if cluster.pulls:  # the nodes can pull the official images
         return []
@@ -336,26 +356,26 @@ def _list_uncompiled_tools(cluster: Cluster, labs: Sequence[Repair]) -> list[str
     return missing_tools
 
 
-def _create_checkpoint(cluster: Cluster, lab: str, console: Reporter) -> None:
+def _create_checkpoint(cluster: Cluster, lab_name: str, console: Reporter) -> None:
     """Create a checkpoint, after recording in the journal that the lab's undo restores it."""
     journal = Journal.of(cluster.spec.name)
     mark = secrets.token_hex(4)
     checkpoint = f"lab-{mark}"
     # The entry has no undo steps or checks for single nodes, only the restore of the whole cluster.
     restore_checkpoint = PutBack(checkpoint)
-    journal.write(journal.entry(mark, f"the lab {lab}", "", (), (), restore_checkpoint))
+    journal.write(journal.entry(mark, f"the lab {lab_name}", "", (), (), restore_checkpoint))
     provider = clusters.local_platform(console).provider
     checkpoints.create(provider, cluster, checkpoint, console)
 
 
-def _await_symptom(cluster: Cluster, repair: Repair) -> None:
+def _await_symptom(cluster: Cluster, lab: CourseLab) -> None:
     """Wait until one of the lab's checks fails."""
 
     def does_a_check_fail() -> bool:
         # Checks that start pods are slow, so they come last.
-        for question in sorted(repair.ask, key=lambda question: bool(question.pods)):
-            within = _NEW_POD_SECONDS if question.pods else 0
-            has_passed, _ = run_question(cluster, cluster.spec.name, question, within=within)
+        for lab_check in sorted(lab.checks, key=lambda lab_check: bool(lab_check.pods)):
+            within = _NEW_POD_SECONDS if lab_check.pods else 0
+            has_passed, _ = run_check(cluster, cluster.spec.name, lab_check, within=within)
             if not has_passed:
                 return True
         return False
@@ -369,75 +389,77 @@ def _await_symptom(cluster: Cluster, repair: Repair) -> None:
         )
     except TimedOut as error:
         raise KubedrillError(
-            f"the lab {repair.name} does not show in {cluster.spec.name}; it was undone",
+            f"the lab {lab.name} does not show in {cluster.spec.name}; it was undone",
             todo=["try again, or another one: invoke course"],
         ) from error
 
 
+@old_parameters(repair="lab")
 def check(
-    cluster: Cluster, repair: Repair, *, within: float = questions.DEFAULT_RETRY_SECONDS
-) -> Sequence[tuple[Question, CheckResult]]:
+    cluster: Cluster, lab: CourseLab, *, within: float = questions.DEFAULT_RETRY_SECONDS
+) -> Sequence[tuple[LabCheck, CheckResult]]:
     """Run all checks of a lab in parallel, and return each with its result.
 
     Args:
         within: seconds for which a failing check is retried.
     """
 
-    def run_check(question: Question) -> tuple[Question, CheckResult]:
-        has_passed, detail = run_question(cluster, cluster.spec.name, question, within=within)
+    def run_and_label(lab_check: LabCheck) -> tuple[LabCheck, CheckResult]:
+        has_passed, detail = run_check(cluster, cluster.spec.name, lab_check, within=within)
         # Drop the detail of a passed check. It is the check's duration, which learners would
         # mistake for a measurement.
-        return question, (has_passed, "" if has_passed else detail)
+        return lab_check, (has_passed, "" if has_passed else detail)
 
-    with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
-        results = list(pool.map(run_check, repair.ask))
-    if repair.unnoticed:
+    with ThreadPoolExecutor(max_workers=len(lab.checks)) as pool:
+        results = list(pool.map(run_and_label, lab.checks))
+    if lab.forbids_downtime:
         progress = load_progress(cluster.spec.name)
         if progress:
-            results.append((NO_DOWNTIME_CHECK, _check_no_downtime(cluster, repair, progress)))
+            results.append((NO_DOWNTIME_CHECK, _check_no_downtime(cluster, lab, progress)))
     return results
 
 
-def _check_no_downtime(cluster: Cluster, repair: Repair, progress: LabProgress) -> CheckResult:
-    shop_outages = read_outages(cluster, repair, progress)
+def _check_no_downtime(cluster: Cluster, lab: CourseLab, progress: LabProgress) -> CheckResult:
+    shop_outages = read_outages(cluster, lab, progress)
     if shop_outages is None:
         return False, "the process that measures the shop's downtime was stopped"
     downtime = sum(outage.measured for outage in shop_outages)
     return not shop_outages, f"the shop was down for {downtime:.1f} s"
 
 
-def compute_settle_seconds(repair: Repair) -> int:
+def compute_settle_seconds(lab: CourseLab) -> int:
     """Return the seconds that a correct fix of a lab may need to take effect."""
-    return max(repair.settles, _SETTLE_SECONDS)
+    return max(lab.settles, _SETTLE_SECONDS)
 
 
-def check_until_settled(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question, CheckResult]]:
+def check_until_settled(cluster: Cluster, lab: CourseLab) -> Sequence[tuple[LabCheck, CheckResult]]:
     """Repeat the checks until they pass, or until a correct fix would have taken effect.
 
     Return the last results.
     """
-    last_results: Sequence[tuple[Question, CheckResult]] = []
+    last_results: Sequence[tuple[LabCheck, CheckResult]] = []
 
-    def list_failed_checks() -> list[Question]:
+    def list_failed_checks() -> list[LabCheck]:
         nonlocal last_results
-        last_results = list(check(cluster, repair))
-        return [question for question, (has_passed, _) in last_results if not has_passed]
+        last_results = list(check(cluster, lab))
+        return [lab_check for lab_check, (has_passed, _) in last_results if not has_passed]
 
-    def is_final(failed_checks: Sequence[Question]) -> CheckResult:
+    def is_final(failed_checks: Sequence[LabCheck]) -> CheckResult:
         # If the shop has had downtime, waiting cannot help.
         return not failed_checks or NO_DOWNTIME_CHECK in failed_checks, "a check fails"
 
-    limit = cluster.limit(compute_settle_seconds(repair))
+    limit = cluster.limit(compute_settle_seconds(lab))
     with contextlib.suppress(TimedOut):
         until(list_failed_checks, is_final, within=limit, every=2, what="the fix")
     return last_results
 
 
-def read_outages(cluster: Cluster, repair: Repair, practice: LabProgress) -> tuple[Gap, ...] | None:
+@old_parameters(repair="lab", practice="progress")
+def read_outages(cluster: Cluster, lab: CourseLab, progress: LabProgress) -> tuple[Gap, ...] | None:
     """Return the shop's outages from the fault to the repair; None if its customer has stopped."""
-    end = practice.solved or time.time()  # `solved` is 0 until the lab is solved
+    end = progress.solved if progress.is_solved else time.time()
     try:
-        return shop.find_outages(cluster, repair.customer, practice.since, end)
+        return shop.find_outages(cluster, lab.customer, progress.since, end)
     except KubedrillError:
         return None
 
@@ -489,13 +511,14 @@ def load_best_times() -> Mapping[str, float]:
     return best_times
 
 
-def record_solved(practice: LabProgress) -> None:
+@old_parameters(practice="progress")
+def record_solved(progress: LabProgress) -> None:
     """Remember that a lab was solved, unless its solution was read first."""
-    if practice.peeked:
+    if progress.peeked:
         return
-    seconds = practice.solved - practice.since
+    seconds = progress.solved - progress.since
     best_times = dict(load_best_times())
-    best_times[practice.lab] = min(seconds, best_times.get(practice.lab, seconds))
+    best_times[progress.lab] = min(seconds, best_times.get(progress.lab, seconds))
     paths.write_atomically(_solved_labs_file(), json.dumps(best_times, indent=1))
 
 

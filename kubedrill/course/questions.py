@@ -1,7 +1,7 @@
 """Run one check of a lab against a cluster, and describe what it saw if it fails.
 
 A "lab" is a course exercise in which the learner repairs a cluster. Each of its checks is a
-`Question` with a shell script, `run`. The script runs on a control plane, on the node `at`, or in a
+`LabCheck` with a shell script, `run`. The script runs on a control plane, on the node `at`, or in a
 new pod on each of the nodes in `pods`. With `stays`, it must keep succeeding for that many seconds.
 The "prelude" is a file of shell functions that the scripts may call.
 
@@ -20,8 +20,9 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.course import steps
-from kubedrill.course.catalogue import Question, expand_node_names
+from kubedrill.course.catalogue import LabCheck, expand_node_names
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.faults import perform
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
@@ -58,8 +59,9 @@ _NO_RESPONSE = re.compile(
 _SERVER_ERROR_PREFIX = re.compile(r"^Error from server \(\w+\): ")
 
 
-def run_question(
-    cluster: ClusterNodes, name: str, question: Question, *, within: float = DEFAULT_RETRY_SECONDS
+@old_parameters(question="lab_check")
+def run_check(
+    cluster: ClusterNodes, name: str, lab_check: LabCheck, *, within: float = DEFAULT_RETRY_SECONDS
 ) -> CheckResult:
     """Run a check, and return (True, its duration as text) or (False, what it saw).
 
@@ -70,14 +72,14 @@ def run_question(
     began_at = time.monotonic()
     within = speed.stretch_timeout(within, cluster.slow)
     # The shell gets the prelude on standard input.
-    script = ("sh", "-c", steps.EVALUATE_STDIN + expand_node_names(question.run, name))
-    if question.pods:
-        failure = _NewPods(cluster, name, question).find_failure(script, within)
+    script = ("sh", "-c", steps.EVALUATE_STDIN + expand_node_names(lab_check.run, name))
+    if lab_check.pods:
+        failure = _NewPods(cluster, name, lab_check).find_failure(script, within)
     else:
-        run = partial(_run_on_node, cluster, question.at, script)
+        run = partial(_run_on_node, cluster, lab_check.at, script)
         failure = _retry_until_success(run, within)
-        if not failure and question.stays:
-            failure = _watch_for_relapse(run, question.stays)
+        if not failure and lab_check.stays:
+            failure = _watch_for_relapse(run, lab_check.stays)
     if failure:
         return False, failure
     return True, f"{time.monotonic() - began_at:.1f} s"
@@ -170,13 +172,13 @@ def _watch_for_relapse(run: Callable[[], Result], seconds: float) -> str:
 class _NewPods:
     """The pods in which a check runs: one on each of its nodes."""
 
-    def __init__(self, cluster: ClusterNodes, name: str, question: Question) -> None:
+    def __init__(self, cluster: ClusterNodes, name: str, lab_check: LabCheck) -> None:
         self._cluster = cluster
-        self._question = question
+        self._check = lab_check
         self._check_id = secrets.token_hex(4)
         self._selection = ("pods", "--selector", f"{POD_LABEL}={self._check_id}")
         self._node_of_pod: dict[str, str] = {}
-        for number, short_name in enumerate(question.pods, 1):
+        for number, short_name in enumerate(lab_check.pods, 1):
             node = expand_node_names("{" + short_name + "}", name)
             self._node_of_pod[f"ask-{self._check_id}-{number}"] = node
 
@@ -196,7 +198,7 @@ class _NewPods:
             if stuck_pods:
                 nodes, state = self._group_first_failure(stuck_pods)
                 return f"a new pod for {nodes} does not start ({state})"
-            failures = self._run_in_each(script, within / 2) if self._question.run else {}
+            failures = self._run_in_each(script, within / 2) if self._check.run else {}
             if failures:
                 nodes, failure = self._group_first_failure(failures)
                 return f"in a new pod on {nodes}: {failure}"
@@ -273,7 +275,7 @@ class _NewPods:
             return ""
 
     def _kubectl(self, verb: str, *arguments: str, stdin: str = "") -> Result:
-        flags = ["--namespace", self._question.namespace]
+        flags = ["--namespace", self._check.namespace]
         if verb != "exec":
             flags.append(f"--request-timeout={self._stretch_limit(3):g}s")
         argv = ("kubectl", verb, *flags, *arguments)
@@ -298,7 +300,7 @@ class _NewPods:
             "kind": "Pod",
             "metadata": {
                 "name": pod,
-                "labels": {**self._question.labels, POD_LABEL: self._check_id},
+                "labels": {**self._check.labels, POD_LABEL: self._check_id},
             },
             "spec": {
                 "nodeSelector": {"kubernetes.io/hostname": self._node_of_pod[pod]},
@@ -310,5 +312,5 @@ class _NewPods:
 
 
 # Aliases under which earlier releases exported these names.
-ask = run_question
+ask = run_check
 WITHIN = DEFAULT_RETRY_SECONDS

@@ -1,7 +1,7 @@
 """Wait until a cluster has recovered after a lab was undone, so that the next lab can begin.
 
-A "lab" is a course exercise that breaks a cluster on purpose. A `Question` is a check that runs a
-script on a control plane, or starts a test pod on some nodes.
+A "lab" is a course exercise that breaks a cluster on purpose. The tests here reuse its kind of
+check, `LabCheck`, which runs a script on a control plane, or starts a test pod on some nodes.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
 from kubedrill.course import practice
-from kubedrill.course.catalogue import Question
-from kubedrill.course.questions import run_question
+from kubedrill.course.catalogue import LabCheck
+from kubedrill.course.questions import run_check
 from kubedrill.errors import TimedOut
 from kubedrill.providers.base import KUBERNETES_ROLES
 from kubedrill.providers.nodes import filter_by_role
@@ -81,12 +81,12 @@ def _find_inactive_component(cluster: Cluster) -> str:
     short_names = [node.name.removeprefix(f"{name}-") for node in workers]
     no_text = {"en": "-", "zh": "-"}  # the learner never sees these checks
 
-    def passes(question: Question) -> bool:
-        has_passed, _ = run_question(cluster, name, question)
+    def passes(lab_check: LabCheck) -> bool:
+        has_passed, _ = run_check(cluster, name, lab_check)
         return has_passed
 
-    if not passes(Question(says=no_text, run=_TEST_CONTROLLER_MANAGER)):
+    if not passes(LabCheck(says=no_text, run=_TEST_CONTROLLER_MANAGER)):
         return "the controller manager"
-    if short_names and not passes(Question(says=no_text, pods=short_names)):
+    if short_names and not passes(LabCheck(says=no_text, pods=short_names)):
         return "the scheduler and the kubelets"
     return ""

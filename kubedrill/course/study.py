@@ -1,6 +1,6 @@
 """The order in which a learner should take the labs of the course.
 
-A "lab" (class `Repair`) is an exercise in which the learner repairs a cluster. Labs are ordered by
+A "lab" is an exercise in which the learner repairs a cluster. Labs are ordered by
 their level of difficulty, and within a level by the list of names below.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from kubedrill.course.catalogue import Repair
+from kubedrill.course.catalogue import CourseLab
 
 # The names of the labs, with a paragraph for each level. Each level begins with labs that kubectl
 # alone solves, followed by labs about nodes, and then about the control plane.
@@ -28,14 +28,14 @@ one-in-three one-more-loss nothing-changes
 """
 
 
-def sort_for_study(labs: Iterable[Repair]) -> list[Repair]:
+def sort_for_study(labs: Iterable[CourseLab]) -> list[CourseLab]:
     """Return labs in the order of study. A lab that is not listed comes last in its level."""
     positions = {name: position for position, name in enumerate(_ORDER.split())}
     return sorted(labs, key=lambda lab: (lab.level, positions.get(lab.name, len(positions))))
 
 
 def list_upcoming(
-    labs: Iterable[Repair], solved: Collection[str], open_lab: str = ""
-) -> list[Repair]:
+    labs: Iterable[CourseLab], solved: Collection[str], open_lab: str = ""
+) -> list[CourseLab]:
     """Return the unsolved labs in the order of study, except `open_lab`, which is in progress."""
     return [lab for lab in sort_for_study(labs) if lab.name not in solved and lab.name != open_lab]

@@ -16,7 +16,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
@@ -110,7 +110,7 @@ def find_lesson(name: str) -> Lesson:
     for lesson in all_lessons:
         if lesson.name == name:
             return lesson
-    suggestion = nearest(name, [lesson.name for lesson in all_lessons])
+    suggestion = did_you_mean(name, [lesson.name for lesson in all_lessons])
     raise InvalidSpec(
         f"there is no lesson '{name}'{suggestion}",
         todo=["see all of them: invoke course lessons"],

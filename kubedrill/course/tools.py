@@ -92,9 +92,7 @@ def _provide_metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fau
     )
     if listing.stdout.strip():  # the cluster already has a metrics-server
         return ()
-    spare_images.load_into_nodes(
-        cluster, spare_images.METRICS_SERVER, console.say
-    )  # loads its image
+    spare_images.load_into_nodes(cluster, spare_images.METRICS_SERVER, console.say)
     objects = metrics_server.objects()
     return (ReservedObjects.of(objects, to_yaml(objects)),)
 
@@ -108,9 +106,8 @@ def _provide_traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     objects = traefik.objects(node.name)
     return (
         ReservedObjects(crd_names, manifest="---\n".join(crds.values())),
-        Script(
-            LEARNER_NODE, traefik.GATEWAY_CLASS_SCRIPT, "true"
-        ),  # no undo: deleting the CRD removes it
+        # The undo is `true`, which does nothing: deleting the CRD removes the GatewayClass.
+        Script(LEARNER_NODE, traefik.GATEWAY_CLASS_SCRIPT, "true"),
         ReservedObjects.of(objects, to_yaml(objects)),
     )
 
@@ -119,9 +116,8 @@ def _provide_metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Give the learner MetalLB's manifest to apply, and reserve its objects for the undo."""
     manifest = applications.prepare_metallb(cluster, console)
     objects = filter(None, yaml.safe_load_all(manifest))
-    return ReservedObjects.of(objects), Directory(
-        LEARNER_NODE, "metallb", (("metallb.yaml", manifest),)
-    )
+    files = (("metallb.yaml", manifest),)
+    return ReservedObjects.of(objects), Directory(LEARNER_NODE, "metallb", files)
 
 
 def _provide_packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:

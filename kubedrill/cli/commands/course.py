@@ -4,9 +4,8 @@ A "lab" is an exercise: `--break` breaks a cluster on purpose, the learner repai
 verifies the repair, and `--undo` removes the lab. From `--break` to `--undo` the lab is "open".
 Labs are grouped by the "domains" of the CKA curriculum. An exam is a timed set of labs.
 
-The class `Repair` describes a lab, and `LabProgress` is the learner's progress in the open lab.
-`progress.since` is the timestamp at which the lab began; it is 0 while the lab is being prepared or
-undone. Except in the function `course`, the parameter `name` is the name of the cluster.
+The clock of an open lab runs except while the lab is being prepared or undone. Except in the
+function `course`, the parameter `name` is the name of the cluster.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ from kubedrill.course import (
     study,
     syllabus,
 )
-from kubedrill.course.catalogue import Question, Repair
+from kubedrill.course.catalogue import CourseLab, LabCheck
 from kubedrill.course.practice import LabProgress
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import kubectl
@@ -65,10 +64,10 @@ def course(
     page_names = [*lesson_names, *labs, *curriculum.domains(), overview.LESSONS_ARGUMENT]
     progress = practice.load_progress(cluster_name)
     open_lab_name = ""
-    if progress and progress.since and progress.lab in labs:
+    if progress and progress.is_clock_running and progress.lab in labs:
         open_lab_name = progress.lab
     if not name:
-        is_unfinished = progress is not None and not progress.since
+        is_unfinished = progress is not None and not progress.is_clock_running
         lines = overview.format_start_page(
             list(labs.values()),
             practice.load_best_times(),
@@ -79,9 +78,8 @@ def course(
     elif name not in page_names:
         raise _build_no_page_error(name, page_names, labs.values())
     elif name in labs:
-        lines = pages.format_report(
-            labs[name], cluster_name if name == open_lab_name else "", language
-        )
+        cluster_with_lab = cluster_name if name == open_lab_name else ""
+        lines = pages.format_report(labs[name], cluster_with_lab, language)
     elif name in curriculum.domains():
         lines = overview.format_labs_page(
             list(labs.values()), practice.load_best_times(), language, name
@@ -120,7 +118,9 @@ def print_lines(console: Console, lines: Iterable[str]) -> None:
         console.line(line)
 
 
-def _build_no_page_error(name: str, page_names: list[str], labs: Iterable[Repair]) -> InvalidSpec:
+def _build_no_page_error(
+    name: str, page_names: list[str], labs: Iterable[CourseLab]
+) -> InvalidSpec:
     """Return the error for an unknown page, with the labs of that topic or a similar name."""
     problem = f"there is no lesson or lab '{name}'"
     labs_of_topic = [lab.name for lab in labs if name in lab.covers]
@@ -158,7 +158,7 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
         )
     named_lab = catalogue.find_lab(lab_by_lesson.get(lab, lab)) if lab else None
 
-    def choose_lab(spec: ClusterSpec) -> Repair:
+    def choose_lab(spec: ClusterSpec) -> CourseLab:
         return named_lab or _choose_next_lab(spec)
 
     purpose = f"the lab {named_lab.name}" if named_lab else "your next lab"
@@ -176,10 +176,10 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
 def prepare_cluster(
     console: Console,
     name: str,
-    first_lab: Repair,
-    choose_lab: Callable[[ClusterSpec], Repair],
+    first_lab: CourseLab,
+    choose_lab: Callable[[ClusterSpec], CourseLab],
     exam_flags: str = "",
-) -> Iterator[tuple[Cluster, Repair]]:
+) -> Iterator[tuple[Cluster, CourseLab]]:
     """Lock a cluster, undo its open lab, and yield the cluster and the lab to begin.
 
     If the chosen lab needs another kind of cluster, the open lab is not undone.
@@ -217,7 +217,7 @@ def prepare_cluster(
 
 
 def _build_unfit_error(
-    name: str, lab: Repair, obstacles: Sequence[str], exam_flags: str
+    name: str, lab: CourseLab, obstacles: Sequence[str], exam_flags: str
 ) -> KubedrillError:
     if exam_flags:
         purpose = "an exam"
@@ -245,7 +245,7 @@ def _undo_lab(
     labs = [lab for lab in catalogue.load_labs() if lab.name in lab_names]
     # A lab whose fix takes time to show (`settles`), and that cannot share a cluster with others in
     # an exam, has usually stopped a part of the control plane.
-    has_broken_control_plane = any(lab.settles and lab.exam is None for lab in labs)
+    has_broken_control_plane = any(lab.settles and not lab.can_share_cluster for lab in labs)
     dry_run.stop_before_change(f"undo {progress.lab} in {lab_cluster.spec.name}")
     with console.step(f"undo of {progress.lab}"):
         practice.undo(lab_cluster, tell=lambda _: None, console=console)
@@ -262,9 +262,9 @@ def _undo_lab(
 
 
 def _require_no_exam(name: str) -> None:
-    """Raise if an exam is running in the cluster. An exam with a result has ended."""
+    """Raise if an exam is running in the cluster."""
     open_exam = exam.load_open_exam(name)
-    if not open_exam or open_exam.result:
+    if not open_exam or open_exam.has_ended:
         return
     is_at_once = open_exam.form == exam.FORM_AT_ONCE
     hand_in = "hand it in, which ends it" if is_at_once else "hand in the open task"
@@ -282,12 +282,12 @@ def _require_no_exam(name: str) -> None:
 def hint(console: Console, name: str, language: str) -> None:
     """Print the next hint of a cluster's lab."""
     language = syllabus.choose_language(language)
-    repair, progress = _read_open_lab(name)
+    lab, progress = _read_open_lab(name)
     # A number beyond the last hint prints that there are no more hints.
-    hint_number = min(progress.hints + 1, len(repair.hints) + 1)
+    hint_number = min(progress.hints + 1, len(lab.hints) + 1)
     dry_run.stop_before_change()
-    console.line(pages.format_hint(repair, hint_number, name, language))
-    hints_used = min(hint_number, len(repair.hints))
+    console.line(pages.format_hint(lab, hint_number, name, language))
+    hints_used = min(hint_number, len(lab.hints))
     practice.save_progress(name, replace(progress, hints=hints_used))
 
 
@@ -302,40 +302,40 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
     with lock_cluster(console, name) as (platform, lab_cluster):
         if lab_cluster.installing:  # created by `up --bare`, for the learner to run kubeadm
             return _check_installation(console, platform, lab_cluster, language)
-        repair, progress = _read_open_lab(name)
+        lab, progress = _read_open_lab(name)
         dry_run.stop_before_change()
-        results = _run_checks(lab_cluster, repair, wait=wait)
+        results = _run_checks(lab_cluster, lab, wait=wait)
         print_lines(console, pages.format_checks(results, name, language))
         console.line()
         if not all(has_passed for _, (has_passed, _) in results):
             console.line(pages.format_unsolved(language, results))
-            print_lines(console, pages.format_advice(repair, results, language, waited=wait))
+            print_lines(console, pages.format_advice(lab, results, language, waited=wait))
             return 1
         # Read the progress again: hints and the solution change it without the lock.
         _, progress = _read_open_lab(name)
-        if not progress.solved:
+        if not progress.is_solved:
             progress = replace(progress, solved=time.time())
-        outages = practice.read_outages(lab_cluster, repair, progress)
+        outages = practice.read_outages(lab_cluster, lab, progress)
         practice.save_progress(name, progress)
         practice.record_solved(progress)
     seconds = progress.solved - progress.since
     lines = pages.format_solved(
-        repair, seconds, progress.hints, outages, language, peeked=progress.peeked
+        lab, seconds, progress.hints, outages, language, peeked=progress.peeked
     )
     print_lines(console, lines)
     return 0
 
 
 def _run_checks(
-    lab_cluster: Cluster, repair: Repair, *, wait: bool
-) -> Sequence[tuple[Question, CheckResult]]:
+    lab_cluster: Cluster, lab: CourseLab, *, wait: bool
+) -> Sequence[tuple[LabCheck, CheckResult]]:
     """Run a lab's checks while the terminal shows a progress line."""
     if not wait:
         with live_line.waiting_for("the checks of the lab"):
-            return practice.check(lab_cluster, repair)
-    time_limit = pages.format_duration(practice.compute_settle_seconds(repair))
+            return practice.check(lab_cluster, lab)
+    time_limit = pages.format_duration(practice.compute_settle_seconds(lab))
     with live_line.waiting_for(f"the checks to pass, up to {time_limit}"):
-        return practice.check_until_settled(lab_cluster, repair)
+        return practice.check_until_settled(lab_cluster, lab)
 
 
 def _require_cluster_or_lab(console: Console, name: str) -> None:
@@ -356,9 +356,9 @@ def _check_installation(
     require_healed(lab_cluster.spec.name)
     dry_run.stop_before_change()
 
-    def print_result(question: Question, result: CheckResult) -> None:
+    def print_result(lab_check: LabCheck, result: CheckResult) -> None:
         print_lines(
-            console, pages.format_checks([(question, result)], lab_cluster.spec.name, language)
+            console, pages.format_checks([(lab_check, result)], lab_cluster.spec.name, language)
         )
 
     is_installed = by_hand.check(lab_cluster, print_result)
@@ -378,17 +378,22 @@ def solution(console: Console, name: str, lab: str | None, language: str) -> Non
     """
     language = syllabus.choose_language(language)
     _require_no_exam(name)
-    if lab and lab.isdecimal():
-        lab = _find_lab_of_task(name, lab)
-    if lab:
-        repair = catalogue.find_lab(lab)
-    else:
-        repair, _ = _read_open_lab(name)
+    shown_lab = _find_requested_lab(name, lab)
     progress = practice.load_progress(name)
-    if progress and progress.lab == repair.name and not progress.solved:
+    if progress and progress.lab == shown_lab.name and not progress.is_solved:
         dry_run.stop_before_change()
         practice.save_progress(name, replace(progress, peeked=True))
-    print_lines(console, pages.format_solution(repair, name, language))
+    print_lines(console, pages.format_solution(shown_lab, name, language))
+
+
+def _find_requested_lab(name: str, argument: str | None) -> CourseLab:
+    """Return the lab with this name or task number, or the open lab if there is no argument."""
+    if not argument:
+        open_lab, _ = _read_open_lab(name)
+        return open_lab
+    if argument.isdecimal():
+        return catalogue.find_lab(_find_lab_of_task(name, argument))
+    return catalogue.find_lab(argument)
 
 
 def _find_lab_of_task(name: str, number: str) -> str:
@@ -427,11 +432,11 @@ def _read_progress(name: str) -> LabProgress:
     return progress
 
 
-def _read_open_lab(name: str) -> tuple[Repair, LabProgress]:
+def _read_open_lab(name: str) -> tuple[CourseLab, LabProgress]:
     """Return the open lab, and the learner's progress in it. Raise unless a single lab is open."""
     progress = _read_progress(name)
     _require_no_exam(name)
-    if not progress.since:
+    if not progress.is_clock_running:
         todo = [
             "if it was interrupted, run it again",
             f"or clean up: invoke course --undo --name {name}",
@@ -448,7 +453,7 @@ def _read_open_lab(name: str) -> tuple[Repair, LabProgress]:
     return catalogue.find_lab(progress.lab), progress
 
 
-def _choose_next_lab(spec: ClusterSpec) -> Repair:
+def _choose_next_lab(spec: ClusterSpec) -> CourseLab:
     """Return the next unsolved lab that fits the cluster; a random one if all are solved."""
     progress = practice.load_progress(spec.name)
     solved_labs = practice.load_best_times()

@@ -4,9 +4,8 @@ Each task of an exam is a "lab": an exercise in which the learner repairs or cha
 "seed" determines which labs are chosen. An exam has one of two "forms": in `tasks` all tasks are
 open at once, and in `repairs` they come in turn.
 
-`exam.result` is empty until the last task is handed in. `progress.since` is the timestamp at which
-the open tasks were first shown; it is 0 between two tasks. The parameter `name` is always the name
-of the cluster.
+The exam's clock starts when the open tasks are first shown, and is stopped between two tasks. The
+parameter `name` is always the name of the cluster.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ import time
 from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, print_lines
 from kubedrill.cli.commands.operations import lock_cluster
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import catalogue, exam, exam_pages, practice, recovery, syllabus
+from kubedrill.course import exam, exam_pages, practice, recovery, syllabus
 from kubedrill.course.exam import Exam
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.system import dry_run, live_line
@@ -101,7 +100,7 @@ def _can_continue(open_exam: Exam, seed: str, form: str) -> bool:
     """Return whether an exam is still running, and the flags ask for no other seed or form."""
     is_same_seed = not seed or seed == open_exam.seed
     is_same_form = not form or form == open_exam.form
-    return not open_exam.result and is_same_seed and is_same_form
+    return not open_exam.has_ended and is_same_seed and is_same_form
 
 
 def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
@@ -125,13 +124,13 @@ def show_task(console: Console, name: str, word: str, language: str) -> None:
     language = syllabus.choose_language(language)
     open_exam = _read_exam(name)
     number = parse_task_number(open_exam, word)
-    if not open_exam.result and (number not in open_exam.open_numbers or _is_between_tasks(name)):
+    if not open_exam.has_ended and not _is_task_open(name, open_exam, number):
         todo = [f"see the open task: invoke course --exam --name {name}"]
         raise InvalidSpec(
             f"task {number} is not open: this exam has one task after another", todo=todo
         )
     print_lines(console, exam_pages.format_task(open_exam, number, name, language))
-    if not open_exam.result:
+    if not open_exam.has_ended:
         console.line()
         console.line(exam_pages.format_time_left(open_exam, _count_elapsed_seconds(name), language))
 
@@ -145,19 +144,19 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
     with lock_cluster(console, name) as (_, exam_cluster):
         open_exam = _read_exam(name)
         progress = practice.load_progress(name)
-        is_last_task = len(open_exam.labs) in open_exam.open_numbers and not _is_between_tasks(name)
-        if as_json and not (open_exam.result or is_last_task):
+        is_last_task_open = _is_task_open(name, open_exam, len(open_exam.labs))
+        if as_json and not (open_exam.has_ended or is_last_task_open):
             todo = [f"hand in this task without --json: invoke course --exam --check --name {name}"]
             raise InvalidSpec(
                 "the exam has no result before its last task; nothing was handed in", todo=todo
             )
-        if not open_exam.result and progress is not None and progress.since:
+        if not open_exam.has_ended and progress is not None and progress.is_clock_running:
             dry_run.stop_before_change(f"hand in the open tasks of the exam in {name}")
             if open_exam.form == exam.FORM_IN_TURN and not as_json:
                 console.line(exam_pages.format_handing_in(open_exam, language))
             with live_line.waiting_for("the checks"):
                 open_exam = exam.hand_in(exam_cluster, open_exam, progress)
-        if not open_exam.result:
+        if not open_exam.has_ended:
             _prepare_next_task(console, exam_cluster, open_exam)
             _print_open_tasks(console, open_exam, name, language)
             return 0
@@ -179,7 +178,7 @@ def _print_result(console: Console, ended_exam: Exam, name: str, language: str) 
 
 def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam) -> None:
     """Undo the task that was handed in last, and prepare the next one. Safe to call again."""
-    last_lab = catalogue.find_lab(open_exam.labs[len(open_exam.done) - 1])
+    last_lab = open_exam.find_lab(len(open_exam.done))
     dry_run.stop_before_change(f"prepare the next task of the exam in {exam_cluster.spec.name}")
     with console.step(f"undo of task {len(open_exam.done)}"):
         practice.remove_faults(exam_cluster, tell=lambda _: None, console=console)
@@ -193,14 +192,18 @@ def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam)
 def _count_elapsed_seconds(name: str) -> float:
     """Return the seconds since the open tasks were shown first."""
     progress = practice.load_progress(name)
-    if progress is None or not progress.since:
+    if progress is None or not progress.is_clock_running:
         return 0
     return time.time() - progress.since
 
 
+def _is_task_open(name: str, open_exam: Exam, number: int) -> bool:
+    return number in open_exam.open_numbers and not _is_between_tasks(name)
+
+
 def _is_between_tasks(name: str) -> bool:
     progress = practice.load_progress(name)
-    return progress is not None and not progress.since
+    return progress is not None and not progress.is_clock_running
 
 
 def _read_exam(name: str) -> Exam:
