@@ -58,7 +58,10 @@ class Follower:
         active_faults, abandoned_faults = self._read_faults()
         run = None
         if self._progress is not None and self._directory is not None:
-            status, reason = ("running", "") if running else _read_ending(self._directory)
+            if running:
+                status, reason = "running", ""
+            else:
+                status, reason = _read_ending(self._directory)
             run = self._describe_run(self._progress, self._directory, status, reason, now)
         return {"run": run, "broken": active_faults, "left": abandoned_faults}
 

@@ -12,7 +12,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill._renamed import OldName
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.judge import outages
 from kubedrill.results.run import Sample
 
@@ -25,6 +25,8 @@ _KEPT_SECONDS = 2 * STRIP_SECONDS
 # Samples are written every second. After this many seconds without one, the probe counts as
 # stopped.
 _QUIET_SECONDS = 4.0
+# Stands for the time of the last success if no request has succeeded.
+_NEVER = -1.0
 _LETTER_BY_OUTCOME = {"ok": "o", "unknown": "u", "failed": "f"}
 # A cell shows the worst letter among its samples, or a blank if it has none.
 _LETTERS_BEST_TO_WORST = " ouf"
@@ -51,7 +53,7 @@ class ProbeState:
     longest: float
     counts: tuple[int, int, int]
     detail: str
-    succeeded: float = -1.0
+    succeeded: float = _NEVER
 
 
 class ProbeTail:
@@ -79,26 +81,28 @@ class ProbeTail:
             if sample.outcome != "ok":
                 self._last_failure_detail = sample.detail
 
-    def compute_state(self, edge: float) -> ProbeState:
-        """Return the state of the probe at the time `edge`, and forget samples that are too old."""
+    @old_parameters(edge="end_time")
+    def compute_state(self, end_time: float) -> ProbeState:
+        """Return the state of the probe at `end_time`, and forget samples that are too old."""
         samples = self._samples
-        is_sampled = bool(samples) and self.newest > edge - _QUIET_SECONDS
-        outage_periods = outages.list_outage_windows(samples, edge) if samples else ()
+        is_sampled = bool(samples) and self.newest > end_time - _QUIET_SECONDS
+        outage_periods = outages.list_outage_windows(samples, end_time) if samples else ()
         last_success = _find_last_success(samples)
-        outage_start = edge
-        if _has_failure_after(samples, last_success):
+        is_down = _has_failure_after(samples, last_success)
+        outage_start = end_time  # without an outage, its duration comes out as 0
+        if is_down:
             outage_start, _ = outage_periods[-1]
         for start, end in outage_periods:
             # Once sampling has stopped, an outage that never ended must not go on growing.
-            if is_sampled or end < edge:
+            if is_sampled or end < end_time:
                 self._longest_outage = max(self._longest_outage, end - start)
-        current_outage = edge - outage_start if is_sampled else 0.0
+        current_outage = end_time - outage_start if is_sampled else 0.0
 
         # Keep the samples of an ongoing outage, and one second before it, so its start stays known.
-        oldest_kept = min(edge - _KEPT_SECONDS, outage_start - 1)
+        oldest_kept = min(end_time - _KEPT_SECONDS, outage_start - 1)
         self._samples = [sample for sample in samples if sample.end > oldest_kept]
         return ProbeState(
-            strip=draw_strip(samples, edge),
+            strip=draw_strip(samples, end_time),
             sampled=is_sampled,
             gap=round(current_outage, 2),
             longest=round(self._longest_outage, 2),
@@ -114,23 +118,24 @@ class ProbeTail:
 
 def _find_last_success(samples: Sequence[Sample]) -> float:
     """Return the time at which the newest successful request was sent; -1 if there is none."""
-    return max((sample.start for sample in samples if sample.outcome == "ok"), default=-1.0)
+    return max((sample.start for sample in samples if sample.outcome == "ok"), default=_NEVER)
 
 
 def _has_failure_after(samples: Sequence[Sample], moment: float) -> bool:
     return any(sample.outcome != "ok" and sample.start > moment for sample in samples)
 
 
-def draw_strip(samples: Sequence[Sample], edge: float) -> str:
-    """Return the strip that ends at the time `edge`.
+@old_parameters(edge="end_time")
+def draw_strip(samples: Sequence[Sample], end_time: float) -> str:
+    """Return the strip that ends at `end_time`.
 
     Each sample falls into the cell in which its request was sent.
     """
     cell_count = round(STRIP_SECONDS / CELL_SECONDS)
-    first_step = int(edge / CELL_SECONDS) - cell_count + 1
+    first_cell = int(end_time / CELL_SECONDS) - cell_count + 1
     cells = [" "] * cell_count
     for sample in samples:
-        index = int(sample.start / CELL_SECONDS) - first_step
+        index = int(sample.start / CELL_SECONDS) - first_cell
         if 0 <= index < cell_count:
             letter = _LETTER_BY_OUTCOME[sample.outcome]
             cells[index] = max(cells[index], letter, key=_LETTERS_BEST_TO_WORST.index)

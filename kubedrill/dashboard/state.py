@@ -28,6 +28,8 @@ from kubedrill.kube.objects import Object
 _MAX_EVENTS = 200
 # A fault is recorded before it is injected. Killing or pausing the node takes up to this long.
 _FAULT_DELAY_SECONDS = 2.0
+# The time of a poll if none is known. No failure is newer than this.
+_NEVER_OUTDATED = math.inf
 UNKNOWN = "unknown"
 _CONVERTER_BY_KIND: Mapping[str, Callable[[Object], Any]] = {
     "nodes": views.convert_node,
@@ -103,8 +105,8 @@ class State:
         servers: {node name: state} of each control plane's own API server.
         members: the members of etcd.
         etcd: why etcd could not be queried; '' if it could.
-        polled_at: when the poll of `machines` began. Infinity means that it is never outdated.
-        members_read: the same for `members`.
+        polled_at: when the last poll of `machines` began.
+        members_read: when the last poll of `members` began.
         fault_times: {node name: when a fault began to kill, stop or pause it}.
     """
 
@@ -115,8 +117,8 @@ class State:
     servers: Mapping[str, Responsiveness] = field(default_factory=dict)
     members: tuple[Member, ...] = ()
     etcd: str = ""
-    polled_at: float = math.inf
-    members_read: float = math.inf
+    polled_at: float = _NEVER_OUTDATED
+    members_read: float = _NEVER_OUTDATED
     fault_times: Mapping[str, float] = field(default_factory=dict)
 
     def listed(self, kind: str, items: Sequence[Object]) -> State:
@@ -139,7 +141,9 @@ class State:
         return replace(self, lost={**self.lost, kind: why})
 
     @old_parameters(computers="machines")
-    def with_machines(self, machines: tuple[NodeState, ...], read: float = math.inf) -> State:
+    def with_machines(
+        self, machines: tuple[NodeState, ...], read: float = _NEVER_OUTDATED
+    ) -> State:
         """Replace the machines with the result of a poll that began at the time `read`.
 
         The API server of a node that is not running is marked as not responding.
@@ -151,7 +155,9 @@ class State:
                 servers[node.name] = Responsiveness(False, read, f"its node is {node.state}")
         return replace(self, machines=machines, polled_at=read, servers=servers)
 
-    def with_etcd(self, members: tuple[Member, ...], why: str, read: float = math.inf) -> State:
+    def with_etcd(
+        self, members: tuple[Member, ...], why: str, read: float = _NEVER_OUTDATED
+    ) -> State:
         """Replace etcd's members after a poll that began at `read`. `why` is its error, or ''."""
         return replace(self, members=members, etcd=why, members_read=read)
 

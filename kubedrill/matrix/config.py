@@ -29,7 +29,7 @@ class _StrictTable(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True, populate_by_name=True)
 
 
-class Exception_(_StrictTable):
+class SkipRule(_StrictTable):
     """A rule of the section `except`: drills that do not run on some clusters.
 
     Args:
@@ -134,11 +134,12 @@ class Table(_StrictTable):
     """The content of matrix.toml.
 
     Args:
+        exceptions: the rules by which drills are skipped on some clusters.
         builds: for each drill that needs a second Kubernetes version, that version.
     """
 
     axes: dict[str, Annotated[tuple[Any, ...], Field(min_length=1, strict=False)]]
-    exceptions: tuple[Exception_, ...] = Field(default=(), alias="except", strict=False)
+    exceptions: tuple[SkipRule, ...] = Field(default=(), alias="except", strict=False)
     minutes: Minutes
     builds: dict[str, str] = Field(default_factory=dict)
     slower: tuple[Slower, ...] = Field(default=(), strict=False)
@@ -194,15 +195,15 @@ def load(text: str | None = None, *, drills: Collection[str]) -> Table:
 
 def _find_problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
     """Yield each reference to an unknown axis, value or drill, and each missing estimate."""
-    for exception in table.exceptions:
-        yield from _check_settings("except", exception.where, table)
+    for skip_rule in table.exceptions:
+        yield from _check_settings("except", skip_rule.where, table)
     for slower in table.slower:
         yield from _check_settings("slower", slower.where, table)
     for always in table.night.always:
         yield from _check_settings("night.always", always.where, table)
 
-    for exception in table.exceptions:
-        yield from _check_drills("except", [*exception.drills, *exception.spare], drills)
+    for skip_rule in table.exceptions:
+        yield from _check_drills("except", [*skip_rule.drills, *skip_rule.spare], drills)
     for always in table.night.always:
         yield from _check_drills("night.always", always.drills, drills)
     yield from _check_drills("minutes.drills", table.minutes.drills, drills)
@@ -226,3 +227,7 @@ def _check_drills(section: str, names: Collection[str], drills: Sequence[str]) -
     for name in names:
         if name not in drills:
             yield f"{section}: there is no drill '{name}'{did_you_mean(name, list(drills))}"
+
+
+# An alias under which earlier releases exported this name.
+Exception_ = SkipRule

@@ -53,7 +53,7 @@ def build_duration_lookup(
     def find_minutes(drill: str, settings: Mapping[str, Any]) -> float | None:
         spec = load_spec(None, settings)  # no configuration file, only these settings
         wanted_cluster = _without_workers(kind_of_cluster(spec))
-        version = settings.get("kubernetes", "0.0")
+        version = settings.get("kubernetes", "0.0")  # without a version, no record matches
         runs = []
         for record in timed_records:
             if record.name != drill or minor_of(record.kubernetes) != minor_of(version):

@@ -217,8 +217,8 @@ def _estimate_drill_minutes(
     measured_minutes = measured(drill.name, drill.within(cell).needs)
     if measured_minutes is None:
         default_minutes = table.minutes.drill
-        # `times` is the factor for the safety margin, and for slow kinds of clusters.
-        return table.minutes.drills.get(drill.name, default_minutes) * table.times(cell)
+        margin_and_slowdown = table.times(cell)
+        return table.minutes.drills.get(drill.name, default_minutes) * margin_and_slowdown
     return measured_minutes * table.minutes.margin
 
 
@@ -242,9 +242,9 @@ def _find_reason_to_skip(table: Table, drill: Scenario, cell: Cell) -> str:
     conflicts = drill.conflicts(cell)
     if conflicts:
         return "; ".join(conflicts)
-    for exception in table.exceptions:
-        if exception.holds(drill.name, drill.needs, cell):
-            return exception.why
+    for skip_rule in table.exceptions:
+        if skip_rule.holds(drill.name, drill.needs, cell):
+            return skip_rule.why
     try:
         drill.within(cell).spec("matrix")  # validates the settings; the name does not matter
     except InvalidSpec as error:

@@ -109,7 +109,9 @@ def setup(console: Console, provider: str) -> None:
         VMS: lambda: install.setup() + setup_vms.setup(),
     }
     if provider not in setups:
-        raise InvalidSpec(f"there is no provider '{provider}'{spec.nearest(provider, [*setups])}")
+        raise InvalidSpec(
+            f"there is no provider '{provider}'{spec.did_you_mean(provider, [*setups])}"
+        )
     for line in setups[provider]():
         console.say(line)
 

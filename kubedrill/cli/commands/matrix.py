@@ -20,7 +20,7 @@ from typing import Any
 
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config import node_settings, versions
-from kubedrill.config.spec import nearest
+from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
 from kubedrill.host import facts
 from kubedrill.host.vms import setup_vms
@@ -323,7 +323,9 @@ def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job
         names = [job.name for job in jobs]
         if job_name not in names:
             todo = ["invoke matrix", "each night has jobs of its own: invoke matrix --night N"]
-            raise NotFound(f"there is no job '{job_name}'{nearest(job_name, names)}", todo=todo)
+            raise NotFound(
+                f"there is no job '{job_name}'{did_you_mean(job_name, names)}", todo=todo
+            )
         jobs = [job for job in jobs if job.name == job_name]
     if not shard:
         return jobs
