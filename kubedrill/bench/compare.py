@@ -4,9 +4,9 @@ A `Figure` is one quantity, such as the time to create a cluster, with a value f
 "spread" is the range from its lowest to its highest value. Two figures differ if their spreads do
 not overlap, and each has at least three values.
 
-Spreads can also fail to overlap by chance: with three values on each side, once in ten times (2 *
-3! * 3! / 6!), and with five, once in 126 times. That risk adds up over all compared figures. If the
-total exceeds 5 %, a difference is only called 'perhaps less' or 'perhaps more'.
+Spreads can also fail to overlap by chance: with three values on each side, once in ten times, and
+with five, once in 126 times. That risk adds up over all compared figures. If the total exceeds 5 %,
+a difference is only called 'perhaps less' or 'perhaps more'.
 """
 
 from __future__ import annotations
@@ -136,7 +136,8 @@ def _parse_figure(saved: Mapping[str, Any]) -> Figure:
             f"a figure has the name {saved['what']!r}, "
             f"the unit {saved['unit']!r} and the goal {saved['goal']!r}"
         )
-    if len(cores) not in (0, len(values)):
+    # A figure has either a CPU load for each value, or none at all.
+    if cores and len(cores) != len(values):
         raise ValueError("a figure lacks the load of the cores for some of its values")
     return Figure(saved["what"], saved["unit"], values, saved["goal"], cores)
 
@@ -215,20 +216,19 @@ def list_machine_differences(old: Mapping[str, str], new: Mapping[str, str]) -> 
 
 def _compare_figure(old: Figure, new: Figure, figure_count: int) -> FigureComparison:
     """Compare one figure. `figure_count` figures are compared in all, which adds to the chance."""
-    may_be_chance = (
-        figure_count * compute_false_positive_rate(len(old.values), len(new.values))
-        > MAX_FALSE_POSITIVE_RATE
-    )
-    word: Conclusion = "within the spread"
+    rate_per_figure = compute_false_positive_rate(len(old.values), len(new.values))
+    may_be_chance = figure_count * rate_per_figure > MAX_FALSE_POSITIVE_RATE
+    conclusion: Conclusion = "within the spread"
     if not _has_enough_runs(old, new):
-        word = "too few runs"
+        conclusion = "too few runs"
     elif new.high < old.low:
-        word = "perhaps less" if may_be_chance else "less"
+        conclusion = "perhaps less" if may_be_chance else "less"
     elif new.low > old.high:
-        word = "perhaps more" if may_be_chance else "more"
+        conclusion = "perhaps more" if may_be_chance else "more"
     ratio = new.median / old.median if old.median else None
+    steal_remark = describe_steal_time(old, new)
     return FigureComparison(
-        new.what, new.unit, old.median, new.median, ratio, word, describe_steal_time(old, new)
+        new.what, new.unit, old.median, new.median, ratio, conclusion, steal_remark
     )
 
 

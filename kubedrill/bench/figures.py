@@ -79,13 +79,13 @@ class Figure:
     @property
     def busy(self) -> float | None:
         """Return the median share of time in which the cores were busy; None if it is unknown."""
-        shares = [cores.busy for cores in self.cores if cores]
+        shares = [load.busy for load in self.cores if load]
         return statistics.median(shares) if shares else None
 
     @property
     def taken(self) -> float | None:
         """Return the largest share of the cores that the hypervisor took; None if it is unknown."""
-        return max((cores.taken for cores in self.cores if cores), default=None)
+        return max((load.taken for load in self.cores if load), default=None)
 
 
 def build_figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:

@@ -157,11 +157,11 @@ def measure_idle_cpu(group: str) -> list[Reading]:
     _wait_seconds(_SETTLE_SECONDS)
     cpu_before = cpu.read()
     _wait_seconds(_SAMPLE_SECONDS)
-    cores = compute_load(cpu_before, cpu.read())
-    if not cores:
+    load = compute_load(cpu_before, cpu.read())
+    if not load:
         return []
-    percent_of_core = 100 * cores.busy * (os.cpu_count() or 1)
-    return [Reading(percent_of_core, cores)]
+    percent_of_core = 100 * load.busy * (os.cpu_count() or 1)
+    return [Reading(percent_of_core, load)]
 
 
 def _wait_seconds(seconds: float) -> None:
@@ -233,9 +233,9 @@ def _measure_further_workers(commands: UserCommands, runs: int) -> list[Figure]:
         with commands.cluster(1, 2) as small_up:
             pass  # only the time of the creation is needed
         with commands.cluster(1, 2 + _FURTHER_WORKERS) as large_up:
-            cores = find_highest_load([small_up, large_up])
+            load = find_highest_load([small_up, large_up])
             extra_seconds = large_up.value - small_up.value
-            seconds_per_worker.append(Reading(extra_seconds / _FURTHER_WORKERS, cores))
+            seconds_per_worker.append(Reading(extra_seconds / _FURTHER_WORKERS, load))
             workers = [node for node in commands.nodes() if node.role == "worker"]
             median_memory = statistics.median(usage.memory(node) for node in workers)
             median_disk = statistics.median(usage.disk(node) for node in workers)

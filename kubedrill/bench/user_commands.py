@@ -3,8 +3,6 @@
 The measured times then include the start of the interpreter and its imports, which users also wait
 for, and which the times of other tools include, too. The commands get a temporary kubeconfig, so
 the user's own is not changed.
-
-`old_parameters`, `OldName` and the aliases at the end keep names of earlier releases working.
 """
 
 from __future__ import annotations

@@ -3,8 +3,6 @@
 `invoke bench --peer kind` uses this module. For a fair comparison, kind gets a node image with the
 same Kubernetes binaries as kubedrill's nodes, and flannel as its network plugin. `provide_kind`
 builds kind and that image, applies the workarounds that this machine needs, and yields a `Kind`.
-
-The decorators `old_parameters` and `old_signature` keep calls from earlier releases working.
 """
 
 from __future__ import annotations
@@ -68,8 +66,7 @@ class Kind:
         folder: a temporary directory with kind's kubeconfig, its configuration and, if needed, a
             wrapper script named `docker`.
         missing: the Linux capabilities that the Docker daemon lacks.
-        envoy: false if kind's load balancer Envoy is needed but not available, so that HAProxy
-            replaces it.
+        envoy: whether kind keeps its own load balancer, Envoy. If not, HAProxy replaces it.
         kubernetes: the Kubernetes version in the node image.
     """
 
@@ -262,13 +259,13 @@ def provide_kind(
         if platform.missing:  # Docker lacks capabilities, and so refuses --privileged
             _write_docker_wrapper(directory / "docker", docker_cli, platform.missing)
         # A single control plane has no load balancer, so it needs no Envoy.
-        envoy = not several or has_envoy(docker, docker_cli)
+        keeps_envoy = not several or has_envoy(docker, docker_cli)
         kind = Kind(
-            docker, program, directory, node_image, platform.missing, envoy, store.kubernetes
+            docker, program, directory, node_image, platform.missing, keeps_envoy, store.kubernetes
         )
         kind.remove()  # a killed run may have left a cluster
         try:
-            if not envoy:
+            if not keeps_envoy:
                 replacement = image.ensure_balancer(docker, suite, console.say)
                 docker.tag_image(replacement, config.ENVOY)
             yield kind

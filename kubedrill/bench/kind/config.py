@@ -107,6 +107,7 @@ def list_run_flags(isolation: Mapping[str, Any]) -> list[str]:
         run_flags += ["--cap-drop", capability]
     for rule in isolation.get("device_cgroup_rules", []):
         run_flags += ["--device-cgroup-rule", rule]
+    # An empty list uncovers the paths in /proc and /sys that Docker hides by default.
     if isolation.get("MaskedPaths") == []:
         run_flags += ["--security-opt", "systempaths=unconfined"]
     return run_flags

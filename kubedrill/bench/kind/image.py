@@ -9,8 +9,6 @@ Terms:
 - A `Bundle` provides the same images and binaries as files.
 - A `Suite` is the Linux distribution of the nodes' root file system.
 - `compiler` is the version of Go, and a "component" is a program that kubedrill compiles with it.
-
-The decorators `old_parameters` and `old_signature` keep calls from earlier releases working.
 """
 
 from __future__ import annotations
