@@ -93,8 +93,7 @@ def has_only_our_tasks(tasks: Collection) -> bool:
 
 def is_our_task(task: Task[Any]) -> TypeGuard[CommandTask]:
     """Return whether kubedrill declared a task. A user's task may use the same classes."""
-    # Only the commands that kubedrill declares belong to a group in the help.
-    return isinstance(task, CommandTask) and task.declaration.group is not None
+    return isinstance(task, CommandTask) and not task.declaration.is_user_defined
 
 
 def _build_parser_context(task: Task[Any]) -> ParserContext:
@@ -184,10 +183,10 @@ class _TaskReader:
         """Return whether the rest of the line is a command for a node, as in `exec`."""
         if not isinstance(self._task, TakesCommand):
             return False
-        # The shell command is the task's last positional argument. Both slices may be empty.
-        next_to_fill = self._unfilled_positionals[:1]
-        last_positional = self._context.positional_args[-1:]
-        return bool(next_to_fill == last_positional)
+        # The shell command is the task's last positional argument.
+        next_to_fill = next(iter(self._unfilled_positionals), None)
+        last_positional = next(reversed(self._context.positional_args), None)
+        return next_to_fill is last_positional
 
     def _ends_task(self, word: str) -> bool:
         """Return whether a word is no argument of this task, and so must be the next task."""

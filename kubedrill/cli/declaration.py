@@ -96,6 +96,11 @@ class Declaration(NamedTuple):
     sections: Mapping[str, Sequence[str]] = {}
 
     @property
+    def is_user_defined(self) -> bool:
+        """Whether the task comes from a user's own tasks.py, and not from kubedrill."""
+        return self.group is None
+
+    @property
     def needs_cluster(self) -> bool:
         """Whether the command always works on an existing cluster that kubedrill created."""
         if DefaultCluster.NONE in self.cluster.choices():

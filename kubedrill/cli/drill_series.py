@@ -69,9 +69,8 @@ class SeriesSummary(Summary):
         drill = self._series.widen(drills[0].drill)
         parent = drills[0].parent
         assert parent
-        for number, (variant, seed) in enumerate(
-            zip(self._variant_by_run, self._seeds, strict=True), 1
-        ):
+        variants_and_seeds = zip(self._variant_by_run, self._seeds, strict=True)
+        for number, (variant, seed) in enumerate(variants_and_seeds, 1):
             name = f"{drill.name}-{number}"
             item = DrillItem.from_parent(parent, name=name, drill=_with_seed(drill, seed))
             item.settings = variant.settings
@@ -111,9 +110,10 @@ class SeriesSummary(Summary):
     def _after_drill(self, item: pytest.Item, outcome: DrillOutcome) -> None:
         """Record a run, save the result so far, and stop the series if further runs are useless."""
         assert isinstance(item, DrillItem)
-        if item.plan:
+        if item.plan:  # a dry run has only planned this run
             return
-        if item.run_number == 1 and not item.ended and outcome.verdict == "inconclusive":
+        could_not_begin = not item.ended and outcome.verdict == "inconclusive"
+        if item.run_number == 1 and could_not_begin:
             item.session.shouldfail = "the first run did not begin"  # ends the pytest session
             return
         if dry_run.is_on():
@@ -194,7 +194,7 @@ def _may_have_broken_cluster(item: DrillItem) -> bool:
     if not item.ended:
         return True
     run, _ = item.ended
-    return run.cause == "other"
+    return run.cause == "other"  # `cause` says why a run was inconclusive
 
 
 def _with_seed(drill: Scenario, seed: int) -> Scenario:

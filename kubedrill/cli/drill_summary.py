@@ -79,6 +79,7 @@ class Summary:
             return report
         error = call.excinfo.value if call.excinfo else None
         outcome = replace(_convert_result(item, error, report), with_cluster=call.duration)
+        # A run that wrote a report has also printed its verdict.
         if outcome.verdict == outcomes.INCONCLUSIVE and outcome.report is None:
             name = f"{outcome.drill}: " if len(item.session.items) > 1 else ""
             self._console.line(f"{name}INCONCLUSIVE: {error}")
@@ -126,9 +127,11 @@ class Summary:
         for item in getattr(session, "items", []):
             if not isinstance(item, DrillItem) or not item.ended:
                 continue
-            is_recorded = self._outcomes[item.nodeid].report
+            # Only the outcome of a finished run has the path of a report.
+            is_recorded = bool(self._outcomes[item.nodeid].report)
             if not is_recorded:
-                self._record_outcome(item.nodeid, _convert_run(item, *item.ended))
+                run, directory = item.ended
+                self._record_outcome(item.nodeid, _convert_run(item, run, directory))
 
     def _print_summary(self, drills: Sequence[DrillOutcome]) -> None:
         """Print the summary, unless the only drill has just printed its verdict."""
@@ -192,7 +195,8 @@ def _convert_result(
         outcome = _build_outcome(item, outcomes.PLANNED, item.plan.change)
         return replace(outcome, notes=item.plan.details)
     if isinstance(item, DrillItem) and item.ended and report.when != "teardown":
-        return _convert_run(item, *item.ended)
+        run, directory = item.ended
+        return _convert_run(item, run, directory)
     if report.skipped:
         return _build_outcome(item, outcomes.SKIPPED, str(error))
     if error is None:

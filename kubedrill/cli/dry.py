@@ -32,10 +32,8 @@ def run(
     declared_change = describe_change(declaration.effect, flags)
     if not declared_change:
         return command()
-    # A task from the user's own tasks.py has no group in the help. Such a task would not stop
-    # before its first change, so do not start it.
-    is_users_task = declaration.group is None
-    if is_users_task:
+    # A user's own task would not stop before its first change, so do not start it.
+    if declaration.is_user_defined:
         print_plan(declared_change, ())
         return None
     try:

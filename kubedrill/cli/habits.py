@@ -127,7 +127,8 @@ def translate(words: Sequence[str], is_valid: Callable[[list[str]], bool] = bool
     if command == "create":
         _require_no_kind_image(words)
     if command == "lab" and first_argument != "list":
-        return translate(["course", *arguments] if arguments else ["labs"], is_valid)
+        equivalent_line = ["course", *arguments] if arguments else ["labs"]
+        return translate(equivalent_line, is_valid)
     if command in ("exam", "solution", "check"):
         raise _build_course_word_error(command, arguments)
 

@@ -181,7 +181,7 @@ def _label_flag(task: CommandTask, argument: Argument) -> str:
     if argument.takes_value:
         flag += f" {find_placeholder(task, argument)}"
     parameters = task.argspec(task.body).parameters
-    is_users_task = task.declaration.group is None
+    is_users_task = task.declaration.is_user_defined
     for letter in argument.names[1:]:  # the first name is the long flag
         if is_users_task or short_flags.is_shown(letter, str(argument.name), parameters):
             return f"-{letter}, {flag}"
@@ -195,7 +195,9 @@ def _long_flag(argument: Argument) -> str:
 def _format_row(label: str, explanation: str, column: int, width: int) -> list[str]:
     """Return the lines of one flag. Its explanation begins at `column`."""
     wrapped = _wrap(explanation, max(width - column, 30))
-    lines = [" " * column + line for line in wrapped] or [""]
+    lines = [" " * column + line for line in wrapped]
+    if not lines:  # a flag without an explanation still needs a line for its label
+        lines = [""]
     if len(label) + _LABEL_PADDING > column:
         return [f"  {label}", *lines]
     first_line = f"  {label}".ljust(column) + lines[0].lstrip()

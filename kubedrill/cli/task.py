@@ -5,8 +5,8 @@ of a task's function are its flags. `CommandTask` extends Invoke's `Task`: it ch
 cluster, and implements `--dry`. Its subclasses tell the parser which positional arguments ("words")
 a command takes.
 
-A user's own tasks.py may use these classes, too; such a task has no `group` in its declaration.
-`lab` is the name of the default cluster. This module imports nothing slow.
+A user's own tasks.py may use these classes, too. `lab` is the name of the default cluster. This
+module imports nothing slow.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
 
     def _find_short_forms(self, argument: Argument) -> list[str]:
         """Return a flag's short forms: fixed ones for kubedrill's tasks, Invoke's for a user's."""
-        if self.declaration.group is None:
+        if self.declaration.is_user_defined:
             # Invoke takes the first unused character of a name, even a dash or the h of -h.
             return [letter for letter in argument.names[1:] if letter not in ("h", "-", "_")]
         letter = short_flags.find_letter(self.typed_name, str(argument.name))
@@ -290,7 +290,7 @@ def _find_unknown_parameters(
         "cluster": declaration.cluster.by_flag,
         "iterable": command.iterable,
         "optional": command.optional,
-        "klass": command.word.split(),
+        "klass": [command.word] if command.word else [],
     }
     for option, names in names_by_option.items():
         for name in names:

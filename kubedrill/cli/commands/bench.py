@@ -232,6 +232,7 @@ def _print_side_by_side(
 
 
 def _print_machine(console: Console, description: Mapping[str, str]) -> None:
+    """Print the description of a machine. Outdated terms are replaced by current ones."""
     facts = [stored_words.modernize(f"{key} {value}") for key, value in description.items()]
     console.line("; ".join(facts))
 

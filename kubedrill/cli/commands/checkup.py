@@ -220,15 +220,16 @@ def _build_proof_commands(
 
     Return none if the finding cannot be demonstrated, or if that would restart pods with data.
     """
-    if finding.provable is None or state.find_data_sign(workload):
+    disruption = finding.provable  # the kind of event that would show the finding, if any
+    if disruption is None or state.find_data_sign(workload):
         return []
-    if finding.provable is Disruption.ROLLOUT or workload.kind == "DaemonSet":
+    if disruption is Disruption.ROLLOUT or workload.kind == "DaemonSet":
         restart = ("rollout", "restart", workload.kind.lower(), workload.name)
         return [
             commands.invoke("measure", "--service", workload.address()),
             commands.kubectl("--namespace", workload.namespace, *restart),
         ]
-    # `victim` is called only to see whether it raises, in which case the drill would refuse to run.
+    # If there is no node to drain, the drill would refuse to run.
     try:
         proof.choose_node_to_drain(workload)
     except KubedrillError:
@@ -278,8 +279,9 @@ def _build_no_workloads_error(login: Login, inventory: Inventory, namespace: str
         if namespaces and namespace not in namespaces:
             problem = f"there is no namespace '{namespace}'{did_you_mean(namespace, namespaces)}"
     todo = ["see all namespaces: kubectl get services --all-namespaces"]
-    # The last line of `left_out` lists what checkup can never examine, which is no evidence here.
-    return NotFound(problem, evidence=scope.describe_left_out(inventory)[:-1], todo=todo)
+    left_out_lines = scope.describe_left_out(inventory)
+    # The last line lists what checkup can never examine, which is no evidence here.
+    return NotFound(problem, evidence=left_out_lines[:-1], todo=todo)
 
 
 def _list_namespaces(login: Login) -> list[str]:

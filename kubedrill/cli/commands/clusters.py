@@ -176,9 +176,8 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
     if name and "name" not in settings.model_fields_set:
         valid_name = spec.load_mapping({"name": name}, source=f"${variable}").name
         settings = settings.model_copy(update={"name": valid_name})
-    program_name.set_hinted_cluster(
-        settings.name
-    )  # commands suggested from here on name this cluster
+    # Commands that are suggested from here on name this cluster.
+    program_name.set_hinted_cluster(settings.name)
     if settings.kind.is_pod:  # the nodes are pods of another cluster, the host cluster
         from kubedrill.remote.login import Login
 

@@ -229,6 +229,7 @@ def _find_newest_report(console: Console, runs: Path, drill: str) -> Path:
     reported_runs = [run for run in runs_with_page if (run / "report.json").exists()]
     reported_runs.sort(key=lambda run: run.name)
     newest = max(begun_runs, key=lambda run: run.name, default=None)
+    # The name of a run begins with its date and time, so a greater name is a newer run.
     if newest and all(newest.name > run.name for run in reported_runs):
         console.line(
             f"the newest run has no report, since it was interrupted or still goes on: {newest}"

@@ -57,8 +57,7 @@ def advising_drop_commands(name: str) -> Iterator[None]:
     except (HealFailed, BrokenJournal) as error:
         todo = []
         for advice in error.todo:
-            # DROP_ENTRY_ADVICE is generic advice to drop an entry. Replace it by the exact
-            # commands.
+            # Replace the generic advice by the exact commands.
             if advice == DROP_ENTRY_ADVICE:
                 todo += _list_drop_commands(name)
             else:

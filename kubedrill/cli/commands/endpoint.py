@@ -104,15 +104,17 @@ def _describe_predictions(setup_layout: Layout) -> list[str]:
     return lines + [f"  {cause}" for cause in advice]
 
 
+def _has_multiple_holders(setup_layout: Layout) -> bool:
+    """Return whether some setting would make several nodes hold the virtual IP at once."""
+    if not setup_layout.floating:
+        return False
+    return causes.explain_multiple_holders(setup_layout) != causes.UNKNOWN_CAUSE
+
+
 def _describe_outage(setup_layout: Layout, harm: causes.Harm) -> str:
     """Return the predicted outage in words that complete 'new connections would fail ...'."""
     predictions = causes.predict(setup_layout, harm)
-    # `explain_multiple_holders` returns UNKNOWN_CAUSE unless a setting makes several nodes hold the
-    # virtual IP.
-    if (
-        setup_layout.floating
-        and causes.explain_multiple_holders(setup_layout) != causes.UNKNOWN_CAUSE
-    ):
+    if _has_multiple_holders(setup_layout):
         return "unknown: several nodes would hold the address"
     if any(prediction.seconds is None for prediction in predictions):
         return "unknown: that depends on what your script does"

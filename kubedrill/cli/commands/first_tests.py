@@ -29,7 +29,7 @@ from kubedrill.terminal.console import Console
 
 DRILL = "ha-failover"
 PLAN = f"This runs the quick unit tests, and then the drill {DRILL} on a temporary cluster."
-# Printed after a successful run, to point to the tests that did not run.
+# The line that follows a successful run, to point to the tests that did not run.
 LEFT_OUT = ("More tests: invoke test --help",)
 _PYTEST_OPTIONS = (
     "-m",

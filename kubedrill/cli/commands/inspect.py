@@ -67,6 +67,7 @@ def components(
         raw(json.dumps(document, indent=1) + "\n")
     else:
         is_detailed = bool(node or component or explained)
+        # A block is a heading, a table and lines of text. Each of these may be empty.
         for block in inspect.blocks(selected, detailed=is_detailed, explained=explained):
             if block.heading or block.rows:
                 console.line(block.heading)

@@ -147,7 +147,7 @@ def run(
     else:
         jobs = _plan_for_this_host(*_load_table_and_drills()).jobs
     selected_jobs = _select_jobs(jobs, shard, job)
-    if not any(item.drills for item in selected_jobs):
+    if not any(selected.drills for selected in selected_jobs):
         # If a run without jobs passed, CI would stay green for ever.
         in_part = f" in part {shard}" if shard else ""
         raise InvalidSpec(

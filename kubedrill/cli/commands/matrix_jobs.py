@@ -109,6 +109,7 @@ def _judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
     An error counts as failed, and so does an inconclusive drill, unless the cause was a busy host.
     A skipped drill counts as inconclusive. Otherwise nobody would notice a drill that never runs.
     """
+    # The cause of an inconclusive drill is "busy" for an overloaded host, and else "other".
     must_be_fixed = outcome.verdict == outcomes.INCONCLUSIVE and outcome.cause == "other"
     if must_be_fixed or outcome.verdict == outcomes.ERROR:
         return replace(outcome, verdict=outcomes.FAILED)

@@ -62,9 +62,8 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
     """Print findings as a table or as JSON; return 1 if one of them is a failure, else 0."""
     if as_json:
         document = json.dumps([asdict(finding) for finding in findings], indent=1)
-        raw(
-            adapt_hints(document) + "\n"
-        )  # `adapt_hints` adapts suggested commands to the program's name
+        # `adapt_hints` adapts suggested commands to the program's name.
+        raw(adapt_hints(document) + "\n")
     else:
         rows = [
             (finding.verdict, stored_words.modernize(finding.name), finding.found, finding.follows)

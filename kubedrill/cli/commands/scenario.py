@@ -80,6 +80,7 @@ def _check_and_run(
         drills = [runbook_drills.with_runbook(drill, request.runbook) for drill in drills]
 
     runs = 0  # the number of runs in a series; 0 without a series
+    # `fresh` asks for a new cluster, which a configuration file always needs.
     request = replace(request, fresh=request.fresh or request.config is not None)
     if request.is_series:
         planned = _plan_series(request, drills, all_drills)
@@ -151,7 +152,8 @@ def _check_cluster_flags(
     """Raise if the flags that select or describe a cluster conflict with each other."""
     flag_settings = cluster_settings.parse(request.settings)
     file_settings = _check_config(console, request, drills[0]) if request.config else {}
-    if not request.cluster and not request.elsewhere:
+    creates_cluster = not request.cluster and not request.elsewhere
+    if creates_cluster:
         _check_plugin(drills[0], cluster_settings.merge(file_settings, flag_settings))
     if request.elsewhere:
         _check_context_flags(request, request.elsewhere, drills)
@@ -202,11 +204,9 @@ def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> d
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
     flag_settings = cluster_settings.parse(request.settings)
-    # `without_preferred_settings` drops the settings that the drill only prefers, so that the file
-    # can override them.
-    return cluster_settings.read_file(
-        path, drill.without_preferred_settings().needs, console.say, flag_settings
-    )
+    # The file may override the settings that the drill only prefers.
+    required_settings = drill.without_preferred_settings().needs
+    return cluster_settings.read_file(path, required_settings, console.say, flag_settings)
 
 
 def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
@@ -266,7 +266,8 @@ def _describe_plan(planned: Sequence[DrillOutcome]) -> tuple[str, list[str]]:
         lines.append(f"{name}: {'skipped: ' if is_skipped else ''}{outcome.reason}")
         lines += [f"    {note}" for note in outcome.notes]
     count = sum(outcome.verdict == outcomes.PLANNED for outcome in planned)
-    if planned[0].run_number:
+    is_series = bool(planned[0].run_number)  # only the runs of a series are numbered
+    if is_series:
         return f"run {planned[0].drill} {several(count, 'time')}", lines
     return f"run {several(count, 'drill')}", lines
 

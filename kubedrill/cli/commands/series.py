@@ -27,7 +27,8 @@ def require_commas(compare: str, names: Sequence[str], drill_names: Sequence[str
         drill_names: all drills that exist.
     """
     unknown_names = [name for name in names if name not in drill_names]
-    if unknown_names and len(unknown_names) < len(names):
+    has_known_name = len(unknown_names) < len(names)
+    if unknown_names and has_known_name:
         raise InvalidSpec(
             f"'{unknown_names[0]}' is no drill, and --compare ends at the space after '{compare}'",
             todo=["write the values with commas, and without spaces: --compare KEY=A,B"],

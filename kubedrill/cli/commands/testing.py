@@ -73,7 +73,8 @@ def test(
     unit_status = _EXIT_NO_TESTS
     if not vagrant:
         unit_status = _run_pytest(tests / "unit", *first_tests.list_parallel_options(), *arguments)
-    if unit or unit_status not in (0, _EXIT_NO_TESTS):
+    have_unit_tests_failed = unit_status not in (0, _EXIT_NO_TESTS)
+    if unit or have_unit_tests_failed:
         return unit_status
 
     host.build(console, kubernetes=None, source=building.AUTO, box=vagrant)

@@ -54,10 +54,11 @@ def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
     """
     words = _split_line(line)[1:]  # without the program's name
     if words:
-        candidates = find_candidates(words[:-1], words[-1], tasks)
+        *earlier_words, last_word = words
+        candidates = find_candidates(earlier_words, last_word, tasks)
         if candidates is None:
             return None
-        if candidates.words and words[-1] not in candidates.words:
+        if candidates.words and last_word not in candidates.words:
             return _format_words(candidates)
         if candidates.has_files and not candidates.words:
             return ""  # bash and zsh then offer files

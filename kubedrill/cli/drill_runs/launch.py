@@ -36,7 +36,7 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
         elif isinstance(reply, DrillOutcome) and _identify_run(reply) in index_by_run:
             ledger.update(index_by_run[_identify_run(reply)], reply)
 
-    # `tied` sends the request, calls `record_reply` for each reply, and waits for the child's exit.
+    # Send the request, call `record_reply` for each reply, and wait for the child's exit.
     child_exit = shell.run_tied_child(
         [sys.executable, "-m", _CHILD_MODULE], request, record_reply, env=_build_environment()
     )

@@ -47,7 +47,8 @@ class Ledger:
             job: the name of the job in the nightly matrix; '' in other commands.
         """
         first = len(self.outcomes)
-        run_numbers = range(1, runs + 1) if runs else [0]
+        is_series = bool(runs)
+        run_numbers = range(1, runs + 1) if is_series else [0]  # a single run has the number 0
         for name in dict.fromkeys(names):
             for number in run_numbers:
                 outcome = DrillOutcome(name, outcomes.NOT_RUN, run_number=number, job=job)
@@ -92,7 +93,8 @@ class Ledger:
         from kubedrill.report import junit
 
         unfinished = [outcome for outcome in self.outcomes if outcome.report is None]
-        if dry_run.is_on() or not (unfinished or self._junit_file):
+        has_nothing_to_change = not unfinished and self._junit_file is None
+        if dry_run.is_on() or has_nothing_to_change:
             return
         # Ignore a directory that cannot be written: each drill reports that problem itself.
         with contextlib.suppress(OSError):
