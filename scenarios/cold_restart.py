@@ -128,7 +128,7 @@ def shut_down_and_start(lab: Lab, *, are_kubelets_enabled: bool) -> None:
     """Shut the nodes down cleanly, one role after another, and start them again."""
     node_groups = []
     # The order is: workers, control planes, external etcd nodes, load balancer.
-    for role in lifecycle.DOWNWARDS:
+    for role in lifecycle.STOP_ORDER:
         group = tuple(node.name for node in lab.cluster.nodes if node.role == role)
         if group:
             node_groups.append(group)
@@ -286,12 +286,12 @@ def _await_system_pods(lab: Lab, start_timestamp: float, *, predicted: float) ->
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
     restarted_nodes = nodes
-    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all `nodes` are Ready,
-    # and ignores any status that a restarted node reported before the start.
+    # `lifecycle.read_health` reads nodes and system pods. `check_healthy` checks that all `nodes`
+    # are Ready, and ignores any status that a restarted node reported before the start.
     lab.expect(
         "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
-        lambda: lifecycle.look(lab.api),
-        lambda state: lifecycle.is_whole(
+        lambda: lifecycle.read_health(lab.api),
+        lambda state: lifecycle.check_healthy(
             state, nodes, restarted_nodes, start_timestamp, flannel=has_flannel
         ),
         within=120,

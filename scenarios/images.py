@@ -142,7 +142,7 @@ def roll_out_through_a_cache(lab: Lab, nodes: Sequence[Node], *, pointed: bool) 
     Args:
         pointed: whether the nodes are told to use the cache.
     """
-    host = registry.host(lab.cluster.nodes)  # the node that runs both registries
+    host = registry.find_registry_node(lab.cluster.nodes)  # the node that runs both registries
     upstream = Registry("upstream", host.address, UPSTREAM_PORT)
     cache = Registry("cache", host.address, CACHE_PORT, upstream=upstream.url)
     node_names = tuple(names(nodes))

@@ -145,12 +145,12 @@ def await_system_pods(lab: Lab, node: Node, boot_timestamp: float) -> None:
     """Wait until a node has sent a heartbeat and restarted its pods since `boot_timestamp`."""
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
-    # `lifecycle.look` reads nodes and system pods. `is_whole` checks that all `nodes` are Ready,
-    # and ignores any status that the rebooted node reported before its boot.
+    # `lifecycle.read_health` reads nodes and system pods. `check_healthy` checks that all `nodes`
+    # are Ready, and ignores any status that the rebooted node reported before its boot.
     lab.expect(
         f"{node.name} has started its pods again",
-        lambda: lifecycle.look(lab.api),
-        lambda state: lifecycle.is_whole(
+        lambda: lifecycle.read_health(lab.api),
+        lambda state: lifecycle.check_healthy(
             state, nodes, [node.name], boot_timestamp, flannel=has_flannel
         ),
         within=180,

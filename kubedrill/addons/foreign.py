@@ -28,7 +28,7 @@ def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None
     names = (f"deployment/{metrics_server.NAME}", f"apiservice/{metrics_server.API_SERVICE}")
     flags = ("--namespace", "kube-system", "--ignore-not-found", "-o", "name")
     # `ask` runs kubectl in the cluster.
-    existing_objects = addon_manager.ask(cluster, "get", *names, *flags).stdout.split()
+    existing_objects = addon_manager.run_kubectl(cluster, "get", *names, *flags).stdout.split()
     if not existing_objects:
         return
     if removing:

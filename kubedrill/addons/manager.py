@@ -41,7 +41,7 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
     objects_by_file = survey(cluster)
     original_objects = []
     for objects in objects_by_file.values():
-        original_objects += [manifests.as_found(item) for item in objects]
+        original_objects += [manifests.copy_as_unmanaged(item) for item in objects]
     control_planes = tuple(node.name for node in filter_by_role(cluster.nodes, "control-plane"))
     files = tuple(render_files(objects_by_file).items())
     return ManageAddOns(control_planes, files, to_yaml(original_objects), managed)

@@ -133,7 +133,7 @@ def _provide_packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     )
     with cache.locked_temporary_directory(paths.cache()) as directory:
         for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES):
-            upgrade.carry_images(node, bundle, directory)
+            upgrade.copy_images(node, bundle, directory)
             for name in ("kubeadm", "kubelet", "kubectl"):
                 node.send(bundle.programs[name], f"/srv/packages/{name}/usr/bin/{name}")
             node.run(

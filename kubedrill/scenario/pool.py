@@ -304,7 +304,7 @@ class Pool:
                 f"and run {drill.name} on it"
             )
             # Raises if another running process has a fault in this cluster.
-            Journal.of(self._name).claim()
+            Journal.of(self._name).read_unless_busy()
             checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
         self._spent.discard(self._name)
 

@@ -151,7 +151,9 @@ def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         monkeypatch.setattr(module, "Kube", api)
     for module in (lifecycle, lost_volumes, outage):
         monkeypatch.setattr(module, "Kube", api)
-    monkeypatch.setattr(lifecycle, "look", lambda api: lifecycle.Seen(api.cluster(), {}, (), {}))
+    monkeypatch.setattr(
+        lifecycle, "read_health", lambda api: lifecycle.HealthSnapshot(api.cluster(), {}, (), {})
+    )
     for module in (context, lifecycle, endpoint, removal):
         monkeypatch.setattr(
             module, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})

@@ -440,7 +440,7 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[World]:
             lambda *args, **named: until(*args, **{**named, "every": 0.005}),
         )
     monkeypatch.setattr(Cluster, "admin_conf", lambda _: "a kubeconfig")
-    monkeypatch.setattr(lifecycle, "wait_until_whole", lambda *_: None)
+    monkeypatch.setattr(lifecycle, "wait_until_healthy", lambda *_, **__: None)
 
     class Made(World):
         """A world, known to the API."""

@@ -16,7 +16,7 @@ from kubedrill.clusters import cluster, lifecycle
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.data import volatile
 from kubedrill.clusters.health import outage, status
-from kubedrill.clusters.lifecycle import Seen
+from kubedrill.clusters.lifecycle import HealthSnapshot
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import (
     ApiUnavailable,
@@ -53,7 +53,7 @@ class World:
         for node in self.nodes:
             if node.role == "control-plane":
                 node.disk["/etc/kubernetes/admin.conf"] = Stored(ADMIN.encode(), 0o600)
-        self.seen: Seen | None = whole_as_of(float("inf"))
+        self.seen: HealthSnapshot | None = whole_as_of(float("inf"))
         self.objects: dict[str, list[dict[str, Any]]] = {}
         self.provider.events.clear()
 
@@ -76,13 +76,13 @@ class World:
             if event[0] in kinds
         ]
 
-    def told(self) -> Seen:
+    def told(self) -> HealthSnapshot:
         if self.seen is None:
             raise ApiUnavailable("connection refused")
         return self.seen
 
 
-def whole_as_of(moment: float) -> Seen:
+def whole_as_of(moment: float) -> HealthSnapshot:
     """A cluster of which everything was heard, started and renewed at one moment."""
     names = [f"lab-{role}{number}" for role, number, _ in NODES if role != "load-balancer"]
     nodes = tuple(
@@ -99,7 +99,9 @@ def whole_as_of(moment: float) -> Seen:
         WorkloadSnapshot("flannel", len(nodes), len(nodes)),
     )
     leaders = dict.fromkeys(("kube-controller-manager", "kube-scheduler"), moment)
-    return Seen(ClusterSnapshot(nodes, *workloads), dict.fromkeys(names, moment), pods, leaders)
+    return HealthSnapshot(
+        ClusterSnapshot(nodes, *workloads), dict.fromkeys(names, moment), pods, leaders
+    )
 
 
 @pytest.fixture
@@ -133,7 +135,7 @@ def world(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> World:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     for module in (lifecycle, outage, status, volatile):
         monkeypatch.setattr(module, "Kube", Api)
-    monkeypatch.setattr(lifecycle, "look", lambda _: made.told())
+    monkeypatch.setattr(lifecycle, "read_health", lambda _: made.told())
     monkeypatch.setattr(
         lifecycle, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
     )

@@ -38,7 +38,7 @@ BUILDS = {
 }
 
 
-def _estimate_lab(lab: catalogue.Repair) -> float:
+def _estimate_lab(lab: catalogue.CourseLab) -> float:
     needs_own_cluster = lab.checkpoint or lab.level == 4
     if needs_own_cluster:
         return 240

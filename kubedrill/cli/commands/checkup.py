@@ -5,8 +5,8 @@ such as a Deployment with one replica, is a "finding". Many findings come with a
 `--patch` writes to a file. `--prove` demonstrates a workload's findings in a "drill": it evicts the
 workload's pods from one node, and measures the downtime.
 
-`inventory.serving` lists the workloads behind a Service. `finding.note` is true for a finding that
-is only informational. `checkup_files.py` implements the same command for manifest files.
+`inventory.serving` lists the workloads behind a Service. `finding.is_note` is true for a finding
+that is only informational. `checkup_files.py` implements the same command for manifest files.
 """
 
 from __future__ import annotations
@@ -201,7 +201,7 @@ def _list_proofs(
     lines_by_workload: dict[str, list[str]] = {}
     for finding in findings:
         workload = workload_by_object.get(id(finding.subject))
-        if not workload or finding.note:
+        if not workload or finding.is_note:
             continue
         lines = lines_by_workload.setdefault(finding.workload, [])
         proof_commands = _build_proof_commands(finding, workload, inventory, commands)
@@ -249,7 +249,7 @@ def _list_advice(
     gate: CheckupGate,
 ) -> Iterator[str]:
     """Yield advice on how to write or apply the patches, and on their side effects."""
-    problems = [finding for finding in findings if not finding.note]
+    problems = [finding for finding in findings if not finding.is_note]
     has_patches = any(finding.patch for finding in problems)
     if has_patches and patch:
         yield f"the patches are in {patch}: {commands.kubectl('apply', '--filename', patch)}"

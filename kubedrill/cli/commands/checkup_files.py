@@ -4,9 +4,9 @@ The command reads the objects of an application (the "inventory") and applies ru
 problem, such as a Deployment with one replica, is a "finding". `--patch` writes the fixes as a
 kustomize component. `--from` names an old version of the application to compare with.
 
-`finding.known` is true if the old version has the same finding, and `finding.note` if the finding
-is only informational. The "gate" decides which findings fail the command. To start fast, this
-module imports no code for clusters.
+`finding.known` is true if the old version has the same finding, and `finding.is_note` if the
+finding is only informational. The "gate" decides which findings fail the command. To start fast,
+this module imports no code for clusters.
 """
 
 from __future__ import annotations
@@ -202,7 +202,7 @@ def list_warnings(findings: Sequence[Finding]) -> Iterator[str]:
     if restarted:
         loss = "data in their memory, /tmp and emptyDir will be lost"
         yield f"applying the patches will replace the pods of {', '.join(restarted)}: {loss}"
-    problems = [finding for finding in findings if not finding.note]
+    problems = [finding for finding in findings if not finding.is_note]
     if problems:
         new_problems = [finding for finding in problems if not finding.known]
         example = new_problems[-1] if new_problems else problems[-1]

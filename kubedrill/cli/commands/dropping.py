@@ -37,7 +37,7 @@ def drop(console: Console, name: str, entry_id: str) -> None:
         dry_run.stop_before_change()
         # `claim` reads the entries, and raises Busy if a running process owns one. An unreadable
         # entry is not among them, so `entry` may be None.
-        entries, _ = journal.claim()
+        entries, _ = journal.read_unless_busy()
         entry = next((entry for entry in entries if entry.id == entry_id), None)
         journal.drop(entry_id)
         for line in _describe_dropped(name, entry_id, entry):

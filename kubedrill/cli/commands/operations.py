@@ -71,7 +71,7 @@ def pause(console: Console, name: str) -> None:
 def resume(console: Console, name: str) -> None:
     """Resume a paused cluster, and wait until it is healthy."""
     with lock_cluster(console, name) as (_, target):
-        has_changed = lifecycle.whole_after_pause(target, console)
+        has_changed = lifecycle.resume_and_wait(target, console)
     state = "goes on" if has_changed else "was not paused"
     console.say(f"{name} {state}: {_describe_access(target)}")
 
@@ -323,7 +323,7 @@ def lock_cluster(console: Console, name: str) -> Iterator[tuple[Platform, Cluste
     platform.provider.check()
     cluster.attach(platform.provider, name)  # raises if the cluster does not exist
     with locks.lock_cluster(name):
-        Journal.of(name).claim()  # raises if a running process has injected faults
+        Journal.of(name).read_unless_busy()  # raises if a running process has injected faults
         # Read the cluster again: another process may have changed it just before the lock was
         # taken.
         yield platform, cluster.attach(platform.provider, name)

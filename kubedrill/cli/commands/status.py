@@ -109,7 +109,7 @@ def _print_remarks(console: Console, status: ClusterStatus) -> None:
     if status.waits:  # what the user must install before pods can run
         console.line(status.waits)
     if status.hollow:  # the number of simulated nodes
-        console.line(status.of_hollow)
+        console.line(status.hollow_summary)
 
 
 def _print_nodes(console: Console, status: ClusterStatus) -> None:

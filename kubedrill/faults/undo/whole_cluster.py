@@ -46,7 +46,7 @@ def _require_no_data_loss(provider: Provider, name: str, checkpoint: str) -> Non
     attached = cluster.attach(provider, name)
     if attached.restoring:  # an interrupted restore has replaced the data already
         return
-    saved_checkpoints = checkpoints.keeper_of(provider).saved(name)
+    saved_checkpoints = checkpoints.require_checkpoint_store(provider).saved(name)
     if checkpoint not in [saved.name for saved in saved_checkpoints]:  # nothing will be restored
         return
     data_at_risk = user_data.stored(attached)
@@ -69,7 +69,7 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
     Raises:
         KubedrillError: a step failed. Another call starts from the beginning.
     """
-    checkpoint_store = checkpoints.keeper_of(provider)
+    checkpoint_store = checkpoints.require_checkpoint_store(provider)
     wanted_name = checkpoints.valid_name(checkpoint)
     saved_names = [saved.name for saved in checkpoint_store.saved(name)]
     if wanted_name in saved_names:

@@ -109,15 +109,17 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
         return False, "; ".join(unready_servers)
 
     nodes = names([*lab.control_planes(), *lab.workers()])
-    state = lifecycle.look(lab.api)
+    state = lifecycle.read_health(lab.api)
     has_flannel = lab.cluster.spec.has_flannel
     # Every node needs a new heartbeat. A rebooted node also needs pods that started after its boot.
     results = [
-        lifecycle.is_whole(state, nodes, booted=[], since=since, resumed=nodes, flannel=has_flannel)
+        lifecycle.check_healthy(
+            state, nodes, booted=[], since=since, resumed=nodes, flannel=has_flannel
+        )
     ]
     for node, booted_at in boots.items():
         booted_nodes = [node]
-        result = lifecycle.is_whole(state, nodes, booted_nodes, booted_at, flannel=has_flannel)
+        result = lifecycle.check_healthy(state, nodes, booted_nodes, booted_at, flannel=has_flannel)
         results.append(result)
     return min(results)  # a failure, if there is one: False sorts first
 

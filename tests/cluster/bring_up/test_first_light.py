@@ -304,7 +304,7 @@ def test_an_image_in_the_registry_of_the_lab_is_pulled_by_the_nodes_that_want_it
         place.docker,
         str(tmp_path / "image.tar"),
         lab.nodes,
-        partial(registry.bring, say=console.say),
+        partial(registry.push_image, say=console.say),
     )
     assert _having(lab, image.name) == []
     pulls = manifest(image.name, "brought").replace(

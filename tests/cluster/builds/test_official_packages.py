@@ -147,7 +147,10 @@ def test_the_registry_is_upstreams(lab: Cluster) -> None:
     binary = upstream.fetch_binary(lab, "registry", print)
     assert binary is not None
     assert registry.lab_registry(lab.nodes, print, binary).port == registry.PORT
-    assert "official-registry-" in registry.host(lab.nodes).run(["cat", registry.UNIT]).stdout
+    assert (
+        "official-registry-"
+        in registry.find_registry_node(lab.nodes).run(["cat", registry.UNIT]).stdout
+    )
 
 
 def test_upstreams_metallb_gives_an_address(lab: Cluster) -> None:

@@ -261,6 +261,6 @@ def test_helm_agrees(
     found = [
         finding.rule
         for finding in rules.findings_of(replace(new, previous=old))
-        if not finding.note
+        if not finding.is_note
     ]
     assert rule in found if rule else not found

@@ -15,7 +15,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import catalogue, exam, practice, steps
-from kubedrill.course.catalogue import Cheat, Question, Repair
+from kubedrill.course.catalogue import Cheat, CourseLab, LabCheck
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.changes import Script
 from kubedrill.faults.undo.journal import Journal
@@ -39,7 +39,7 @@ def nothing_left(lab: Cluster) -> Iterator[None]:
         practice.undo(lab, lambda _: None)
 
 
-def wrong(lab: Cluster, repair: Repair) -> list[str]:
+def wrong(lab: Cluster, repair: CourseLab) -> list[str]:
     """What is not as the lab wants it."""
     return [
         f"{question.says['en']}: {seen}"
@@ -48,7 +48,7 @@ def wrong(lab: Cluster, repair: Repair) -> list[str]:
     ]
 
 
-def repaired(lab: Cluster, repair: Repair, commands: Sequence[str]) -> None:
+def repaired(lab: Cluster, repair: CourseLab, commands: Sequence[str]) -> None:
     for line in commands:
         practice.typed(lab, line)
     until(
@@ -59,7 +59,7 @@ def repaired(lab: Cluster, repair: Repair, commands: Sequence[str]) -> None:
     )
 
 
-def as_before(place: Platform, name: str, repair: Repair) -> None:
+def as_before(place: Platform, name: str, repair: CourseLab) -> None:
     practice.undo(cluster.attach(place.provider, name), lambda _: None)
     assert Journal.of(name).is_empty()
     assert practice.load_progress(name) is None
@@ -77,7 +77,7 @@ def as_before(place: Platform, name: str, repair: Repair) -> None:
     assert not steps.run(lab, name, left, check=False).stdout
 
 
-def spec_like(lab: Cluster, repair: Repair, name: str) -> ClusterSpec:
+def spec_like(lab: Cluster, repair: CourseLab, name: str) -> ClusterSpec:
     """The cluster that a lab needs, on the version of the module's cluster.
 
     An upgrade leads to that version.
@@ -89,7 +89,7 @@ def spec_like(lab: Cluster, repair: Repair, name: str) -> ClusterSpec:
 
 
 @contextlib.contextmanager
-def begun(lab: Cluster, place: Platform, console: Console, repair: Repair) -> Iterator[Cluster]:
+def begun(lab: Cluster, place: Platform, console: Console, repair: CourseLab) -> Iterator[Cluster]:
     """A cluster as the lab needs it, with the lab open. Afterwards it must be as before."""
     with contextlib.ExitStack() as stack:
         # A restore would outdate the fixture.
@@ -112,7 +112,7 @@ def shows(lab: Cluster, command: str, text: str) -> None:
     )
 
 
-def solution(lab: Cluster, repair: Repair) -> None:
+def solution(lab: Cluster, repair: CourseLab) -> None:
     untouched = practice.check(lab, repair)
     assert not all(good for _, (good, _) in untouched)
     assert not [question.says["en"] for question, (good, _) in untouched if question.part and good]
@@ -133,12 +133,12 @@ def solution(lab: Cluster, repair: Repair) -> None:
     )
 
 
-def other(lab: Cluster, repair: Repair) -> None:
+def other(lab: Cluster, repair: CourseLab) -> None:
     repaired(lab, repair, repair.other)
 
 
-def cheat(tried: Cheat, lab: Cluster, repair: Repair) -> None:
-    def caught(found: Sequence[tuple[Question, CheckResult]]) -> CheckResult:
+def cheat(tried: Cheat, lab: Cluster, repair: CourseLab) -> None:
+    def caught(found: Sequence[tuple[LabCheck, CheckResult]]) -> CheckResult:
         failed = [number for number, (_, (good, _)) in enumerate(found, 1) if not good]
         return failed == list(tried.fails), str([answer for _, answer in found])
 
@@ -172,8 +172,8 @@ def test_a_lab(
     lab: Cluster,
     place: Platform,
     console: Console,
-    repair: Repair,
-    way: Callable[[Cluster, Repair], None],
+    repair: CourseLab,
+    way: Callable[[Cluster, CourseLab], None],
 ) -> None:
     with begun(lab, place, console, repair) as broken:
         way(broken, repair)
@@ -193,7 +193,7 @@ def created() -> Iterator[object]:
 
 @pytest.mark.parametrize(("repair", "node", "path"), list(created()))
 def test_a_lab_keeps_what_is_in_its_way(
-    lab: Cluster, place: Platform, repair: Repair, node: str, path: str
+    lab: Cluster, place: Platform, repair: CourseLab, node: str, path: str
 ) -> None:
     practice.typed(lab, f"{node} # echo '# mine' >{path}")
     try:

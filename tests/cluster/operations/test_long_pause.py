@@ -50,7 +50,7 @@ def test_after_a_long_pause_a_new_pod_is_scheduled_and_runs(lab: Cluster, consol
     let_pass(PAUSE, lambda: None, "the pause")
     assert set(lifecycle.states(lab).values()) == {"paused"}
     began = time.time()
-    assert lifecycle.whole_after_pause(lab, console)
+    assert lifecycle.resume_and_wait(lab, console)
     # Once, not waited for: what is promised then holds already.
     api = Kube(lab.admin_conf())
     beats = api.heartbeats()

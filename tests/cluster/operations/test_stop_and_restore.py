@@ -123,7 +123,7 @@ def test_pause_and_resume(lab: Cluster, console: Console) -> None:
     assert {node.state for node in status.cluster_status(lab).nodes} == {"paused"}
     with pytest.raises(KubedrillError, match="paused"):
         lab.node("worker-1").run(["true"])
-    lifecycle.whole_after_pause(lab, console)
+    lifecycle.resume_and_wait(lab, console)
     assert two_pods(lab, 0) == uids
 
 

@@ -67,19 +67,19 @@ def scripts(actions: Any) -> list[str]:
 
 def test_an_object_as_it_was_found() -> None:
     before = json.dumps(LIVE)
-    assert manifests.as_found(LIVE) == FOUND
+    assert manifests.copy_as_unmanaged(LIVE) == FOUND
     assert json.dumps(LIVE) == before, "what was read is left as it is"
     # Under the manager it carries two things more; taken away, it is the same again.
     kept = manifests.labelled(LIVE)
     assert kept["metadata"]["labels"] == {"k8s-app": "kube-dns", manifests.MODE: "Reconcile"}
     kept["metadata"]["annotations"] = {manifests.LAST_APPLIED: "{}"}
-    assert manifests.as_found(kept) == FOUND
+    assert manifests.copy_as_unmanaged(kept) == FOUND
     # What a user applied before carries that note, too, and keeps it; its manifest must not.
     users = {
         **FOUND,
         "metadata": {**FOUND["metadata"], "annotations": {manifests.LAST_APPLIED: "{}"}},
     }  # type: ignore[dict-item]
-    assert manifests.as_found(users) == users
+    assert manifests.copy_as_unmanaged(users) == users
     assert "annotations" not in manifests.labelled(users)["metadata"]
 
 
@@ -90,7 +90,7 @@ def test_without_labels_nothing_is_left_of_the_mode() -> None:
         "metadata": {"name": "coredns", "namespace": "kube-system"},
     }
     assert manifests.labelled(bare)["metadata"]["labels"] == {manifests.MODE: "EnsureExists"}
-    assert manifests.as_found(manifests.labelled(bare)) == bare
+    assert manifests.copy_as_unmanaged(manifests.labelled(bare)) == bare
 
 
 def test_the_manifests(golden: Callable[[str, str], None]) -> None:
@@ -156,14 +156,14 @@ def test_modes(kind: str) -> None:
 def test_a_control_plane_that_came_later_gets_the_manager_too(make: type[World]) -> None:
     """The manager works where the controller manager's lease is held."""
     world = made(make, 3, 1)
-    addon_manager.spread(world.there)
+    addon_manager.copy_to_new_nodes(world.there)
     assert world.provider.events == [], "there is none"
     world.manage("v1")
     newest = world.provider.node("lab-control-plane-3")
     for path in (manifests.STATIC_POD, f"{manifests.DIRECTORY}/kube-proxy.yaml"):
         del newest.disk[path]
     world.provider.events.clear()
-    addon_manager.spread(world.there)
+    addon_manager.copy_to_new_nodes(world.there)
     written = {
         call.argv[2].rpartition(" ")[2]: call.stdin for call in newest.calls if "mkdir" in call.line
     }

@@ -362,7 +362,7 @@ class TestRoles:
         assert [event[1] for event in world.provider.events if event[0] == "run"] == PLANES
 
     def test_it_goes_down_after_those_that_need_it(self) -> None:
-        assert lifecycle.DOWNWARDS == ("worker", "control-plane", "etcd", "load-balancer")
+        assert lifecycle.STOP_ORDER == ("worker", "control-plane", "etcd", "load-balancer")
 
     def test_what_must_run_where(self) -> None:
         by_name = {kind.name: kind for kind in kinds(external=True)}

@@ -287,7 +287,7 @@ def test_references_and_autoscalers() -> None:
     }
     assert "the Service crat" in found(ingress)["no-target"].what
     assert "the Deployment cart" in found(autoscaler(2, 3))["no-target"].what
-    assert found(deployment(), autoscaler(2, 3))["fixed-replicas"].note
+    assert found(deployment(), autoscaler(2, 3))["fixed-replicas"].is_note
 
 
 def test_the_component_has_only_changes_and_replaces_nothing(run: Run) -> None:

@@ -262,7 +262,7 @@ def test_flagger_creates_services_and_a_copy_of_the_pods() -> None:
 )
 def test_a_chart_writes_its_namespace_into_some_objects(items: list[Item]) -> None:
     (finding,) = check(*items)
-    assert (finding.note, finding.patches, "--namespace" in finding.no_patch) == (True, [], True)
+    assert (finding.is_note, finding.patches, "--namespace" in finding.no_patch) == (True, [], True)
     assert "some objects name a namespace (shop)" in " ".join(scope.describe_left_out(read(*items)))
 
 

@@ -276,7 +276,9 @@ def test_a_service_for_metrics_gets_only_a_note() -> None:
         service({"name": "http-metrics", "port": 8080}),
         *pods("a"),
     ]
-    assert [(one.rule, one.note) for one in findings(*objects).values()] == [("one-replica", True)]
+    assert [(one.rule, one.is_note) for one in findings(*objects).values()] == [
+        ("one-replica", True)
+    ]
     assert patches(*objects) == {}
 
 

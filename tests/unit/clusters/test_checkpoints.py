@@ -150,7 +150,7 @@ class TestCheckpoints:
 
     def test_a_provider_that_cannot(self) -> None:
         with pytest.raises(KubedrillError, match="cannot be saved"):
-            checkpoints.keeper_of(cast(Provider, object()))
+            checkpoints.require_checkpoint_store(cast(Provider, object()))
         assert checkpoints.listed(cast(Provider, object()), "lab") == ()
 
 

@@ -48,7 +48,7 @@ def test_slow_nodes_get_more_time_to_answer(world: World, monkeypatch: pytest.Mo
     monkeypatch.setattr(lifecycle, "Kube", api)
     monkeypatch.setattr(lifecycle.outage, "find_cause", lambda _: None)
     with pytest.raises(TimedOut, match=r"within 0\.2 s"):
-        lifecycle.wait_until_whole(replace(world.cluster, slow=4), Console(), [], 0, within=0.05)
+        lifecycle.wait_until_healthy(replace(world.cluster, slow=4), Console(), [], 0, within=0.05)
     assert set(asked) == {8}
 
 
@@ -147,21 +147,21 @@ class TestWhole:
     NAMES = tuple(whole_as_of(0).heartbeats)
 
     def test_what_is_only_remembered_does_not_count(self) -> None:
-        ok, why = lifecycle.is_whole(whole_as_of(99), self.NAMES, self.NAMES, since=100.7)
+        ok, why = lifecycle.check_healthy(whole_as_of(99), self.NAMES, self.NAMES, since=100.7)
         assert not ok
         assert "no new heartbeat: lab-control-plane-1" in why
         assert "not restarted yet: p-lab-control-plane-1" in why
-        assert lifecycle.is_whole(whole_as_of(101), self.NAMES, self.NAMES, since=100.7)[0]
+        assert lifecycle.check_healthy(whole_as_of(101), self.NAMES, self.NAMES, since=100.7)[0]
 
     def test_a_pod_s_second_is_the_one_of_the_start(self) -> None:
         """Kubernetes knows whole seconds only:
         what started 0.2 s after the boot is dated 0.7 s before it.
         """
         seen = replace(whole_as_of(100), heartbeats=dict.fromkeys(self.NAMES, 101.0))
-        assert lifecycle.is_whole(seen, self.NAMES, self.NAMES, since=100.7)[0]
+        assert lifecycle.check_healthy(seen, self.NAMES, self.NAMES, since=100.7)[0]
 
     def test_nodes_that_were_not_off_need_not_be_new(self) -> None:
-        assert lifecycle.is_whole(whole_as_of(1), self.NAMES, (), since=100)[0]
+        assert lifecycle.check_healthy(whole_as_of(1), self.NAMES, (), since=100)[0]
         seen = whole_as_of(1)
         seen = replace(
             seen,
@@ -171,20 +171,20 @@ class TestWhole:
                 for pod in seen.pods
             ),
         )
-        assert lifecycle.is_whole(seen, self.NAMES, ("lab-worker-1",), since=100)[0]
-        assert not lifecycle.is_whole(seen, self.NAMES, ("lab-worker-2",), since=100)[0]
+        assert lifecycle.check_healthy(seen, self.NAMES, ("lab-worker-1",), since=100)[0]
+        assert not lifecycle.check_healthy(seen, self.NAMES, ("lab-worker-2",), since=100)[0]
 
     def test_a_node_that_was_paused_is_heard_of_again_but_what_runs_in_it_goes_on(self) -> None:
         seen = replace(whole_as_of(1), leaders=dict.fromkeys(whole_as_of(1).leaders, 101.0))
-        ok, why = lifecycle.is_whole(
+        ok, why = lifecycle.check_healthy(
             seen, self.NAMES, (), 100, ("lab-worker-1", "lab-load-balancer")
         )
         assert (ok, why) == (False, "no new heartbeat: lab-worker-1")
         seen = replace(seen, heartbeats={**seen.heartbeats, "lab-worker-1": 101})
-        assert lifecycle.is_whole(seen, self.NAMES, (), 100, ("lab-worker-1", "lab-load-balancer"))[
-            0
-        ]
-        assert not lifecycle.is_whole(seen, self.NAMES, ("lab-worker-1",), 100)[0], (
+        assert lifecycle.check_healthy(
+            seen, self.NAMES, (), 100, ("lab-worker-1", "lab-load-balancer")
+        )[0]
+        assert not lifecycle.check_healthy(seen, self.NAMES, ("lab-worker-1",), 100)[0], (
             "one that was off has started them"
         )
 
@@ -195,14 +195,14 @@ class TestWhole:
         seen = replace(
             whole_as_of(101), leaders={"kube-controller-manager": 101.0, "kube-scheduler": 99.0}
         )
-        ok, why = lifecycle.is_whole(seen, self.NAMES, (), 100, self.NAMES)
+        ok, why = lifecycle.check_healthy(seen, self.NAMES, (), 100, self.NAMES)
         assert (ok, why) == (False, "no new leader: kube-scheduler")
-        assert lifecycle.is_whole(seen, self.NAMES, self.NAMES, 100)[0], (
+        assert lifecycle.check_healthy(seen, self.NAMES, self.NAMES, 100)[0], (
             "no start waits for a lease to run out"
         )
-        assert lifecycle.is_whole(replace(seen, leaders={}), self.NAMES, (), 100, self.NAMES)[0], (
-            "they elect none"
-        )
+        assert lifecycle.check_healthy(replace(seen, leaders={}), self.NAMES, (), 100, self.NAMES)[
+            0
+        ], "they elect none"
 
     @pytest.mark.parametrize(
         ("change", "ok"),
@@ -221,14 +221,14 @@ class TestWhole:
         seen = whole_as_of(101)
         first, *others = seen.pods
         seen = replace(seen, pods=(replace(first, **change), *others))
-        assert lifecycle.is_whole(seen, self.NAMES, self.NAMES, since=100)[0] is ok
+        assert lifecycle.check_healthy(seen, self.NAMES, self.NAMES, since=100)[0] is ok
 
     def test_a_node_that_is_not_ready(self) -> None:
         seen = whole_as_of(101)
         first, *others = seen.cluster.nodes
         nodes = (replace(first, ready=False, why="no network"), *others)
         seen = replace(seen, cluster=replace(seen.cluster, nodes=nodes))
-        ok, why = lifecycle.is_whole(seen, self.NAMES, self.NAMES, since=100)
+        ok, why = lifecycle.check_healthy(seen, self.NAMES, self.NAMES, since=100)
         assert (ok, "no network" in why) == (False, True)
 
     def test_a_start_that_leads_nowhere_says_what_is_missing(self, world: World) -> None:
@@ -249,12 +249,12 @@ class TestWhole:
             "no new heartbeat: lab-control-plane-1, .*; no new leader: "
             "kube-controller-manager, kube-sch"
         )
-        for go_on in (lifecycle.whole_after_pause, lifecycle.whole):
+        for go_on in (lifecycle.resume_and_wait, lifecycle.whole):
             lifecycle.pause(world.cluster, Console())
             with pytest.raises(TimedOut, match=missing):
                 go_on(world.cluster, Console(), within=0.05)
             assert world.states() == {"running"}
-        assert not lifecycle.whole_after_pause(world.cluster, Console(), within=0.05), (
+        assert not lifecycle.resume_and_wait(world.cluster, Console(), within=0.05), (
             "nothing was paused"
         )
 
@@ -270,7 +270,7 @@ class TestWhole:
             world.seen = whole_as_of(time.time())
 
         monkeypatch.setattr(FakeNode, "resume", resumed)
-        assert lifecycle.whole_after_pause(world.cluster, Console(), within=0.05)
+        assert lifecycle.resume_and_wait(world.cluster, Console(), within=0.05)
 
     @pytest.mark.parametrize("behind", [0.0, 3600.0])
     def test_the_nodes_own_clock_counts(self, world: World, behind: float) -> None:
@@ -291,10 +291,10 @@ class TestWhole:
         lifecycle.pause(away, Console())
         world.seen = whole_as_of(time.time() - behind - 5)
         with pytest.raises(TimedOut, match="no new heartbeat"):
-            lifecycle.whole_after_pause(away, Console(), within=0.05)
+            lifecycle.resume_and_wait(away, Console(), within=0.05)
         lifecycle.pause(away, Console())
         world.seen = whole_as_of(time.time() - behind + 5)
-        assert lifecycle.whole_after_pause(away, Console(), within=0.05)
+        assert lifecycle.resume_and_wait(away, Console(), within=0.05)
 
 
 class TestTasks:

@@ -156,7 +156,7 @@ class TestRestore:
     @pytest.fixture
     def config(self, world: World, monkeypatch: pytest.MonkeyPatch) -> Path:
         """A kubeconfig with an old address of a cluster that has a checkpoint."""
-        monkeypatch.setattr(lifecycle, "wait_until_whole", lambda *_, **__: None)
+        monkeypatch.setattr(lifecycle, "wait_until_healthy", lambda *_, **__: None)
         for node in world.up().nodes:
             node.stop()
         world.provider.save("lab", "clean")
@@ -178,7 +178,7 @@ class TestRestore:
         def interrupt(*_: object, **__: object) -> None:
             raise KeyboardInterrupt
 
-        monkeypatch.setattr(lifecycle, "wait_until_whole", interrupt)
+        monkeypatch.setattr(lifecycle, "wait_until_healthy", interrupt)
         with pytest.raises(KeyboardInterrupt):
             checkpoints.restore(world.provider, "lab", "clean", world.console)
         assert "to finish: invoke start\n" in capsys.readouterr().out

@@ -50,7 +50,7 @@ class TestTexts:
         assert yaml.safe_load(registry.config(LAB))["http"]["addr"].startswith("172.28.0.2:")
 
     def test_nodes_ask_the_lab_first_then_the_cache(self) -> None:
-        text = registry.hosts("docker.io", LAB, CACHE)
+        text = registry.render_hosts_entries("docker.io", LAB, CACHE)
         assert tomllib.loads(text)["host"] == {
             "http://172.28.0.2:5000/v2/docker.io": {
                 "capabilities": ["pull", "resolve"],
@@ -61,10 +61,10 @@ class TestTexts:
         assert text.index(":5000") < text.index(":5001")
 
     def test_one_of_both(self) -> None:
-        assert list(tomllib.loads(registry.hosts("a.b", None, CACHE))["host"]) == [
+        assert list(tomllib.loads(registry.render_hosts_entries("a.b", None, CACHE))["host"]) == [
             "http://172.28.0.2:5001"
         ]
-        assert list(tomllib.loads(registry.hosts("a.b", LAB, None))["host"]) == [
+        assert list(tomllib.loads(registry.render_hosts_entries("a.b", LAB, None))["host"]) == [
             "http://172.28.0.2:5000/v2/a.b"
         ]
 
@@ -147,12 +147,15 @@ class TestServing:
         )
 
     def test_where(self, world: World) -> None:
-        assert registry.host(world.nodes).name == "lab-load-balancer"
-        assert registry.host(World(("worker", "w"), ("control-plane", "c")).nodes).name == "lab-c"
+        assert registry.find_registry_node(world.nodes).name == "lab-load-balancer"
+        assert (
+            registry.find_registry_node(World(("worker", "w"), ("control-plane", "c")).nodes).name
+            == "lab-c"
+        )
 
     def test_a_registry_of_the_lab(self, world: World) -> None:
         found = registry.lab_registry(world.nodes, nobody)
-        assert found == Registry("lab", registry.host(world.nodes).address, 5000)
+        assert found == Registry("lab", registry.find_registry_node(world.nodes).address, 5000)
         balancer = world.provider.node("lab-load-balancer")
         assert balancer.text("/usr/local/lib/kubedrill/registry-0badcafe") == "a program"
         assert (
@@ -207,7 +210,7 @@ class TestServing:
             registry.mirror(world.nodes, "quay.io", "http://172.28.0.9:5000", nobody).port == 5002
         )
         assert (
-            registry.registries_on(registry.host(world.nodes))[1].upstream
+            registry.registries_on(registry.find_registry_node(world.nodes))[1].upstream
             == "http://172.28.0.9:5000"
         )
 
@@ -228,7 +231,7 @@ class TestServing:
         (tmp_path / "program").write_text("x")
         file = tmp_path / "image.tar"
         oci.archive(oci.Image("docker.io/me/app:2", {"/app": tmp_path / "program"}), "x86_64", file)
-        assert str(registry.bring(world.nodes, file, nobody)) == "docker.io/me/app:2"
+        assert str(registry.push_image(world.nodes, file, nobody)) == "docker.io/me/app:2"
         url = f"http://{cache.address}:5000"
         assert pushed == [(url, "docker.io/me/app", "2")]
         assert world.hosts("worker-1", "docker.io") == [f"{url}/v2/docker.io", cache.url]
@@ -252,7 +255,7 @@ class TestServing:
         assert not [
             path for path in world.provider.node("lab-worker-1").disk if "certs.d" in path
         ], "nobody asks it"
-        assert registry.registries_on(registry.host(world.nodes)) == ()
+        assert registry.registries_on(registry.find_registry_node(world.nodes)) == ()
         assert (
             world.lines[-2]
             == "load-balancer: systemctl disable --now kubedrill-registry@docker.io.service"
@@ -268,7 +271,7 @@ class TestClustersThatGrow:
             ("worker", "worker-1"),
         )
         first = registry.lab_registry(world.nodes[1:], nobody)
-        assert registry.host(world.nodes).name == "lab-control-plane-1"
+        assert registry.find_registry_node(world.nodes).name == "lab-control-plane-1"
         assert registry.lab_registry(world.nodes, nobody) == first
 
     def test_a_node_that_comes_later_asks_whom_the_others_ask(self) -> None:
@@ -277,13 +280,13 @@ class TestClustersThatGrow:
         )
         plane, *new = world.nodes
         cache = registry.mirror([plane], "docker.io", "", nobody)
-        registry.point_like(plane, new)
+        registry.copy_settings(plane, new)
         assert world.hosts("worker-1", "docker.io") == [cache.url]
         assert not [path for path in world.provider.node("lab-etcd-1").disk if "certs.d" in path]
 
     def test_where_there_are_none_nothing_is_written(self) -> None:
         world = World(("control-plane", "control-plane-1"), ("worker", "worker-1"))
-        registry.point_like(world.nodes[0], world.nodes[1:])
+        registry.copy_settings(world.nodes[0], world.nodes[1:])
         assert not [path for path in world.provider.node("lab-worker-1").disk if "certs.d" in path]
 
 

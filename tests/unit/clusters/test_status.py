@@ -169,9 +169,9 @@ def test_printed(world: World, capsys: Capture) -> None:
 def test_hollow_nodes_that_nobody_was_asked_for_are_not_said_to_be_away() -> None:
     """kwok need not be dead where the API is: what the API does says what to do."""
     away = status.ClusterStatus("lab", "v1.37.2", "https://x", "lab is stopped", False, (), 100)
-    assert away.of_hollow == "hollow nodes: 100, state unknown"
+    assert away.hollow_summary == "hollow nodes: 100, state unknown"
     answers = status.ClusterStatus("lab", "v1.37.2", "https://x", status.ANSWERS, False, (), 100, 3)
-    assert "3 of 100 are Ready; to restart kwok, run the same `invoke up`" in answers.of_hollow
+    assert "3 of 100 are Ready; to restart kwok, run the same `invoke up`" in answers.hollow_summary
 
 
 def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(

@@ -224,7 +224,7 @@ class TestUp:
         waited: list[list[str]] = []
         monkeypatch.setattr(
             lifecycle,
-            "wait_until_whole",
+            "wait_until_healthy",
             lambda _cluster, _console, booted, *_, **__: waited.append(booted),
         )
         world.up()

@@ -8,7 +8,7 @@ import pytest
 from documented import DOCS
 
 from kubedrill.course import catalogue, curriculum, exam, overview, pages
-from kubedrill.course.catalogue import Repair
+from kubedrill.course.catalogue import CourseLab
 from kubedrill.course.syllabus import LANGUAGES, format_lesson, load_lessons
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
@@ -18,7 +18,7 @@ LAB = (catalogue.LABS_DIRECTORY / "pods-wait.toml").read_text("utf-8")
 
 
 @pytest.mark.parametrize("repair", REPAIRS, ids=lambda one: one.name)
-def test_a_lab(repair: Repair) -> None:
+def test_a_lab(repair: CourseLab) -> None:
     assert [str(fault) for fault in repair.faults("lab")] or repair.then or repair.task
     assert repair.title
     assert repair.docs, "its solution links to the documentation"
@@ -47,7 +47,7 @@ def test_a_lab(repair: Repair) -> None:
 
 
 @pytest.mark.parametrize("repair", REPAIRS, ids=lambda one: one.name)
-def test_the_test_of_a_lab_runs_each_command_that_a_hint_names(repair: Repair) -> None:
+def test_the_test_of_a_lab_runs_each_command_that_a_hint_names(repair: CourseLab) -> None:
     """A hint names a command in backticks, or after a colon."""
     checked = [command for command, _ in (*repair.find, *repair.promised, *repair.promised_later)]
     programs = "(?:kubectl|kubeadm|crictl|etcdctl|helm|systemctl|sysctl)"

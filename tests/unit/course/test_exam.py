@@ -11,7 +11,7 @@ import pytest
 
 from kubedrill.cli.main import program
 from kubedrill.course import catalogue, exam, exam_pages, practice
-from kubedrill.course.catalogue import Question, Repair
+from kubedrill.course.catalogue import CourseLab, LabCheck
 from kubedrill.course.exam import Exam
 from kubedrill.course.practice import LabProgress
 from kubedrill.results.run import Gap
@@ -19,8 +19,8 @@ from kubedrill.results.run import Gap
 POOL = [one for one in catalogue.load_labs() if one.exam is not None]
 LABS = exam.choose_labs("class-a")
 REPAIRS = ["logs-fail", "pods-wait", "runtime-lost", "api-refuses"]
-GUARD = Question(says={"en": "nothing is harmed", "zh": "没有损害"})
-PART = Question(says={"en": "a part is done", "zh": "完成了一部分"}, part=True)
+GUARD = LabCheck(says={"en": "nothing is harmed", "zh": "没有损害"})
+PART = LabCheck(says={"en": "a part is done", "zh": "完成了一部分"}, part=True)
 
 
 def test_each_seed_gives_a_weighted_set_without_conflicts(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -36,7 +36,7 @@ def test_each_seed_gives_a_weighted_set_without_conflicts(monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("lab", POOL, ids=lambda one: one.name)
-def test_a_lab_of_exams_takes_what_it_needs(lab: Repair) -> None:
+def test_a_lab_of_exams_takes_what_it_needs(lab: CourseLab) -> None:
     text = lab.model_dump_json(exclude={"cheat"})  # only a lab's own test runs its cheats
     taken = set(lab.exam or ())
     assert "worker-2" not in text or taken >= {"worker-2", "web"}

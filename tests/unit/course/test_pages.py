@@ -10,7 +10,7 @@ from documented import DOCS
 from kubedrill.cli import habits
 from kubedrill.cli.main import program
 from kubedrill.course import catalogue, curriculum, exam_pages, overview, pages, study
-from kubedrill.course.catalogue import Question, expand_node_names
+from kubedrill.course.catalogue import LabCheck, expand_node_names
 from kubedrill.course.syllabus import LANGUAGES, load_lessons
 from kubedrill.terminal import terminal_text
 
@@ -88,7 +88,7 @@ def test_the_list_has_each_lab_once_and_what_is_solved() -> None:
     ],
 )
 def test_a_failed_check_labels_both_halves(language: str, lines: list[str]) -> None:
-    question = Question(says={"en": "{worker-1} runs", "zh": "{worker-1} 在运行"})
+    question = LabCheck(says={"en": "{worker-1} runs", "zh": "{worker-1} 在运行"})
     found = [(question, (True, "0.1 s")), (question, (False, "Pending"))]
     assert list(pages.format_checks(found, "lab", language)) == lines
 

@@ -17,9 +17,9 @@ from faulty_world import NO, World
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, pages, practice, shop, steps
-from kubedrill.course.catalogue import Question
+from kubedrill.course.catalogue import LabCheck
 from kubedrill.course.practice import HiddenFault, LabProgress
-from kubedrill.course.questions import run_question
+from kubedrill.course.questions import run_check
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, inject
 from kubedrill.images.compiled import components
@@ -31,13 +31,13 @@ SAYS = {"en": "it works", "zh": "它能工作"}
 REPAIR = catalogue.find_lab("no-room")
 
 
-def told(world: World, question: Question) -> tuple[bool, str]:
-    return run_question(world.cluster, "lab", question, within=0.1)
+def told(world: World, question: LabCheck) -> tuple[bool, str]:
+    return run_check(world.cluster, "lab", question, within=0.1)
 
 
 class TestAsk:
     def test_a_command(self, world: World) -> None:
-        question = Question(says=SAYS, run="kubectl get node {worker-1}")
+        question = LabCheck(says=SAYS, run="kubectl get node {worker-1}")
         assert told(world, question)[0]
         assert world.lines()[-1].endswith("kubectl get node lab-worker-1")
 
@@ -56,15 +56,15 @@ class TestAsk:
     )
     def test_a_failure_says_what_was_seen(self, world: World, result: Result, seen: str) -> None:
         world.before = lambda _node, _call: result
-        assert told(world, Question(says=SAYS, run="true")) == (False, seen)
+        assert told(world, LabCheck(says=SAYS, run="true")) == (False, seen)
 
     def test_a_command_on_a_node(self, world: World) -> None:
-        assert told(world, Question(says=SAYS, run="true", at="worker-2"))[0]
+        assert told(world, LabCheck(says=SAYS, run="true", at="worker-2"))[0]
         assert [line.partition(":")[0] for line in world.lines()] == ["worker-2"]
 
     def test_a_success_that_does_not_last(self, world: World) -> None:
         world.before = lambda _node, _call: NO if len(world.lines()) > 2 else None
-        good, seen = told(world, Question(says=SAYS, run="true", stays=30))
+        good, seen = told(world, LabCheck(says=SAYS, run="true", stays=30))
         assert not good
         assert re.match(r"it held for \d+ s, then: ", seen)
 
@@ -78,7 +78,7 @@ class TestAsk:
             return Result(0, "", "")
 
         world.before = answer
-        question = Question(says=SAYS, pods=["worker-1", "worker-2"])
+        question = LabCheck(says=SAYS, pods=["worker-1", "worker-2"])
         assert told(world, question) == (
             False,
             "a new pod for lab-worker-2 does not start (Pending)",
@@ -128,7 +128,7 @@ def test_what_the_repair_cost() -> None:
 
 @pytest.mark.parametrize(("third", "calls"), [(REPAIR.ask[0], 4), (practice.NO_DOWNTIME_CHECK, 3)])
 def test_patient_checks_end_with_success_or_with_downtime(
-    monkeypatch: pytest.MonkeyPatch, third: Question, calls: int
+    monkeypatch: pytest.MonkeyPatch, third: LabCheck, calls: int
 ) -> None:
     failing = [REPAIR.ask[0], REPAIR.ask[0], third]
     answers = [

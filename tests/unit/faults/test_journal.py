@@ -179,7 +179,7 @@ class TestClaim:
         dead = Journal(tmp_path, ME)
         mine.write(entry_of(mine, "mine"))
         dead.write(entry_of(dead, "theirs"))
-        entries, broken = mine.claim()
+        entries, broken = mine.read_unless_busy()
         assert [entry.fault for entry in entries] == ["mine", "theirs"]
         assert broken == ()
 
@@ -187,7 +187,7 @@ class TestClaim:
         theirs = Journal(tmp_path, Owner.me())
         theirs.write(entry_of(theirs, "drop packets"))
         with pytest.raises(Busy, match="drop packets") as caught:
-            Journal(tmp_path, ME).claim()
+            Journal(tmp_path, ME).read_unless_busy()
         assert str(os.getpid()) in str(caught.value)
 
 

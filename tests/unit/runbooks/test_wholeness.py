@@ -28,8 +28,8 @@ def test_one_failed_check_is_enough(broken: str, monkeypatch: pytest.MonkeyPatch
 
     monkeypatch.setattr(wholeness.etcd, "healthy", lambda _: [f"https://{plane.address}:2379"])
     monkeypatch.setattr(wholeness.baseline, "create_api_clients", lambda *_: {})
-    monkeypatch.setattr(wholeness.lifecycle, "look", lambda _: None)
-    monkeypatch.setattr(wholeness.lifecycle, "is_whole", check)
+    monkeypatch.setattr(wholeness.lifecycle, "read_health", lambda _: None)
+    monkeypatch.setattr(wholeness.lifecycle, "check_healthy", check)
 
     is_healthy, reason = wholeness.check_health(lab, {plane.name: 5, worker.name: 9}, 20)
 

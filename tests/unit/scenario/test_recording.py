@@ -42,9 +42,9 @@ def pod(name: str, node: str, *, app: str = "cart") -> dict[str, Any]:
 def test_nodes_and_members_are_down_only_if_they_are_seen_down(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    for name in ("_IDLE_INTERVAL", "_RUNNING_ETCD"):
+    for name in ("_IDLE_INTERVAL", "_STEADY_ETCD_INTERVAL"):
         monkeypatch.setattr(node_watch, name, 0.02)
-    monkeypatch.setattr(node_watch, "_CHANGING_ETCD", 0.2)
+    monkeypatch.setattr(node_watch, "_CHANGING_ETCD_INTERVAL", 0.2)
     monkeypatch.setattr(node_watch, "_SHARE_OF_CORE", 1000)
     pidof = [Result(0, "7\n", "")]
     cluster = FakeProvider(script=lambda _node, _call: pidof[0]).lab(1, 1)
