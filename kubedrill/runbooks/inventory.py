@@ -22,7 +22,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import USUAL_GROUPS, list_usual_groups
 
 # These variables replace the user's connection settings. They are set for each node, since host
-# variables take precedence over all group variables.
+# variables take precedence over all group variables, and over ansible.cfg.
 _CONNECTION_VARIABLES = {
     "ansible_connection": "ssh",
     **dict.fromkeys(("ansible_port", "ansible_ssh_port"), 22),
@@ -30,6 +30,13 @@ _CONNECTION_VARIABLES = {
     **dict.fromkeys(("ansible_become_password", "ansible_become_pass", "ansible_sudo_pass"), ""),
     **dict.fromkeys(("ansible_private_key_file", "ansible_ssh_private_key_file"), ""),
     **dict.fromkeys(("ansible_ssh_common_args", "ansible_ssh_extra_args"), ""),
+    **dict.fromkeys(("ansible_scp_extra_args", "ansible_sftp_extra_args"), ""),
+    "ansible_ssh_executable": "ssh",
+    "ansible_scp_executable": "scp",
+    "ansible_sftp_executable": "sftp",
+    # The user's directory for ssh's sockets does not exist in the runbook's container.
+    "ansible_control_path_dir": "~/.ansible/cp",
+    "ansible_control_path": "%(directory)s/%%C",
     "ansible_ssh_args": "-o ControlMaster=auto -o ControlPersist=60s",
     "ansible_python_interpreter": "/usr/bin/python3",
 }

@@ -164,6 +164,17 @@ def test_work_that_is_not_checked_never_passes(
     assert advice in run.reason
 
 
+def test_the_ssh_settings_of_ansible_cfg_are_replaced(play: Play, tmp_path: Path) -> None:
+    (tmp_path / "ansible.cfg").write_text(
+        "[ssh_connection]\n"
+        "control_path = ~/.ssh/sockets/%%r@%%h:%%p\n"
+        "ssh_executable = /opt/bin/ssh-through-bastion\n"
+    )
+    (tmp_path / "ping.yml").write_text("[{hosts: workers, gather_facts: false, tasks: [ping: ]}]")
+    run = play(tmp_path / "ping.yml")
+    assert "nothing was rebooted, restarted, drained or renewed" in run.reason
+
+
 def test_a_session_ends_when_its_node_begins_to_shut_down(
     play: Play, lab: Cluster, tmp_path: Path
 ) -> None:

@@ -100,6 +100,9 @@ def test_variables_arrive_and_connection_settings_do_not() -> None:
         22,
         "",
     )
+    # These two take precedence over [ssh_connection] in the user's ansible.cfg.
+    assert first["ansible_control_path"] == "%(directory)s/%%C"
+    assert first["ansible_ssh_executable"] == "ssh"
     assert content["site"]["vars"] == {"env": "prod"}
     assert "s3same" not in repr(content)
     replaced = ["ansible_become_pass", "ansible_host", "ansible_port", "ansible_ssh_common_args"]
