@@ -5,8 +5,8 @@ such as a Deployment with one replica, is a "finding". Many findings come with a
 `--patch` writes to a file. `--prove` demonstrates a workload's findings in a "drill": it evicts the
 workload's pods from one node, and measures the downtime.
 
-`inventory.serving` lists the workloads behind a Service. `finding.is_note` is true for a finding
-that is only informational. `checkup_files.py` implements the same command for manifest files.
+`inventory.serving` lists the workloads behind a Service. `checkup_files.py` implements the same
+command for manifest files.
 """
 
 from __future__ import annotations

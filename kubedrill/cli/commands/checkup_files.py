@@ -4,9 +4,8 @@ The command reads the objects of an application (the "inventory") and applies ru
 problem, such as a Deployment with one replica, is a "finding". `--patch` writes the fixes as a
 kustomize component. `--from` names an old version of the application to compare with.
 
-`finding.known` is true if the old version has the same finding, and `finding.is_note` if the
-finding is only informational. The "gate" decides which findings fail the command. To start fast,
-this module imports no code for clusters.
+`finding.known` is true if the old version has the same finding. The "gate" decides which findings
+fail the command. To start fast, this module imports no code for clusters.
 """
 
 from __future__ import annotations

@@ -124,7 +124,7 @@ def _build_error(
 
 
 def _adapt_commands(lines: Sequence[str]) -> list[str]:
-    """Adapt the commands suggested in lines to the program the user ran: invoke or kubedrill."""
+    """Adapt the commands suggested in lines to the name of the program that the user ran."""
     return [adapt_hints(line, keep_names=True) for line in lines]
 
 

@@ -20,7 +20,7 @@ from kubedrill.images.selection import releases
 from kubedrill.providers.docker.docker_client import Docker
 
 
-class Row(NamedTuple):
+class VersionRow(NamedTuple):
     """One row of the table.
 
     Args:
@@ -35,7 +35,7 @@ class Row(NamedTuple):
 
 
 @old_parameters(engine="docker")
-def rows(docker: Docker) -> list[Row]:
+def rows(docker: Docker) -> list[VersionRow]:
     """Return the rows of a table, the newest minor version first."""
     versions_by_source = {
         build.PACKAGES: list(_list_official_versions()),
@@ -57,7 +57,7 @@ def rows(docker: Docker) -> list[Row]:
     for minor, source in sorted(groups, key=rank, reverse=True):
         exact_versions = groups[minor, source]
         duration = _describe_duration(docker, source, exact_versions)
-        table.append(Row(minor, source, _join_versions(exact_versions), duration))
+        table.append(VersionRow(minor, source, _join_versions(exact_versions), duration))
     return table
 
 
@@ -103,3 +103,7 @@ def _describe_duration(docker: Docker, source: str, exact_versions: Iterable[str
     if source == build.MODULES:
         return f"about {build.compiling_minutes()} min: it is compiled"
     return "a few minutes"
+
+
+# Aliases under which earlier releases exported these names.
+Row = VersionRow

@@ -33,7 +33,7 @@ _FIX_THE_BALANCER = NextStep(
 
 
 @dataclass(frozen=True)
-class Diagnosis:
+class CauseAndCure:
     """The cause of a missed limit ('' if unknown), and the next step (None if none is obvious)."""
 
     cause: str = ""
@@ -45,7 +45,7 @@ def explain(
     missed: Requirement,
     samples: Mapping[str, Sequence[Sample]],
     history: ClusterHistory,
-) -> Diagnosis:
+) -> CauseAndCure:
     """Return why the requests of a probe have missed a limit."""
     probe = missed.rule.get("lane", "")
     window = missed.rule.get("between") or (0, float("inf"))
@@ -55,14 +55,14 @@ def explain(
     cause = _blame_pods(run, pods, failed, history) if failed else ""
     if cause:
         counts = Counter(map(failures.kind_of, failed))
-        return Diagnosis(f"{cause} ({failures.describe(counts)})")
+        return CauseAndCure(f"{cause} ({failures.describe(counts)})")
     # The judge may have found a cause already, such as the loss of etcd's quorum.
     explanation = missed.found.get("explanation")
     if explanation:
-        return Diagnosis(explanation)
+        return CauseAndCure(explanation)
     if failed and probe in _LOAD_BALANCED_PROBES:
         return _blame_balancer(run, missed, (failed[0].start, failed[-1].end), history)
-    return Diagnosis()
+    return CauseAndCure()
 
 
 def suggest_checkups(run: Run) -> list[NextStep]:
@@ -180,11 +180,11 @@ def _list_nodes(pods: Sequence[ObservedPod]) -> str:
 
 def _blame_balancer(
     run: Run, missed: Requirement, failing: Window, history: ClusterHistory
-) -> Diagnosis:
+) -> CauseAndCure:
     """Blame the load balancer if a node was down while the other API servers kept the limit."""
     dead_nodes = [node for node in history.nodes if _was_down(node, [failing], history)]
     if not dead_nodes:
-        return Diagnosis()
+        return CauseAndCure()
     # The probe cp-N calls the API server of control-plane-N directly.
     dead_probes = {node.replace("control-plane", "cp") for node in dead_nodes}
     direct_probes = [figures for figures in run.figures if figures.lane.startswith("cp-")]
@@ -192,17 +192,17 @@ def _blame_balancer(
     were_down = f"{' and '.join(dead_nodes)} {'was' if len(dead_nodes) == 1 else 'were'} down"
     # No API server survived, or none was on a dead node: the balancer is not to blame.
     if not survivors or survivors == direct_probes:
-        return Diagnosis(were_down)
+        return CauseAndCure(were_down)
     for figures in survivors:
         shared_outages = windows.overlap(figures.windows, [failing])
         failed_seconds = sum(end - start for start, end in shared_outages)
         if failed_seconds > missed.rule.get("at_most", 0):
-            return Diagnosis(f"{were_down}, and the other API servers failed meanwhile, too")
+            return CauseAndCure(f"{were_down}, and the other API servers failed meanwhile, too")
     cause = (
         f"{were_down}; the other API servers responded, but the load balancer was slow to switch"
     )
     # `run.endpoint` is set if the user supplied the load balancer's configuration.
     if not run.endpoint:
-        return Diagnosis(cause, NextStep("let the load balancer check its servers more often"))
+        return CauseAndCure(cause, NextStep("let the load balancer check its servers more often"))
     command = f"{_FIX_THE_BALANCER.command} {shlex.quote(run.endpoint)}"
-    return Diagnosis(cause, NextStep(_FIX_THE_BALANCER.advice, command))
+    return CauseAndCure(cause, NextStep(_FIX_THE_BALANCER.advice, command))

@@ -20,7 +20,7 @@ from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
 from kubedrill.report.summary import before, causes, limit_table, on_purpose, rehearsal_table
-from kubedrill.report.summary.causes import Diagnosis
+from kubedrill.report.summary.causes import CauseAndCure
 from kubedrill.report.summary.model import EarlierRun, Grid, LimitGroup, NextStep, RunSummary
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Requirement, Run
@@ -63,14 +63,14 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
     )
 
 
-def _explain_verdict(run: Run, context: RunContext) -> tuple[str, Diagnosis]:
+def _explain_verdict(run: Run, context: RunContext) -> tuple[str, CauseAndCure]:
     """Return the sentence of the verdict, and its cause with the next step."""
     sentence = sentences.describe_verdict(run)
     # Look for a cause, the most specific first. "Agents" are the network plugin's pods.
     agents_requirement = lost_agents.find_missed(run)
     if agents_requirement:
         cure = lost_agents.advise(agents_requirement.found)
-        return sentence, Diagnosis(lost_agents.CAUSE, NextStep(cure) if cure else None)
+        return sentence, CauseAndCure(lost_agents.CAUSE, NextStep(cure) if cure else None)
     limit = _find_deciding_limit(run)
     if limit:
         diagnosis = causes.explain(run, limit, context.samples, context.history)
@@ -79,10 +79,10 @@ def _explain_verdict(run: Run, context: RunContext) -> tuple[str, Diagnosis]:
     flaw_requirement = flaws.find_missed(run)
     if flaw_requirement:
         cures = "; ".join(flaw_requirement.found["cures"])
-        return sentence, Diagnosis(step=NextStep(cures))
+        return sentence, CauseAndCure(step=NextStep(cures))
     if lost_settings.has_lost_settings(run):
-        return sentence, Diagnosis(lost_settings.CAUSE, NextStep(lost_settings.CURE))
-    return sentence, Diagnosis()
+        return sentence, CauseAndCure(lost_settings.CAUSE, NextStep(lost_settings.CURE))
+    return sentence, CauseAndCure()
 
 
 def _list_grids(run: Run) -> list[Grid]:
@@ -135,7 +135,7 @@ def _list_details(run: Run) -> list[str]:
     return [line for line in sentences.list_details(run) if line not in repeated]
 
 
-def _list_next_steps(run: Run, diagnosis: Diagnosis, *, has_cause: bool) -> list[NextStep]:
+def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> list[NextStep]:
     # The host was overloaded. The advice depends on what used its CPUs.
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]

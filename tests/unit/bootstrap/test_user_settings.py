@@ -27,7 +27,7 @@ def begin(spec: ClusterSpec, said: list[str]) -> Any:
 
     console = SimpleNamespace(say=said.append, redacted=str)
     return SimpleNamespace(
-        spec=spec.with_version("v1.34.3"), console=console, limit=float, wait=wait
+        spec=spec.with_version("v1.34.3"), console=console, stretch_timeout=float, wait=wait
     )
 
 

@@ -94,7 +94,7 @@ class ScriptedLab:
     def fact(self, name: str, text: str) -> None:
         self.facts[name] = text
 
-    def _ignore(self, *_: object) -> None:
+    def _ignore(self, *_: object, **__: object) -> None:
         pass
 
     apply = baseline = change = hold = say = verify = _ignore

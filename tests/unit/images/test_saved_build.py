@@ -321,7 +321,9 @@ class TestLoaded:
         machine = make_dataclass("Machine", ["packages"])(("mmdebstrap", "uidmap", "curl"))
         monkeypatch.setattr(host.install, "inspect_machine", lambda _: machine)
         monkeypatch.setattr(
-            host.install, "setup", lambda look=host.install.look: list(look(never).packages)
+            host.install,
+            "setup",
+            lambda look=host.install.inspect_machine: list(look(never).packages),
         )
         assert host.set_up_containers() == ["mmdebstrap", "uidmap", "curl"]
         self.add("a")

@@ -23,7 +23,7 @@ from kubedrill.scenario.pool import Pool
 def test_coredns_is_moved_only_if_one_node_has_all_its_pods(
     control_planes: int, nodes: list[str], deletions: int
 ) -> None:
-    context = MagicMock(limit=float)
+    context = MagicMock(stretch_timeout=float)
     context.spec = spec_loader.load(None, {"network": "none", "controlPlanes": control_planes})
     api = Mock()
     api.pods.return_value = [Mock(node=node, ready=True) for node in nodes]

@@ -17,6 +17,7 @@ def test_labels_of_containers_networks_and_volumes() -> None:
         "META": "kubedrill.meta.",
         "CHECKPOINT": "kubedrill.checkpoint",
         "LOST": "kubedrill.lost",
+        "HELPER_OF": "kubedrill.helps",
         "HELPS": "kubedrill.helps",
         "IMAGES": "kubedrill.images",
     }

@@ -70,7 +70,7 @@ def test_the_command_hands_the_cluster_to_its_child(
         drills.scenario(Console(), ["hello"], everything=False, name="", flags={}, elsewhere=there)
         == 0
     )
-    assert child.requests[0].is_pod == there
+    assert child.requests[0].elsewhere == there
     options = dict(word.split("=") for word in there.options())
     assert request.from_options(lambda name, _: options.get(name, "")).elsewhere == there
 
