@@ -218,6 +218,7 @@ def prepare_servers(
     """
     files = [File(path, text) for path, text in _CONFIG_FILES.items()]
     files += [File(f"{HOME}/{name}", read_asset(name)) for name in (*_PREPARING_SCRIPTS, _WITNESS)]
+    files.append(File("/usr/local/bin/hostname", read_asset("hostname.sh"), 0o755))
     for name, text in secrets.items():
         files.append(File(f"{HOME}/{name}", text, 0o644 if name == "key.pub" else 0o600))
 

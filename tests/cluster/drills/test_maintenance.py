@@ -175,6 +175,18 @@ def test_the_ssh_settings_of_ansible_cfg_are_replaced(play: Play, tmp_path: Path
     assert "nothing was rebooted, restarted, drained or renewed" in run.reason
 
 
+def test_hostname_lists_the_nodes_own_address_first(
+    play: Play, lab: Cluster, tmp_path: Path
+) -> None:
+    """Otherwise, a restore with `hostname -I` would give etcd the address of flannel's device."""
+    worker = lab.node("worker-1")
+    script = f"""
+    test "$(ssh {worker.name} sudo hostname -I | cut -d' ' -f1)" = {worker.address}
+    test "$(ssh {worker.name} hostname)" = {worker.name}"""
+    run = play(write_script(tmp_path, script))
+    assert "nothing was rebooted, restarted, drained or renewed" in run.reason
+
+
 def test_a_session_ends_when_its_node_begins_to_shut_down(
     play: Play, lab: Cluster, tmp_path: Path
 ) -> None:
