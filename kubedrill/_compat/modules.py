@@ -151,6 +151,7 @@ MOVED: dict[str, tuple[str, ...]] = {
         "kubedrill.clusters.up",
         "kubedrill.clusters.down",
         "kubedrill.clusters.publishing",
+        "kubedrill.system.locks",
     ),
     "kubedrill.commands": ("kubedrill.cli.commands.clusters",),
     "kubedrill.course.page": ("kubedrill.course.syllabus",),
