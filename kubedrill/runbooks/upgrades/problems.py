@@ -43,6 +43,12 @@ _NO_SUCH_VERSION = re.compile(
     r"Version '([\d.*-]+)' for 'kube\w+' was not found"
     r"|installation candidate for kube\w+=([\d.*-]+)"
 )
+# kubectl's error while an API server is down.
+_REFUSED_CONNECTION = re.compile(
+    r"The connection to the server \S+ was refused|connect: connection refused"
+)
+# Seconds. An API server that restarts refuses connections for less than this.
+_API_RESTART_SECONDS = 30
 # Errors that the runbook would get in production, too.
 _MISTAKES_BY_PATTERN = {
     r"Held packages were changed": Flaw(
@@ -94,6 +100,22 @@ def diagnose(output: str, nodes: Sequence[UpgradedNode], old: str, new: str) -> 
         mistakes = apt_mistakes or mistakes
     # An excuse overrides all mistakes: what looks like a mistake may be its consequence.
     return FailureCauses(excuse=excuse) if excuse else FailureCauses(mistakes)
+
+
+def explain_refused_connection(output: str, nodes: Sequence[UpgradedNode], ended_at: float) -> str:
+    """Return why the API refused a runbook that ended at `ended_at`; '' if no cause was observed.
+
+    kubeadm restarts each API server, and a kubelet of a new minor version may restart it again.
+    Whether a task runs into such a restart depends on timing, so this is only an excuse.
+    """
+    if not _REFUSED_CONNECTION.search(output):
+        return ""
+    for node in nodes:
+        for server in _list_runs(node, _API_SERVER):
+            # The process may end after the runbook, since a server first closes its port.
+            if abs(server.end - ended_at) < _API_RESTART_SECONDS:
+                return f"the API server on {node.name} restarted just then, so let that task retry"
+    return ""
 
 
 def _explain_missing_version(
