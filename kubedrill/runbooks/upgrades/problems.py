@@ -43,11 +43,12 @@ _NO_SUCH_VERSION = re.compile(
     r"Version '([\d.*-]+)' for 'kube\w+' was not found"
     r"|installation candidate for kube\w+=([\d.*-]+)"
 )
-# kubectl's error while an API server is down.
-_REFUSED_CONNECTION = re.compile(
+# The errors of kubectl and kubeadm while an API server is down, or waits for its etcd.
+_FAILED_API_CALL = re.compile(
     r"The connection to the server \S+ was refused|connect: connection refused"
+    r"|context deadline exceeded"
 )
-# Seconds. An API server that restarts refuses connections for less than this.
+# Seconds. An API server that restarts is down for less than this.
 _API_RESTART_SECONDS = 30
 # Errors that the runbook would get in production, too.
 _MISTAKES_BY_PATTERN = {
@@ -102,13 +103,13 @@ def diagnose(output: str, nodes: Sequence[UpgradedNode], old: str, new: str) -> 
     return FailureCauses(excuse=excuse) if excuse else FailureCauses(mistakes)
 
 
-def explain_refused_connection(output: str, nodes: Sequence[UpgradedNode], ended_at: float) -> str:
-    """Return why the API refused a runbook that ended at `ended_at`; '' if no cause was observed.
+def explain_failed_api_call(output: str, nodes: Sequence[UpgradedNode], ended_at: float) -> str:
+    """Return why the API failed a runbook that ended at `ended_at`; '' if no cause was observed.
 
     kubeadm restarts each API server, and a kubelet of a new minor version may restart it again.
     Whether a task runs into such a restart depends on timing, so this is only an excuse.
     """
-    if not _REFUSED_CONNECTION.search(output):
+    if not _FAILED_API_CALL.search(output):
         return ""
     for node in nodes:
         for server in _list_runs(node, _API_SERVER):

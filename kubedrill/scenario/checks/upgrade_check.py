@@ -40,7 +40,7 @@ class UpgradeCheck:
         session = self._session
         failure = session.find_failure()
         nodes = self._read_nodes()
-        api_restart = problems.explain_refused_connection(session.output, nodes, session.ended_at)
+        api_restart = problems.explain_failed_api_call(session.output, nodes, session.ended_at)
         if failure:
             nodes = [node for node in nodes if node.name == failure.node]
             place = f'the task "{failure.task}" failed on {failure.node}'
@@ -54,7 +54,7 @@ class UpgradeCheck:
             # `require_none` builds a requirement that is met only if the list of flaws is empty.
             self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, located_mistakes, ""))
         else:
-            reasons = filter(None, [session.problem, causes.excuse, api_restart])
+            reasons = filter(None, [session.problem, api_restart, causes.excuse])
             session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
 
     def require_upgraded(self, *, is_healthy: bool) -> None:

@@ -196,17 +196,19 @@ def test_a_base_layer_becomes_one_that_nodes_can_share() -> None:
 
 
 REFUSED = "The connection to the server 172.28.0.11:6443 was refused - did you specify the right"
+TIMED_OUT = "error: unable to fetch the kubeadm-config ConfigMap: context deadline exceeded"
 
 
 @pytest.mark.parametrize("restarted_at", [75, 99, 110])
-def test_a_refused_connection_is_explained_by_a_restart_of_an_api_server(restarted_at: int) -> None:
+@pytest.mark.parametrize("output", [REFUSED, TIMED_OUT])
+def test_a_restart_of_an_api_server_explains_a_failed_call(output: str, restarted_at: int) -> None:
     nodes = [worker(), plane(1, upgraded_at=restarted_at)]
-    assert problems.explain_refused_connection(REFUSED, nodes, ended_at=100) == (
+    assert problems.explain_failed_api_call(output, nodes, ended_at=100) == (
         "the API server on control-plane-1 restarted just then, so let that task retry"
     )
 
 
 @pytest.mark.parametrize(("output", "restarted_at"), [(REFUSED, 20), ("permission denied", 99)])
-def test_a_restart_explains_only_a_refusal_at_its_time(output: str, restarted_at: int) -> None:
+def test_a_restart_explains_only_a_failed_call_at_its_time(output: str, restarted_at: int) -> None:
     nodes = [plane(1, upgraded_at=restarted_at)]
-    assert problems.explain_refused_connection(output, nodes, ended_at=100) == ""
+    assert problems.explain_failed_api_call(output, nodes, ended_at=100) == ""
