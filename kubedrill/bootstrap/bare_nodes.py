@@ -69,8 +69,11 @@ _PLACEHOLDER_PACKAGES_SCRIPT = r"""
 work=$(mktemp -d)
 trap 'rm -r "$work"' EXIT
 runtime=$(containerd --version | sed 's/^[^ ]* [^ ]* v*\([0-9.]*\).*/\1/')
-for one in kubeadm=$kubernetes kubelet=$kubernetes kubectl=$kubernetes containerd=$runtime containerd.io=$runtime; do
-    name=${one%=*} version=${one#*=}-0kubedrill
+kubernetes_packages="kubeadm=$kubernetes kubelet=$kubernetes kubectl=$kubernetes"
+runtime_packages="containerd=$runtime containerd.io=$runtime"
+for package in $kubernetes_packages $runtime_packages; do
+    name=${package%=*}
+    version=${package#*=}-0kubedrill
     mkdir -p -m 755 "$work/$name/DEBIAN"
     printf '%s\n' "Package: $name" "Version: $version" "Architecture: all" "Maintainer: kubedrill" \
         "Description: placeholder for the binary that came with this node" >"$work/$name/DEBIAN/control"
@@ -157,6 +160,11 @@ dns:
   # The nodes have this version of CoreDNS.
   imageTag: {machine.dns_tag}
 """
+    image_sections = ""
+    if machine.etcd_tag:
+        image_sections += etcd_section
+    if machine.dns_tag:
+        image_sections += dns_section
     no_taints = """\
   # kubeadm keeps pods away from control planes. There are no workers here, so pods need this node.
   taints: []
@@ -180,7 +188,7 @@ networking:
   podSubnet: {spec.pod_subnet}
   # Services get theirs from this one.
   serviceSubnet: {spec.service_subnet}
-{etcd_section if machine.etcd_tag else ""}{dns_section if machine.dns_tag else ""}---
+{image_sections}---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 conntrack:

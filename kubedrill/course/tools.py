@@ -39,9 +39,11 @@ IMAGE_BINARIES_GLOB = f"{STORES}/*/containerd/snapshots/*/fs/usr/local/bin"
 # The node on which the learner works.
 LEARNER_NODE = "control-plane-1"
 # Nodes that an older kubedrill created lack the links to etcdctl, etcdutl and vim.
-_LINK_BASIC_TOOLS = f"""for one in {IMAGE_BINARIES_GLOB}/etcdctl {IMAGE_BINARIES_GLOB}/etcdutl /usr/bin/vim.tiny; do
-    name=$(basename "$one" .tiny); command -v "$name" || [ ! -e "$one" ] || ln -s "$one" "/usr/bin/$name"
-done"""  # noqa: E501
+_LINK_BASIC_TOOLS = f"""\
+for binary in {IMAGE_BINARIES_GLOB}/etcdctl {IMAGE_BINARIES_GLOB}/etcdutl /usr/bin/vim.tiny; do
+    name=$(basename "$binary" .tiny)
+    command -v "$name" || [ ! -e "$binary" ] || ln -s "$binary" "/usr/bin/$name"
+done"""
 # Builds an apt repository from the binaries in /srv/packages. $1 is their version. The loop packs
 # each binary as a .deb, and prints its entry for the index `Packages`. The last lines add the
 # repository to apt's sources, and make apt read only that source.
