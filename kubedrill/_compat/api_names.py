@@ -1,4 +1,4 @@
-"""Define aliases that `kubedrill.api` exports for programs written against earlier releases.
+"""The aliases that `kubedrill.api` exports.
 
 They are ordinary assignments, not dynamic lookups, so that type checkers know them.
 """

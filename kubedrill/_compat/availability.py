@@ -1,9 +1,4 @@
-"""Keep two functions on probe statistics for programs written against earlier releases.
-
-A probe is a client that sends requests to a cluster during a drill (a failure test). Each request
-is a "sample", and `ProbeFigures` summarizes the samples. kubedrill itself does not call these
-functions.
-"""
+"""Released functions on the figures of a probe."""
 
 from __future__ import annotations
 
@@ -27,8 +22,6 @@ def judgeable(
     """Return whether a probe's measurements are reliable, and a sentence with the numbers.
 
     Args:
-        lane: the description of the probe.
-        minimum_samples: the number of samples that the probe needs at least.
         max_stall: ignored; accepted for existing callers.
         max_overhead: the largest fraction of a CPU core that the probe may have used.
     """

@@ -1,8 +1,4 @@
-"""Test whether a new measurement differs significantly from earlier ones.
-
-The first release used these statistics to detect changed timings, assuming normally distributed
-values. They are kept for programs written against that release. A "chance" is a p-value.
-"""
+"""Test whether a new value differs significantly from earlier, normally distributed ones."""
 
 from __future__ import annotations
 

@@ -1,11 +1,4 @@
-"""Keep functions on clusters, nodes and the host for programs written against earlier releases.
-
-kubedrill itself does not call them. They are unrelated to one another; each is reached through the
-module that once defined it.
-
-A cluster's "stored strings" are the key-value metadata that hold its settings and the address of
-its API server (see providers/record.py).
-"""
+"""Released functions on clusters, nodes and the host."""
 
 from __future__ import annotations
 
@@ -59,7 +52,6 @@ def without_ports(known: Mapping[str, str], ports: Mapping[str, str]) -> dict[st
 
 
 def install(node: Node, cargo: Bundle, *programs: str) -> None:
-    """Install binaries from a bundle into a node, by calling `Bundle.install`."""
     cargo.install(node, *programs)
 
 

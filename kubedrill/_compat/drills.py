@@ -1,15 +1,4 @@
-"""Keep functions on drills, exercises and checkups for programs written for earlier releases.
-
-kubedrill itself does not call them. They are unrelated to one another; each is reached through the
-module that once defined it.
-
-Terms:
-- Drill: a failure test. A "run" is one execution, and a "requirement" is one of its assertions.
-- Probe (in stored fields: `lane`): a client that sends requests ("samples") during a run. Its
-  "figures" are the statistics of these requests.
-- Finding: a risk that the command `checkup` detects in a workload's configuration.
-- Lab: an exercise of kubedrill's course.
-"""
+"""Released functions on drills, checkups and the course."""
 
 from __future__ import annotations
 

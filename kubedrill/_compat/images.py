@@ -1,17 +1,4 @@
-"""Keep functions and classes for building node images, for programs written for earlier releases.
-
-kubedrill itself does not use them; most delegate to `Builder`.
-
-Terms:
-- Part: one component of a node, such as containerd or etcd.
-- Source: where the parts come from: 'modules' (compiled from Go modules), 'packages' (official
-  binaries) or 'conda-forge'.
-- Image store: a volume with the container images and binaries of one Kubernetes version.
-
-Common parameters: `engine` is the Docker client, `kubernetes` a version, `suite` the release of the
-nodes' Linux distribution, `compiler` the output of `go version`, `missing` the Linux capabilities
-that Docker lacks, and `say` prints a progress message.
-"""
+"""Released functions and classes that build node images."""
 
 from __future__ import annotations
 
@@ -57,10 +44,7 @@ def contents(
 def ensure_node_image(
     engine: Docker, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
 ) -> str:
-    """Return the name of the node image of the source 'modules'.
-
-    Build the image if it is missing.
-    """
+    """Return the name of the node image of the source 'modules'. Build it if it is missing."""
     minor = versions.newest_minor()
     # Pass only the parts of the node image. A builder builds every part that it is given, and
     # Kubernetes would take 18 minutes to compile.

@@ -1,16 +1,4 @@
-"""Keep functions that judge a drill's results, for programs written against earlier releases.
-
-kubedrill itself does not call them; they delegate to the package `judge`.
-
-Terms:
-- Drill: a failure test. A "run" is one execution, which ends in a "verdict": passed, failed or
-  inconclusive.
-- Probe (in stored fields: `lane`): a client that sends requests during a run. Its "figures" are the
-  statistics of these requests, including outages ("gaps").
-- Requirement: one assertion of a drill, such as a limit on downtime, with its result.
-- Window: a period of the run, as (start, end) in seconds.
-- Excuse: a reason why the host, not the cluster, may be to blame for a missed limit.
-"""
+"""Released functions that judge a drill's results."""
 
 from __future__ import annotations
 
@@ -113,7 +101,6 @@ def again(
     """Judge a saved requirement again with the current rules, as far as the figures allow.
 
     Args:
-        one: the saved requirement.
         titles: the title of each probe, by probe name.
         figures: the figures of each probe, by probe name.
         check: checks the run's recorded writes, for requirements about lost data.
@@ -143,8 +130,6 @@ def verdict(
     """Return the verdict of a run and its reason.
 
     Args:
-        ending: how the drill's code ended.
-        doubts: reasons to distrust the measurements.
         late: reasons why missed time limits say nothing about the cluster. They turn a failed run
             into an inconclusive one, unless a requirement is proven not to be met.
     """

@@ -1,10 +1,4 @@
-"""Keep the names of `Lab`'s base classes in earlier releases, for programs that use them.
-
-`Lab` is the object through which a drill (a failure test) acts on its cluster and states its
-requirements. In earlier releases it inherited from `Requirements`, `Expectations` and `Demands`.
-Here these names stand for a subclass of `Lab`, and a metaclass keeps `isinstance(lab,
-Requirements)` true for every `Lab`.
-"""
+"""The base classes that `Lab` had in earlier releases."""
 
 from __future__ import annotations
 

@@ -1,10 +1,4 @@
-"""Run a matrix of drills through pytest, for programs that import `kubedrill.matrix.run`.
-
-kubedrill itself does not use this module. A drill is a failure test, and the "matrix" lists the
-cluster configurations on which each drill runs. The matrix is divided into jobs. A job consists of
-groups, and the drills of a group share one new cluster. Each group is one pytest process, whose
-results are read from its JUnit file.
-"""
+"""The released module `kubedrill.matrix.run`: run each group of a job as one pytest process."""
 
 from __future__ import annotations
 
@@ -34,8 +28,6 @@ ENDED = tuple(status for number in _SIGNALS for status in (128 + number, -number
 
 @dataclass(frozen=True)
 class DrillResult:
-    """Result of one drill: its job, its outcome, how many seconds it took, and the reason."""
-
     job: str
     drill: str
     outcome: Outcome
@@ -49,7 +41,6 @@ def run(
     """Run jobs in sequence. If one fails or crashes, the others still run; Ctrl-C ends them all.
 
     Args:
-        say: prints a progress message.
         attended: runs a command on the user's terminal.
     """
     results: list[DrillResult] = []
@@ -146,7 +137,7 @@ def _run_group(job: Job, group: Group, attended: Run) -> tuple[TerminalExit, lis
 
 def _provider_flags(job: Job) -> list[str]:
     # `setup` prepares this host for containers unless VMs are asked for.
-    provider = job.cell.get("provider", CONTAINERS)  # `cell` is the job's cluster configuration
+    provider = job.cell.get("provider", CONTAINERS)
     return ["--provider", provider] if KINDS[provider].is_vm else []
 
 

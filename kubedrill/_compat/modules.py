@@ -1,8 +1,4 @@
-"""Map the module names of earlier releases to the modules that hold their contents.
-
-The import hook in `_moved.py` reads `MOVED`, so that a program can still import a module under its
-old name. If an old module was split, its name maps to several current modules.
-"""
+"""Map the module names of earlier releases to the one or more modules that hold their contents."""
 
 # Targets that several entries of MOVED share.
 _OLD_JUDGE = "kubedrill._compat.judging"

@@ -1,10 +1,4 @@
-"""Detect timings that have changed across runs, by the rule of kubedrill's first release.
-
-kubedrill itself does not use this module; it is kept for programs written against that release. A
-`Series` holds the values of one measurement, such as a failover time, over many runs. Its newest
-value is compared with the median and the spread of the earlier values. A "chance" is a p-value: how
-likely noise alone would produce such a difference.
-"""
+"""Detect timings that have changed across runs, by the rule of kubedrill's first release."""
 
 from __future__ import annotations
 
@@ -43,7 +37,6 @@ class NoisyChange:
 
 def chance_of(one: Series) -> float | None:
     """Return the p-value of a series' newest value; None if the series cannot be judged."""
-    # The hypervisor took too much CPU time during the newest run, or there are too few values.
     if one.disturbed or one.short:
         return None
     newest = one.points[-1].value
@@ -64,7 +57,7 @@ def chance_of(one: Series) -> float | None:
 def changes(records: Iterable[Record]) -> list[NoisyChange]:
     """Return the significant changes in a history of runs, largest relative change first."""
     trends_with_chance = []
-    for trend in going_on(series(records)):  # only series that are still being measured
+    for trend in going_on(series(records)):
         likelihood = chance_of(trend)
         if likelihood is not None:
             trends_with_chance.append((trend, likelihood))

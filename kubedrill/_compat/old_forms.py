@@ -1,16 +1,7 @@
-"""Keep function signatures and class members of earlier releases working.
+"""Adapters for `@old_signature`, and the members that `MovedMember` attaches to classes.
 
-kubedrill itself does not call this code. Current modules name it in `@old_signature`, which
-redirects calls that have the old arguments, and in `MovedMember`, which attaches a function here to
-a class. A function with a `self` parameter therefore acts as a method of the annotated class; those
-named `init_with_*` are old constructors. The functions are otherwise unrelated.
-
-Terms:
-- Source: where a node's components come from: 'modules' (compiled from Go modules), 'packages'
-  (official binaries) or 'conda-forge'.
-- Drill: a failure test. A "probe" is a client that sends requests ("samples") during a drill.
-- Hollow node: a Node object that kwok simulates, without a machine behind it.
-- kind: the tool of that name, against which kubedrill benchmarks itself.
+A function with a `self` parameter acts as a method of the annotated class. Those named
+`init_with_*` are old constructors.
 """
 
 from __future__ import annotations
@@ -100,7 +91,6 @@ def judge_remote_cluster(
 
 
 def sort_drills(items: list[pytest.Item]) -> None:
-    """Move drills that need hollow nodes to the end."""
     items.sort(key=_needs_hollow_nodes)
 
 
@@ -140,7 +130,6 @@ def init_with_source(
 
 
 def _find_source(control_plane: FirstControlPlane) -> str:
-    """Return the source of a control plane's Kubernetes."""
     by_origin = {parts.COMPILED: sources.MODULES, parts.CONDA_FORGE: sources.CONDA_FORGE}
     return by_origin.get(parts.origin(control_plane.parts, parts.KUBERNETES), sources.PACKAGES)
 
@@ -163,7 +152,6 @@ def init_with_figure(
     kubernetes: str = "",
     figure: str = "",
 ) -> None:
-    """Initialize an `IndexEntry`, a run in the index of reports, with the old field `figure`."""
     about_run = (drill, title, verdict, reason, started, duration, kubernetes)
     IndexEntry.__init__(self, when, folder, link, problem, *about_run)
     vars(self)["figure"] = figure

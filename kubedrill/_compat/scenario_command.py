@@ -1,8 +1,4 @@
-"""Keep the signature that the function behind `invoke scenario` had in earlier releases.
-
-That command runs drills (failure tests). The current implementation takes one `DrillRequest`; this
-adapter builds the request from separate arguments.
-"""
+"""The released signature of the function behind `invoke scenario`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """Protect a metrics-server that the user has installed from the `addons` command.
 
-That command installs an add-on manager, which runs its own metrics-server, or removes both again.
-Either would replace or delete the user's objects of the same names.
+Installing or removing the add-on manager would replace or delete objects of the same names.
 """
 
 from __future__ import annotations
@@ -21,13 +20,11 @@ def require_no_other_metrics_server(cluster: Cluster, *, removing: bool) -> None
         removing: whether the command is to remove the manager. This only changes the advice.
     """
     control_planes = filter_by_role(cluster.nodes, "control-plane")
-    # The manager's directory exists, so the manager is installed, and the metrics-server is its
-    # own.
+    # If the manager is installed, the metrics-server is its own.
     if any(has_file(node, manifests.DIRECTORY) for node in control_planes):
         return
     names = (f"deployment/{metrics_server.NAME}", f"apiservice/{metrics_server.API_SERVICE}")
     flags = ("--namespace", "kube-system", "--ignore-not-found", "-o", "name")
-    # `ask` runs kubectl in the cluster.
     existing_objects = addon_manager.run_kubectl(cluster, "get", *names, *flags).stdout.split()
     if not existing_objects:
         return

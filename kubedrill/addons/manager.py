@@ -1,9 +1,6 @@
-"""Install and remove the add-on manager, for the `addons` command.
+"""Install and remove the add-on manager.
 
-The manager is a static pod on each control plane node that keeps CoreDNS, kube-proxy and
-metrics-server as its manifests describe them. Failure scenarios install it temporarily, so the
-change is modeled as a "fault", whose `Plan` has actions to `inject` it, actions to `undo` it, and
-checks that it is `healed`. `install` runs the inject actions, and `remove` the rest.
+The change is modeled as a fault, because drills install the manager temporarily.
 """
 
 from __future__ import annotations
@@ -83,7 +80,6 @@ def remove(cluster: Cluster, say: Say) -> None:
     """
     plan = _build_plan(cluster, change(cluster))
     dry_run.stop_before_change()
-    # `mend` repeats an action until it succeeds.
     for action in plan.undo:
         mend(cluster, action)
     for check in plan.healed:

@@ -1,12 +1,4 @@
-"""Extract from one run of a drill the figures by which runs are compared.
-
-With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
-several times. These runs are a "series", and each setting that is compared is a "variant".
-
-A "figure" is one measured number, such as the longest outage after a fault. Its `Quantity` is its
-name and unit, and its `Measurement` is the value with a lower and an upper bound. A probe repeats
-one request during the run; stored data calls it a "lane". This module does no I/O.
-"""
+"""Extract from one run of a drill the figures by which runs are compared."""
 
 from __future__ import annotations
 

@@ -1,10 +1,4 @@
-"""Write the HTML page and the JSON file that compare the runs of a drill.
-
-With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
-several times. These runs are a "series", and each setting that is compared is a "variant". The
-`Ranking` holds the results: each run (an "attempt") with its figures, each figure's spread by
-variant, and the "leads", in which one variant was better than another in every run.
-"""
+"""Write the HTML page and the JSON file that compare the runs of a drill."""
 
 from __future__ import annotations
 
@@ -34,7 +28,6 @@ _NEVER_POSITION = 97
 
 def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> None:
     """Write both files into `directory`, which must be beside the directories of the runs."""
-
     _write_page(drill, series, ranking, directory / PAGE)
     content = {
         "schema": SCHEMA,
@@ -63,7 +56,6 @@ def _write_page(drill: str, series: RunSeries, ranking: Ranking, file: Path) -> 
         "json": JSON,
     }
     style = Markup(asset("style.css"))
-    # `policy` is the page's Content-Security-Policy, here without any script.
     html = template("comparison.html").render(values, style=style, policy=policy([]))
     paths.write_atomically(file, html.encode("ascii", "xmlcharrefreplace").decode())
 

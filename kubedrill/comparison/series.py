@@ -1,10 +1,4 @@
-"""Plan the runs of `--repeat` and `--compare`: the variants, and the order in which they run.
-
-With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
-several times. These runs are a "series", and each setting that is compared is a "variant".
-`--compare KEY=A,B` varies either a cluster setting or the API endpoint, that is, the load balancer
-set-up in front of the control plane.
-"""
+"""Plan the runs of `--repeat` and `--compare`: the variants, and the order in which they run."""
 
 from __future__ import annotations
 

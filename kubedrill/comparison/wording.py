@@ -1,18 +1,4 @@
-"""Put the comparison of a drill's runs into a table and sentences, for terminal and HTML.
-
-With `--repeat` or `--compare`, kubedrill runs one drill (a failure scenario with measurements)
-several times. These runs are a "series", and each setting that is compared is a "variant". The
-`Ranking` holds the results:
-
-- A "figure" or `Quantity` is one measured number, such as the longest outage. Less is better.
-- Its "spread" for a variant is the `median`, `low` and `high` over the runs, and `at_most`, the
-  upper bound if every doubtful request had failed.
-- A `Lead` means that every run of one variant had a lower figure than every run of another.
-- The ranking `is_decided` if chance cannot explain the leads.
-
-`MAX_PAUSE_SECONDS` is the uncertainty in seconds that is not worth showing. `MIN_LEAD` is the
-smallest difference that counts.
-"""
+"""Put the comparison of a drill's runs into a table and sentences, for terminal and HTML."""
 
 from __future__ import annotations
 

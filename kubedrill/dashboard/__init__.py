@@ -1,8 +1,8 @@
 """The command `dashboard`: a live, read-only web page of a cluster and its running drill.
 
-A drill is a test that breaks the cluster and measures the downtime. The `Feed` watches the cluster
-in background threads, and publishes changes to the `Hub`. The `Server` serves the page, and streams
-the hub's changes to browsers.
+The page is divided into named "sections", such as `nodes` and `pods`. The `Feed` computes them in
+background threads, and publishes them to the `Hub`, from which the `Server` streams them to
+browsers. Begin with `feed.py`. Times are Unix timestamps, unless a module says otherwise.
 """
 
 from __future__ import annotations
@@ -26,8 +26,6 @@ def show(
     """Serve the page of the cluster `name` until Ctrl-C.
 
     Args:
-        port: a port of 127.0.0.1; 0 for any free one.
-        tell: prints a line for the user.
         browser: open the page in a browser, if there is a graphical display.
     """
     cluster.attach(provider, name)  # raises if the cluster does not exist

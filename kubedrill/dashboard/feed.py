@@ -1,12 +1,4 @@
-"""Keep the dashboard up to date: watch and poll a cluster, and publish each change.
-
-The dashboard is a live web page that is divided into "sections", such as `nodes`, `pods` and
-`control` (the API servers and etcd). The `Feed` collects events in an immutable `State`, computes
-the affected sections from it, and publishes them to the `Hub`, from which browsers get them. A
-`Follower` reads the progress of the running drill, a test that breaks the cluster.
-
-The "API endpoint" is the address that clients use: the load balancer, or the only API server.
-"""
+"""Keep the dashboard up to date: watch and poll a cluster, and publish each change."""
 
 from __future__ import annotations
 
@@ -46,13 +38,7 @@ _API_ENDPOINT = ""
 
 
 class Feed:
-    """Background threads that read the state of a cluster, and publish it until stopped.
-
-    Args:
-        provider: the backend that runs the nodes, such as Docker.
-        name: the name of the cluster.
-        runs: the directory in which drills write their progress.
-    """
+    """Background threads that read the state of a cluster, and publish it until stopped."""
 
     def __init__(self, provider: Provider, name: str, runs: Path, hub: Hub) -> None:
         self._provider = provider
@@ -79,7 +65,6 @@ class Feed:
         ]
 
     def start(self) -> None:
-        """Start the threads."""
         cluster.attach(self._provider, self._name)  # raises if the cluster does not exist
         for thread in self._threads:
             thread.start()
@@ -100,15 +85,12 @@ class Feed:
     # --- called by the watches (kube.watch.Sink)
 
     def listed(self, kind: str, items: Sequence[Object]) -> None:
-        """Receive all objects of a kind."""
         self._update(lambda state: state.listed(kind, items), kind)
 
     def changed(self, kind: str, what: str, item: Object) -> None:
-        """Receive a watch event. `what` is ADDED, MODIFIED or DELETED."""
         self._update(lambda state: state.changed(kind, what, item), kind)
 
     def lost(self, kind: str, why: str) -> None:
-        """Receive the reason why the watch of a kind cannot reach the API."""
         self._update(lambda state: state.with_lost_watch(kind, why), "control")
 
     # --- polling

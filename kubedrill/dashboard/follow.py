@@ -1,12 +1,4 @@
-"""Follow a cluster's running drill for the dashboard, through the files that the drill writes.
-
-A drill is a test that injects faults into a cluster and measures the downtime. It writes its
-progress (`Live`) to the directory of its run. Each of its "probes" (stored as `lanes`) repeats one
-request, and appends a "sample" for each to a file there. The dashboard draws a probe's last minute
-as a "strip" of colored cells.
-
-The cluster's `Journal` lists the faults that are not undone yet, each with its owning process.
-"""
+"""Follow a cluster's running drill for the dashboard, through the files that the drill writes."""
 
 from __future__ import annotations
 
@@ -113,7 +105,7 @@ class Follower:
             "status": status,
             "reason": reason,
             "pid": drill.owner.pid,
-            "phase": stored_words.modernize(drill.phase),  # translates terms of older releases
+            "phase": stored_words.modernize(drill.phase),
             "phases": [stored_words.modernize(phase) for phase in history.PHASES],
             "waiting": drill.waiting,
             "step": CELL_SECONDS,

@@ -1,8 +1,4 @@
-"""Pass the content of the dashboard from the threads that compute it to waiting browsers.
-
-The dashboard is a live web page that is divided into named "sections", such as `nodes` and `pods`.
-The `Hub` holds the current JSON of each section.
-"""
+"""Pass the content of the dashboard from the threads that compute it to waiting browsers."""
 
 from __future__ import annotations
 

@@ -1,10 +1,4 @@
-"""Compute what the dashboard shows for each probe of a running drill.
-
-A drill is a test that breaks a cluster and measures the downtime. A "probe" repeats one request
-throughout the drill, and logs each as a `Sample` whose outcome is ok, failed, or unknown (no
-response). The page draws the last minute of a probe as a "strip", with one cell for each half
-second, and shows its current outage. All times are in seconds since the start of the drill.
-"""
+"""Compute what the dashboard shows for each probe. Times are seconds since the drill's start."""
 
 from __future__ import annotations
 
@@ -16,9 +10,7 @@ from kubedrill._renamed import OldName, old_parameters
 from kubedrill.judge import outages
 from kubedrill.results.run import Sample
 
-# The seconds that a strip covers.
 STRIP_SECONDS = 60.0
-# The seconds that one cell of a strip covers.
 CELL_SECONDS = 0.5
 # Samples older than this many seconds are forgotten, except those of an ongoing outage.
 _KEPT_SECONDS = 2 * STRIP_SECONDS
@@ -37,8 +29,8 @@ class ProbeState:
     """The state of a probe at one moment.
 
     Args:
-        strip: a letter for each cell, the newest last: o (ok), f (failed), u (unknown) or a blank
-            (no sample).
+        strip: the last minute, with a letter for each cell, the newest last: o (ok), f (failed),
+            u (unknown) or a blank (no sample).
         sampled: whether samples are still coming.
         gap: the duration of the current outage; 0 if the last request succeeded.
         longest: the duration of the longest outage so far.
@@ -117,7 +109,6 @@ class ProbeTail:
 
 
 def _find_last_success(samples: Sequence[Sample]) -> float:
-    """Return the time at which the newest successful request was sent; -1 if there is none."""
     return max((sample.start for sample in samples if sample.outcome == "ok"), default=_NEVER)
 
 

@@ -1,11 +1,7 @@
-"""Serve the dashboard, a live web page of a cluster, on 127.0.0.1. Only GET is allowed.
+"""Serve the dashboard on 127.0.0.1. Only GET is allowed.
 
-The page is divided into "sections", whose current JSON the `Hub` holds. The path /changes streams
-changed sections to the browser as server-sent events:
+The path /changes streams changed sections to the browser as server-sent events:
 https://html.spec.whatwg.org/multipage/server-sent-events.html
-
-All text passes through `adapt_hints`, which rewrites the kubedrill commands that it suggests the
-way the user must type them.
 """
 
 from __future__ import annotations
@@ -50,11 +46,7 @@ _HEADERS = {
 
 
 class Server(ThreadingHTTPServer):
-    """The HTTP server of the dashboard.
-
-    Args:
-        port: a port of 127.0.0.1; 0 for any free one.
-    """
+    """The HTTP server of the dashboard. With port 0 it takes any free port."""
 
     daemon_threads = True
 
@@ -74,7 +66,6 @@ class Server(ThreadingHTTPServer):
 
     @property
     def url(self) -> str:
-        """The URL of the page."""
         return f"http://{ADDRESS}:{self.server_port}/"
 
     def start(self) -> None:

@@ -1,16 +1,4 @@
-"""The state behind the dashboard, a live web page of a cluster. This module does no I/O.
-
-`State` is immutable, and has a method for each kind of event from a watch or a poll. The functions
-below it compute the "sections" of the page, such as `nodes` and `pods`, from a state.
-
-Terms:
-- The "provider" runs the nodes, as Docker does. A "machine" is a node as the provider sees it.
-- A "view" is an API object, reduced to the fields that the page shows.
-- The "API endpoint" is the address that clients use: the load balancer, or the only API server.
-- A "fault" is a failure that a running test has injected, such as killing a node.
-
-All times are Unix timestamps.
-"""
+"""The dashboard's immutable state, and the sections that are computed from it, without I/O."""
 
 from __future__ import annotations
 
@@ -162,7 +150,6 @@ class State:
         return replace(self, members=members, etcd=why, members_read=read)
 
     def with_fault_times(self, fault_times: Mapping[str, float]) -> State:
-        """Replace the nodes that active faults kill, stop or pause."""
         return replace(self, fault_times=fault_times)
 
     def with_readiness(
@@ -256,7 +243,6 @@ def _list_members(state: State) -> list[Member]:
 
 
 def build_pods_section(state: State) -> list[dict[str, Any]]:
-    """Return all pods, sorted by namespace and name."""
     all_pods: list[PodView] = list(state.objects.get("pods", {}).values())
     all_pods.sort(key=lambda pod: (pod.namespace, pod.name))
     return [asdict(pod) for pod in all_pods]

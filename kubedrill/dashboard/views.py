@@ -1,7 +1,4 @@
-"""Reduce Kubernetes objects to "views": the few fields that the dashboard's web page shows.
-
-All times are Unix timestamps; `parse_time` converts the API's time strings to them.
-"""
+"""Reduce Kubernetes objects to "views": the few fields that the dashboard's web page shows."""
 
 from __future__ import annotations
 
@@ -82,7 +79,6 @@ class EventView:
 
 
 def convert_node(item: Object) -> NodeView:
-    """Convert a Node."""
     readiness_by_status = {"True": True, "False": False}
     return NodeView(
         name=item["metadata"]["name"],
@@ -96,7 +92,6 @@ def convert_node(item: Object) -> NodeView:
 
 
 def convert_pod(item: Object) -> PodView:
-    """Convert a Pod."""
     metadata = item["metadata"]
     spec = item.get("spec", {})
     ready_count = sum(
@@ -120,7 +115,6 @@ def convert_pod(item: Object) -> PodView:
 
 
 def convert_lease(item: Object) -> LeaseView:
-    """Convert a Lease."""
     spec = item.get("spec", {})
     return LeaseView(
         namespace=item["metadata"]["namespace"],
@@ -133,7 +127,6 @@ def convert_lease(item: Object) -> LeaseView:
 
 
 def convert_event(item: Object) -> EventView:
-    """Convert an Event."""
     subject = item.get("involvedObject", {})
     series = item.get("series") or {}
     return EventView(

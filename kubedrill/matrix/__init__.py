@@ -1,4 +1,7 @@
-"""Plan the nightly CI run: which drills (failure tests) run on which kinds of clusters.
+"""Plan the nightly CI run: which drills run on which kinds of clusters.
 
-The command `invoke matrix` shows and runs this plan.
+The "axes" in matrix.toml are cluster settings with several values, and a "cell" is one combination
+of these values. A "job" is the work of one CI runner: some drills of one cell. A "slice" is a part
+of the slow pytest tests. Begin with `plan.py`, which makes the jobs; `night.py` divides them among
+nights.
 """

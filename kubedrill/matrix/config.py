@@ -1,12 +1,4 @@
-"""Read and validate matrix.toml, which configures kubedrill's nightly CI run.
-
-That run executes drills (failure tests) on many kinds of clusters. The file's "axes" are cluster
-settings with several values, such as the Kubernetes version. A "cell" is one combination of these
-values, and so describes one cluster. A rule's `where` selects cells by some of their settings.
-
-The file also estimates durations, by which the drills are divided into CI "jobs", and the jobs
-among several nights. A "slice" is a part of the slow pytest tests, which rotate in the same way.
-"""
+"""Read and validate matrix.toml."""
 
 from __future__ import annotations
 
@@ -21,7 +13,6 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 
-# One combination of the matrix's axes: the settings of a cluster.
 Cell = Mapping[str, Any]
 
 
@@ -73,7 +64,7 @@ class Minutes(_StrictTable):
         setup: the time to prepare a job's host.
         drill: the time of a drill that `drills` does not list.
         up: the time to create a cluster, by its number of control planes.
-        hollow: the extra time for a cluster with hollow (simulated) nodes.
+        hollow: the extra time for a cluster with hollow nodes.
         drills: the time of each drill, by name.
     """
 
@@ -146,7 +137,6 @@ class Table(_StrictTable):
     night: NightRules = NightRules()
 
     def cells(self) -> list[Cell]:
-        """Return each combination of the axes, as the settings of a cluster."""
         return [
             dict(zip(self.axes, values, strict=True))
             for values in itertools.product(*self.axes.values())

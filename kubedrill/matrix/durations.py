@@ -1,9 +1,4 @@
-"""Estimate how long a drill will take from earlier runs, to plan the nightly CI jobs.
-
-A drill is a test that breaks a cluster and measures the downtime. The "history" has a `Record` for
-each earlier run. A record describes its cluster as a string of words: the size first, such as '3+2'
-for three control planes and two workers, and then its other settings.
-"""
+"""Estimate how long a drill will take from earlier runs, to plan the nightly CI jobs."""
 
 from __future__ import annotations
 
@@ -51,7 +46,7 @@ def build_duration_lookup(
     ]
 
     def find_minutes(drill: str, settings: Mapping[str, Any]) -> float | None:
-        spec = load_spec(None, settings)  # no configuration file, only these settings
+        spec = load_spec(None, settings)
         wanted_cluster = _without_workers(kind_of_cluster(spec))
         version = settings.get("kubernetes", "0.0")  # without a version, no record matches
         runs = []
@@ -86,8 +81,7 @@ def _without_workers(cluster: str) -> str:
 def _find_node_traits(recorded_cluster: str, wanted_cluster: str) -> frozenset[str] | None:
     """Return the traits of a recorded cluster's nodes: a subset of EMULATED and PACKAGES.
 
-    EMULATED marks VMs without KVM, and PACKAGES nodes built from the official packages. Return None
-    if the cluster differs from the wanted one in anything else.
+    Return None if the cluster differs from the wanted one in anything else.
     """
     description = _without_workers(recorded_cluster)
     if not description.startswith(wanted_cluster):

@@ -1,10 +1,4 @@
-"""Find when each drill last ran on each kind of cluster in the nightly CI matrix.
-
-A drill is a test that breaks a cluster and measures the downtime. A `Job` is a list of drills for
-one "cell" of the matrix: one combination of cluster settings. The "history" has a `Record` for each
-earlier run, which describes its cluster in words. Records are matched to cells by "traits": the set
-of words that distinguish clusters. `report --publish` shows the result as a page.
-"""
+"""Find when each drill last ran on each cell of the matrix."""
 
 from __future__ import annotations
 
@@ -40,19 +34,16 @@ def find(jobs: Sequence[Job], records: Sequence[Record]) -> list[Combination]:
 
 
 def _list_traits_of_cell(cell: Cell) -> frozenset[str]:
-    spec = load_spec(None, cell)  # no configuration file, only the cell's settings
+    spec = load_spec(None, cell)
     description = kind_of_cluster(spec)
     return _list_traits(cell["kubernetes"], description)
 
 
 def _list_traits(kubernetes: str, description: str) -> frozenset[str]:
-    """Return a cluster's traits: its minor version, its control plane count, and its settings.
-
-    The patch version and the number of workers are left out.
+    """Return the words that tell cells apart: minor version, control plane count, and settings.
 
     Args:
-        description: a cluster as the history describes it: its size, such as '3+2' for three
-            control planes and two workers, followed by its settings.
+        description: from `kind_of_cluster`.
     """
     size, _, settings = description.partition(" ")
     control_planes = size.partition("+")[0]

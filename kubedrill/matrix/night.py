@@ -1,14 +1,9 @@
 """Choose what the nightly CI workflow runs in one night, within its budget of runner hours.
 
-The workflow runs drills (failure tests) on many kinds of clusters; a "cell" is the settings of one
-such cluster, and a `Job` is a list of drills for one CI runner. Some drills run every night. All
-other jobs, and the "slices" (parts) of the slow pytest tests, run in rotation; each of them is
-called a "turn". A "cycle" is the number of nights that all turns need, and a night's "share" is its
-list of turns.
-
-Turns are assigned to nights only by the fixed estimates in matrix.toml (the `Table`), and a night's
-number selects its share. So neither a failed night nor a lost history of durations can make a turn
-drop out. The parameter `measured` looks up durations of earlier runs. The module does no I/O.
+Some drills run every night. All other jobs, and the slices, take "turns"; a night's "share" is its
+list of turns. Turns are assigned to nights only by the fixed estimates in matrix.toml, and a
+night's number selects its share. So neither a failed night nor a lost history of durations can make
+a turn drop out.
 """
 
 from __future__ import annotations
@@ -43,7 +38,6 @@ class Night:
 
     @property
     def hours(self) -> float:
-        """Return the runner hours of the whole night."""
         return sum(self.minutes.values()) / 60
 
 

@@ -1,13 +1,4 @@
-"""Divide the drills of the nightly CI run into jobs of about an hour.
-
-A drill (class `Scenario`) is a test that breaks a cluster and measures the downtime; its `needs`
-are the cluster settings that it requires. The `Table`, read from matrix.toml, defines the kinds of
-clusters to test, and estimates durations. A "cell" is the settings of one kind of cluster, and
-`drill.within(cell)` adds them to a drill's needs.
-
-A `Job` is the work of one CI runner: some drills of one cell, in `Group`s that each share a
-cluster. "Hollow" nodes are simulated nodes. The module does no I/O.
-"""
+"""Divide the drills of the nightly CI run into jobs of about an hour, without I/O."""
 
 from __future__ import annotations
 
@@ -33,8 +24,6 @@ _NODE_COUNTS = ("controlPlanes", "workers")
 
 @dataclass(frozen=True)
 class Skipped:
-    """Drill that does not run on a cluster, and the reason."""
-
     drill: str
     cell: Cell
     why: str
@@ -74,8 +63,6 @@ class Job:
 
 @dataclass(frozen=True)
 class MatrixPlan:
-    """All jobs, and all drills that do not run."""
-
     jobs: tuple[Job, ...]
     skipped: tuple[Skipped, ...]
 
@@ -107,8 +94,6 @@ def build_plan(
     """Divide all drills on all cells into jobs, and list the drills that are skipped.
 
     Args:
-        measured: returns how long a drill took before. If that is unknown, the table's estimate
-            applies.
         cannot: the node providers that this host lacks, such as VMs, each with the reason.
     """
     jobs: list[Job] = []
