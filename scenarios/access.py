@@ -1,23 +1,6 @@
 """The drill `access`: test RBAC, node authorization, admission and anonymous access.
 
-It enables the audit log on one API server, and sends allowed and forbidden requests with curl. Each
-request must get the expected status, and must appear in the audit log. The "reader" is a pod whose
-ServiceAccount may only read pods in its own namespace.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `service` calls the Service's node ports from
-  outside; `cp-N` calls the Nth API server directly.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
-  acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
+The "reader" is a pod whose ServiceAccount may only read pods in its own namespace.
 """
 
 from __future__ import annotations
@@ -155,7 +138,6 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
     lab.hold(seconds=3)
 
     lab.verify()
-    # With several control planes, the probe `cp-1` calls the first API server directly.
     probe = "cp-1" if _has_load_balancer(lab) else "api-read"
     outage = lab.figures(probe).longest
     lab.fact("the API of the audited control plane was down at most", f"{outage:.1f} s")
@@ -193,7 +175,6 @@ def audit_log_switched_on(lab: Lab, plane: Node, cluster_configuration: str) -> 
     audited_configuration = add_audit_log(cluster_configuration)
     config = kubeadm_config.phase_config(audited_configuration, plane.name, plane.address)
     policy_file = ("policy.yaml", to_yaml([build_audit_policy()]))
-    # `Reconfigure` lets kubeadm rewrite the API server's manifest. Both changes are undone.
     with (
         lab.fault(PutFolder(plane.name, AUDIT_DIRECTORY, (policy_file,))),
         lab.fault(Reconfigure(plane.name, COMPONENT, config, balancer), role="a control plane"),
@@ -203,7 +184,6 @@ def audit_log_switched_on(lab: Lab, plane: Node, cluster_configuration: str) -> 
 
 def await_audited_api_server(lab: Lab, plane: Node, worker: Node) -> None:
     """Wait until the API server has restarted with its new flags, and the reader reaches it."""
-    # A check that the API server is healthy, and runs with the flags of its manifest.
     runs_as_written = config_faults.as_written(plane.name, COMPONENT)
     lab.expect(
         f"the API server of {plane.name} runs with an audit log",

@@ -3,21 +3,6 @@
 The add-on manager is a static pod on each control plane that keeps applying a directory of
 manifests (CoreDNS, kube-proxy, metrics-server). A label on each object sets its mode: most are
 reset to their manifest, but an EnsureExists object is only created if it is missing.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `service` calls the Service's node ports from outside; `pod-dns` resolves a name
-  from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds.
-- `lab.hold` waits while the probes run; `lab.change` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -76,7 +61,6 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
     workload.run_hello(lab, replicas=2, spread=False)
     lab.change("load the image of metrics-server on nodes without it")
     manager.bring_image(lab.cluster, say=lambda _: None)
-    # `manager.change` changes nothing yet. It returns the fault that installs the manager.
     manager_fault = manager.change(lab.cluster, managed=managed)
     lab.baseline(seconds=5)
 
@@ -323,7 +307,6 @@ def _show_log_on_failure(lab: Lab) -> Iterator[None]:
 
 
 def _read_manager_logs(lab: Lab) -> str:
-    """Return the logs of the managers on all control planes."""
     directory = f"/var/log/pods/kube-system_{addon_manifests.NAME}-*/{addon_manifests.NAME}"
     nodes = lab.control_planes()
     return "".join(

@@ -1,24 +1,6 @@
 """The drill `certificates`: let certificates expire, renew them, and try to join a false CA.
 
-It has four parts: a worker must refuse to join a cluster whose CA has another hash; one control
-plane gets certificates that expire within a minute, and renews them afterwards; the other control
-planes renew theirs in time; and a kubelet rotates a short-lived client certificate. Throughout,
-`configuration` is the YAML of kubeadm's ClusterConfiguration.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_writes` checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` and `lab.change` only log a step, without
-  running it; `lab.fact` adds a value to the report.
+Throughout, `configuration` is the YAML of kubeadm's ClusterConfiguration.
 """
 
 from __future__ import annotations
@@ -111,8 +93,6 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
     lab.hold(seconds=3)
 
     lab.verify()
-    # Say in the report that the drill drained each API server at the load balancer first, which
-    # plain kubeadm does not do.
     recovery.note_help_of_balancer(lab)
     for plane in planes:
         require_valid_for_a_year(lab, plane, configuration)
@@ -205,7 +185,6 @@ def rotate_kubelet_certificate(lab: Lab, worker: Node) -> None:
     )
     lab.command(f"kubeadm kubeconfig user {' '.join(user_flags)}     (on {plane.name})")
     lab.command(f"{switch_certificate}     (on {worker.name})")
-    # This fault only records the old certificate, for the undo. The block installs the new one.
     with lab.fault(ShortKubeletCertificate(worker.name)):
         kubeconfig = plane.run(
             ["kubeadm", "kubeconfig", "user", "--config", "/dev/stdin", *user_flags],
@@ -218,7 +197,6 @@ def rotate_kubelet_certificate(lab: Lab, worker: Node) -> None:
 
 
 def require_valid_for_a_year(lab: Lab, plane: Node, configuration: str) -> None:
-    """Require that no certificate of a control plane expires within 360 days."""
     seconds_left = min(_report_seconds_left(lab, plane, configuration).values())
     lab.require(
         f"{plane.name}: every certificate is valid for a year",

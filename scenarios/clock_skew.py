@@ -1,19 +1,6 @@
 """The drill `clock-skew`: set a control plane's clock so far ahead that certificates expire.
 
 It needs a VM (the provider `vagrant`), because a container shares its clock with the host.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
-  in `NotUndone`).
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API.
-- `lab.require_seen` polls a function until a check of its result passes, for up to `within`
-  seconds.
-- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
-  acknowledged API write was lost.
-- `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -49,7 +36,6 @@ def clock_skew(lab: Lab, *, healed: bool = True) -> None:
         script = "kubectl get --raw /readyz 2>&1 | tail -n 1"
         response = plane.run(["sh", "-c", script], check=False, timeout=120)
         lab.fact("what a client on the node is told", response.stdout.strip()[:200])
-    # Require that API reads and writes succeed again within 60 s.
     is_api_back = recovery.require(lab, within=60, when="once the clock is right")
     if is_api_back:  # checking the writes needs a working API
         lab.verify()

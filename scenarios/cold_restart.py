@@ -1,23 +1,4 @@
-"""The drill `cold-restart`: switch the whole cluster off and on, and check that nothing changed.
-
-The nodes are first shut down cleanly, and then lose their power. `cold-restart-engine` also stops
-and starts the Docker daemon that runs the nodes. Afterwards, the node addresses, the certificates,
-a ConfigMap with a random word, and the pods must all be the same as before.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-write` writes to the API; `service` calls the Service's node ports from
-  outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_writes` checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.fact` adds a value to the report.
-"""
+"""The drill `cold-restart`: switch the whole cluster off and on, and check that nothing changed."""
 
 from __future__ import annotations
 
@@ -92,7 +73,7 @@ def cold_restart_engine(lab: Lab) -> None:
 
 
 def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
-    """Run the drill.
+    """Restart the cluster in each way, and compare it with what it was.
 
     Args:
         enabled: whether the kubelets of the control planes start at boot; False is the negative
@@ -150,7 +131,7 @@ def stop_and_start_docker(lab: Lab) -> None:
     _assume_docker_may_stop(lab)  # check again: a minute has passed since the first check
     began_at = lab.now()
     all_nodes = tuple(names(lab.cluster.nodes))
-    # The fault `StopDocker` only provides the undo. The block itself stops Docker.
+    # The fault only provides the undo, so the block itself stops Docker.
     with lab.fault(StopDocker(all_nodes), role="all nodes"), contextlib.ExitStack() as stack:
         # Start Docker again even after an error, because the undo needs it. This does nothing if
         # Docker is running.
@@ -167,7 +148,6 @@ def stop_and_start_docker(lab: Lab) -> None:
 
 
 def require_same_identities(lab: Lab, old_identities: Mapping[str, str]) -> None:
-    """Require that no address or certificate of a node has changed."""
     identities = _read_identities(lab)
     all_keys = {*old_identities, *identities}
     changes = sorted(key for key in all_keys if old_identities.get(key) != identities.get(key))
@@ -189,7 +169,6 @@ def require_same_config_map(lab: Lab, old_config_map: list[str], word: str) -> N
 
 
 def require_same_pods(lab: Lab, old_pods: Sequence[PodSnapshot]) -> None:
-    """Require that no pod of hello was replaced."""
     kept_uids = {pod.uid for pod in old_pods} & {pod.uid for pod in lab.pods("hello")}
     lab.require(
         "the pods are the same: only their containers restarted",
@@ -237,7 +216,6 @@ def find_reason_to_spare_docker(cluster: Cluster) -> str:
         DaemonUnavailable: Docker does not respond.
     """
     try:
-        # Raises unless the daemon is one that kubedrill can start again in the same way.
         dockerd.find_own_docker()
     except MissingPrerequisite as error:
         return "; ".join([error.what, *error.evidence])
@@ -286,8 +264,6 @@ def _await_system_pods(lab: Lab, start_timestamp: float, *, predicted: float) ->
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
     restarted_nodes = nodes
-    # `lifecycle.read_health` reads nodes and system pods. `check_healthy` checks that all `nodes`
-    # are Ready, and ignores any status that a restarted node reported before the start.
     lab.expect(
         "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
         lambda: lifecycle.read_health(lab.api),

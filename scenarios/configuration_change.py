@@ -1,24 +1,7 @@
 """The drill `configuration-change`: roll out new API server flags without downtime.
 
-It follows kubeadm's procedure for reconfiguring a cluster, on one control plane after another. Then
-it gives one API server a flag that does not exist; that rollout must stop, and be rolled back.
-Throughout, `configuration` is the YAML of kubeadm's ClusterConfiguration. The fault `Reconfigure`
-takes a node out of the load balancer, and lets kubeadm rewrite its manifest.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside; `cp-N` calls the Nth API server directly.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
-  checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
+It follows kubeadm's procedure for reconfiguring a cluster. Throughout, `configuration` is the YAML
+of kubeadm's ClusterConfiguration.
 """
 
 from __future__ import annotations
@@ -114,8 +97,6 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     lab.hold(seconds=3)
 
     lab.verify()
-    # Say in the report that the drill drained each API server at the load balancer first, which
-    # plain kubeadm does not do.
     recovery.note_help_of_balancer(lab)
     require_old_files(lab, old_checksums, is_config_map_restored=is_config_map_restored)
     require_unnoticed_restarts(lab)
@@ -225,7 +206,6 @@ def require_unnoticed_restarts(lab: Lab) -> None:
     for number in numbers:
         outage = lab.figures(f"cp-{number}").longest
         lab.fact(f"the API of control plane {number} itself was down at most", f"{outage:.1f} s")
-    # No two API servers may have refused connections at the same time.
     lab.require_never_together([f"cp-{number}" for number in numbers], "API servers")
     # Allow 2 s: on a small machine, a starting API server uses both cores, and requests to the
     # other API servers time out. A real outage would last 40 s or more.
@@ -242,7 +222,6 @@ def _require_no_conflicting_settings(lab: Lab) -> None:
         config_faults.require_no_edits(node, COMPONENT, config)
         manifest = static_manifest.read(node, COMPONENT)
         for flag in NEW_FLAGS:
-            # Raises if the flag is set to anything.
             manifest.require_flag(flag, "", "the drill sets that flag itself")
 
 
@@ -277,7 +256,6 @@ def _await_healthy(lab: Lab, changed_planes: Sequence[Node]) -> None:
         Unmet: the cluster is not healthy in time, so the rollout stops here.
     """
     for node in changed_planes:
-        # A check that the API server is healthy, and runs with the flags of its manifest.
         runs_as_written = config_faults.as_written(node.name, COMPONENT)
         lab.expect(
             f"the API server of {node.name} runs with the flags of its manifest, "

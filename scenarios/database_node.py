@@ -1,22 +1,6 @@
 """The drill `database-node`: kill the node of a database whose volume is local to that node.
 
-The "database" is a StatefulSet of one pod that has written a file to its volume. No other node can
-take over, but the data must be there once the node is back. `timers` are the cluster's own
-timeouts, in seconds. `bystanders` are the user's own pods. `assume_killable` ends the drill as
-inconclusive if the fault would delete their data.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
+The "database" is a StatefulSet of one pod that has written a file to its volume.
 """
 
 from __future__ import annotations
@@ -58,10 +42,8 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     Its negative control has no volume, so the data dies with the pod.
     """
     timers = recovery.read_timers(lab)
-    # Note in the report that the user's pods would be evicted later than the drill's.
     recovery.say_own_toleration(lab, timers, TOLERATION_SECONDS)
     old_pod = run_the_database(lab, has_volume=volume)
-    # Record the chosen node in the report, with the reason and the source of that information.
     victim = lab.target(Target(old_pod.node, "runs the database", "kubectl get pods -o wide"))
     bystanders.assume_killable(lab, victim.node, seconds=TOLERATION_SECONDS + 60)
     survivor = next(worker.name for worker in lab.workers() if worker.name != old_pod.node)
@@ -119,7 +101,6 @@ def delete_by_force(lab: Lab, pod: PodSnapshot) -> None:
 
 def await_pending_pod(lab: Lab) -> None:
     """Wait until the scheduler reports that the new pod's volume keeps it from other nodes."""
-    # `pod.why` is the scheduler's or the kubelet's message about a pod that is not running.
     lab.expect(
         "a new pod waits for the node that has the volume",
         lambda: lab.pods("hello"),

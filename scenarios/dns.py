@@ -1,24 +1,4 @@
-"""The drill `dns`: scale, kill and misconfigure CoreDNS, and measure when lookups fail.
-
-Each part of the drill returns its `Window`, a (start, end) pair in seconds since the drill began,
-so that it can be judged separately at the end. `lab.shared` is true on a shared cluster, one that
-other people use at the same time; there only the harmless parts run.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
-  in `NotUndone`). `role` labels the target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `pod-dns` resolves a name from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_recovery`
-  limits the seconds from a fault until requests stop failing.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
-"""
+"""The drill `dns`: scale, kill and misconfigure CoreDNS, and measure when lookups fail."""
 
 from __future__ import annotations
 
@@ -110,7 +90,6 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
 
 
 def run_all_acts(lab: Lab, client_pod: str, corefile: str, replicas: int) -> None:
-    """Scale, kill and misconfigure CoreDNS in turn, and judge each part by its `Window`."""
     scaling = scale_up_and_down(lab, replicas)
     deletion = delete_one_pod(lab)
     one_pod_dead = kill_one_pod_twice(lab)

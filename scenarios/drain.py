@@ -1,23 +1,4 @@
-"""The drill `drain`: drain a worker under load, and require that no request fails.
-
-Afterwards it tests a PodDisruptionBudget and the three effects of a taint. `lab.aim` returns the
-worker that runs the pods of a Service which the user asked to measure (a "watched" Service), or
-None. `lab.shared` is true on a shared cluster, one that other people use at the same time.
-`bystanders` tells which of the user's own pods and data a drain or a taint would hit.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
-  calls the Service's node ports from outside; `pod-service` calls the Service from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion.
-- `lab.command` only logs a step, without running it.
-"""
+"""The drill `drain`: drain a worker under load, and require that no request fails."""
 
 from __future__ import annotations
 
@@ -80,7 +61,6 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     ]
     if at_least != 0:  # 0 asks for no PodDisruptionBudget
         objects.append(workload.budget("hello", at_least))
-    # Tell the evaluation for how many seconds an evicted pod is known to keep serving.
     lab.probe_limits.hello_linger_seconds = float(linger.removesuffix("s"))
     lab.apply(*objects)
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
@@ -99,7 +79,6 @@ def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool)
             within=60,
         )
         if has_budget and not lab.shared:  # the check cordons a second node
-            # `folded` prints this one line in place of the block's own log lines.
             with lab.folded(
                 "checking with the drill's own pods that a PodDisruptionBudget stops a drain"
             ):
@@ -110,11 +89,10 @@ def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool)
         lambda nodes: _is_schedulable(nodes, node),
         within=30,
     )
-    lab.await_watched()  # the pods of the watched Services
+    lab.await_watched()
 
 
 def require_no_lost_request(lab: Lab) -> None:
-    """Require that each request to the Service succeeded, from outside and from a pod."""
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
 
@@ -197,7 +175,7 @@ def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
 def _expect_eviction_by_taint(lab: Lab, node: str) -> None:
     """Check that the taint NoExecute evicts running pods, unless it would hit pods of others."""
     # Unlike a drain, this taint evicts pods of DaemonSets, too, and respects no disruption budget.
-    other_pods = bystanders.tainted_off(lab, node, key="drill")  # the pods that it would evict
+    other_pods = bystanders.tainted_off(lab, node, key="drill")
     if other_pods:
         lab.note(f"the taint NoExecute is left out: it would evict {', '.join(other_pods)}")
         return

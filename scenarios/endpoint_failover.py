@@ -1,19 +1,4 @@
-"""The drill `endpoint-failover`: break what is in front of the API servers, and time recovery.
-
-The API endpoint is the cluster's own HAProxy, or the user's HAProxy, nginx or keepalived
-configuration (the "set-up") from `--endpoint`. `lab.endpoint.floats` is true if keepalived moves a
-floating address between nodes. `layout.is_local` is true if each worker has its own proxy on
-localhost. The "active node" is the node through which clients currently reach the API.
-
-A `Harm` is a kind of fault. `FailoverCheck.play` inflicts it on a node until requests succeed
-again, then repairs the node. With `is_limited=False`, the recovery has no time limit.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside=None` leaves out the probes that run in a pod.
-"""
+"""The drill `endpoint-failover`: break what is in front of the API servers, and time recovery."""
 
 from __future__ import annotations
 
@@ -43,7 +28,6 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
         lab.note("the only load balancer is a single point of failure, so its loss has no limit")
     if len(harms) < len(Harm):
         lab.note("not all faults were played")
-    # At the end of the block, this stops measuring and judges each recovery.
     with check.judging():
         play_faults(lab, check, harms)
     remove_hello(lab)

@@ -1,28 +1,7 @@
 """The drill `etcd-disaster`: replace a lost etcd member, then restore etcd from a snapshot.
 
-The drill reports how many writes the restore lost (RPO) and how long writes were down (RTO). With
-`--runbook`, the user's own playbook or script does the restore instead.
-
 The faults here destroy data, and their undo is the repair. The drill runs the repair steps itself,
-in order to time them (`perform.mend` retries one step until it succeeds); the undo then finds
-nothing left to do. A `Restored` holds the snapshot's revision and the time of the restore, so that
-later checks can excuse the writes that were rolled back.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
-  failing. `require_writes` checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
+in order to time them. The undo then finds nothing left to do.
 """
 
 from __future__ import annotations
@@ -88,13 +67,12 @@ def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = No
         return
 
     members = etcd.etcd_nodes(lab.cluster.nodes)
-    # Stop before any damage if a member's configuration would prevent its replacement.
     require_no_clash(lab.cluster, *map(LoseMember, names(members)))
     workload.run_hello(lab, replicas=1)
     lab.baseline(seconds=8)
 
     repair_began_at = lose_and_replace_a_member(lab, members[-1])
-    one_member_lost = lab.span()  # (start, end) of the last fault
+    one_member_lost = lab.span()
     restored = lose_the_quorum_and_restore(lab, members, is_snapshot_stale=stale)
     lab.hold(seconds=3)
 
@@ -107,7 +85,6 @@ def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = No
 
 
 def restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
-    """Take a snapshot, let the user's runbook restore it, and judge the result."""
     with RestoreCheck(lab, runbook) as check:
         workload.run_hello(lab, replicas=1)
         lab.baseline(seconds=5, every=0.5)
@@ -165,7 +142,6 @@ def lose_the_quorum_and_restore(
 def require_reported_loss(lab: Lab, restored: Restored) -> None:
     """Report how much data and time the disaster cost, and require that writes resumed in time."""
     rolled_back_numbers = set(lab.monitor.writes_check(restored).rolled_back)
-    # Every write of the probe, with its number, outcome, end time and etcd revision.
     writes = ledger(lab.monitor.samples()["api-write"])
     lost_count = sum(write.number in rolled_back_numbers for write in writes)
 

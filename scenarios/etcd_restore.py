@@ -2,20 +2,6 @@
 
 Controllers cache objects that the snapshot lacks. To test that, the drill creates a Service after
 the snapshot, which CoreDNS must forget after the restore.
-
-`check_controllers` switches on the API's audit log, starts a sample application and measures the
-healthy cluster. The object that it yields then waits for every controller to watch and react again
-(`await_recovery`), and turns the results into pass/fail criteria (`require_recovery`). Times in an
-`Interruption` are `since` (older watches are broken) and `zero` (controllers could watch again;
-their recovery is timed from here).
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `lab` is its handle on the cluster and the
-report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- A wait fails after `within` seconds. `predicted` is the expected time, for the log only.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it.
 """
 
 from __future__ import annotations
@@ -53,7 +39,6 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
     """
     member, *other_members = etcd.etcd_nodes(lab.cluster.nodes)
     restore = RestoreSnapshot(member.name, tuple(names(other_members)), bump)
-    # Stop before any change if etcd's configuration would prevent the restore.
     require_no_clash(lab.cluster, restore)
     with check_controllers(lab) as controllers, lab.fault(EtcdSnapshot(member.name)):
         revision = int(etcd_faults.snapshot_status(member)["revision"])
@@ -95,7 +80,6 @@ def restore_the_snapshot(lab: Lab, member: Node, restore: RestoreSnapshot, *, bu
 
 def expect_forgotten_service(resolve_service: Callable[[], dict[str, str]]) -> Reaction:
     """Return the check that no pod of CoreDNS resolves the newer Service any more."""
-    # A `Reaction` is a title, a function that triggers a change, and a check for its effect.
     return Reaction(
         "a Service that the snapshot lacks stops resolving",
         lambda _: None,  # the restore was the trigger

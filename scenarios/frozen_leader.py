@@ -1,20 +1,4 @@
-"""The drill `frozen-leader`: suspend the holders of Leases, as a long VM or GC pause would.
-
-A standby must take over each Lease, and the old leader must stop acting when it wakes. A `Leader`
-is a pod that holds a Lease; its `standbys` are the pods that could take over.
-
-`check_controllers` switches on the API's audit log, starts a sample application and measures the
-healthy cluster. The object that it yields then waits for every controller to watch and react again
-(`await_recovery`), and turns the results into pass/fail criteria (`require_recovery`). Times in an
-`Interruption` are `since` (older watches are broken) and `zero` (controllers could watch again;
-their recovery is timed from here).
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `lab` is its handle on the cluster and the
-report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-"""
+"""The drill `frozen-leader`: suspend the holders of Leases, as a long VM or GC pause would."""
 
 from __future__ import annotations
 
@@ -51,8 +35,6 @@ def frozen_leader(lab: Lab, *, with_standbys: bool = False) -> None:
 
         with freeze_pods(lab, frozen_pods):
             interruption = Interruption(since=lab.now(), zero=lab.now(), frozen=tuple(frozen_pods))
-            # `expect_takeover` and `expect_standing_down` do not wait. They return checks, which
-            # `controllers` then waits for.
             takeovers = [leaders.expect_takeover(leader) for leader in victims]
             controllers.await_recovery(interruption, more=takeovers)
         controllers.add_reactions([leaders.expect_standing_down(leader) for leader in victims])
@@ -62,7 +44,6 @@ def frozen_leader(lab: Lab, *, with_standbys: bool = False) -> None:
 
 def choose_victims(lab: Lab, leaders: Sequence[Leader]) -> list[Leader]:
     """Return the leaders to freeze: the user's own, or else all that have a standby."""
-    # `is_users` is true of a pod that belongs neither to Kubernetes nor to its add-ons.
     users_leaders = [leader for leader in leaders if is_users(leader.pod)]
     victims = users_leaders or [leader for leader in leaders if leader.standbys]
     lab.assume_true(

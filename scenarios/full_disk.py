@@ -1,20 +1,6 @@
 """The drill `full-disk`: fill a control plane's disk to the last byte, then free it again.
 
 It needs a VM (the provider `vagrant`), because a container shares its disk with the host.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
-  in `NotUndone`).
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside=None` leaves out the probes that run in a pod. The probe `api-write` writes to the
-  API.
-- `lab.expect` and `lab.require_seen` poll a function until a check of its result passes, for up to
-  `within` seconds.
-- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
-  acknowledged API write was lost.
-- `lab.hold` waits while the probes run.
 """
 
 from __future__ import annotations
@@ -83,7 +69,6 @@ def allocate_etcd_file(plane: Node) -> None:
 
 
 def require_full_disk(lab: Lab, plane: Node) -> None:
-    """Require that no space is left, and that writing a file fails."""
     free_kib = plane.run(["df", "--output=avail", "/var/lib"], timeout=60).stdout.split()[-1]
     lab.require("the disk is full", free_kib == "0", f"{free_kib} KiB available")
     write_and_read = "echo x >/var/lib/kubedrill/one-more 2>&1; cat /var/lib/kubedrill/one-more"
@@ -94,7 +79,7 @@ def require_full_disk(lab: Lab, plane: Node) -> None:
 
 def require_no_new_pod(lab: Lab) -> None:
     """Create the Deployment `late`, and require that its pod does not start."""
-    # `everywhere` allows the pod on a control plane; the cluster may have no other node.
+    # The cluster may have no other node than the control plane.
     lab.apply(workload.deployment("late", replicas=1, everywhere=True))
     lab.hold(seconds=3)
     pods = lab.read(lambda: lab.pods("late"))

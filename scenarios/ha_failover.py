@@ -1,28 +1,7 @@
 """The drill `ha-failover`: kill etcd's leader, then two etcd members, and lose no write.
 
-After the first fault, the API must recover quickly. During the second, etcd has no quorum, and must
-acknowledge no write. With a stacked etcd, the drill first moves etcd's leadership to the node of
-the active controller manager, so that one node's death hits both.
-
-`controllers` are extra probes in a pod that use the API as a controller does, with watches.
-`agents` checks that the network plugin's agents keep their API connection. `timers` are the
-cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds since the drill
-began.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside; `cp-N` calls the Nth API server directly.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
-  failing. `require_writes` checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run.
+With a stacked etcd, the drill first moves etcd's leadership to the node of the active controller
+manager, so that one node's death hits both.
 """
 
 from __future__ import annotations
@@ -76,7 +55,7 @@ DEAD_MEMBER_EXPLANATION = (
 # How the report names the first victims if etcd is external.
 EXTERNAL_ETCD_VICTIMS = "etcd's leader and a control-plane node"
 
-
+# Start and end of a part of the run, in seconds.
 Window = tuple[float, float]
 
 
@@ -145,8 +124,7 @@ def prepare(lab: Lab) -> FailoverSetup:
     """Run the drill's pods, choose the node to kill first, and measure the healthy cluster."""
     workload.run_hello(lab, replicas=2)
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
-    has_external_etcd = etcd.alone(members[0])  # whether the node runs only etcd
-    # `folded("")` hides the block's log lines unless the user passes --verbose.
+    has_external_etcd = etcd.alone(members[0])
     with lab.folded(""):
         lease_holders = {
             component: _find_lease_holder(lab, component) for component in LEASE_COMPONENTS
@@ -182,12 +160,10 @@ def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
     with kill_first_nodes(lab, setup), setup.agents.requiring_api_without(setup.control_plane.node):
         await_failover(lab, setup)
         # Wait for the watches while the node is still dead. A rebooted node would reset the old
-        # connections, and so help their clients. NOTICED is the time in which a client's pings
-        # detect a dead connection.
+        # connections, and so help their clients.
         setup.controllers.await_resumed(predicted=setup.controllers.NOTICED)
         recovery.await_requests(lab)
-    # `lab.windows` has a (start, end) for each node that was killed so far. Of the latest victims,
-    # take the first, which is etcd's leader.
+    # Of the latest victims, take the first, which is etcd's leader.
     victim_count = len(setup.first_victims)
     one_member_down = lab.windows()[-victim_count]
     await_healthy_control_plane(lab, setup.timers)
@@ -208,7 +184,7 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
 
     Return for how many seconds no write had succeeded.
     """
-    # Wait a random time, so that repeated runs hit periodic health checks at different moments.
+    # Repeated runs shall hit the periodic health checks at different moments.
     lab.moments.pause()
     leader = _find_etcd_leader(lab).node
     followers = [member for member in setup.members if member != leader]
@@ -272,7 +248,7 @@ def negative_control(lab: Lab) -> None:
     setup = prepare(lab)
     with kill_first_nodes(lab, setup):
         await_failover(lab, setup)
-    one_member_down = lab.span()  # (start, end) of the last fault
+    one_member_down = lab.span()
     await_healthy_control_plane(lab, setup.timers)
     lab.verify()
     _, _, node_number = setup.control_plane.node.rpartition("-")
@@ -284,7 +260,6 @@ def negative_control(lab: Lab) -> None:
 def await_failover(lab: Lab, setup: FailoverSetup) -> None:
     """Wait until the API, etcd and the controllers work without the dead node."""
     timers = setup.timers
-    # If etcd's election timeout is unusually long, let the report name it as the cause.
     recovery.blame_election(lab, timers)
     recovery.await_api(
         lab,
@@ -306,7 +281,6 @@ def await_failover(lab: Lab, setup: FailoverSetup) -> None:
 
 
 def await_healthy_control_plane(lab: Lab, timers: Timers) -> None:
-    """Wait until all API servers, members of etcd and nodes are back."""
     with lab.folded("waiting until all API servers, members of etcd and nodes are back"):
         recovery.await_apis(lab, within=180, predicted=12)
         recovery.await_members(lab, within=90, predicted=15)
@@ -326,7 +300,6 @@ def _choose_control_plane(lab: Lab, agents: AgentsCheck, manager_node: str) -> s
             "so that node will die"
         )
         return agents.only_server
-    # `aim` returns its argument, unless the API endpoint depends on another control plane.
     return lab.endpoint.aim(manager_node)
 
 

@@ -1,17 +1,6 @@
 """The drill `hello`: a smoke test of the pod network, the API, Services and DNS.
 
-It automates the checks that the first exercise of kubedrill's course does by hand, between two pods
-on different nodes. It breaks nothing, unless a fault is passed as `broken`.
-
-A drill is a test of a running cluster that ends with a verdict. Its negative control is a variant
-that must fail, to prove that the drill can detect a failure. `hello` is the sample web application
-that it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `service` calls the Service's node ports from outside; `pod-service` calls the
-  Service from a pod; `pod-dns` resolves a name from a pod.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition.
+It automates the checks that the course's first lab does by hand.
 """
 
 from __future__ import annotations
@@ -45,8 +34,6 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
 
 
 def require_working_network(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
-    """Require that the `client` pod reaches the `server` pod, the API and the DNS."""
-    # Seconds for curl. `lab.patience` is 1, or more if the nodes are slow.
     timeout = round(5 * lab.patience)
     is_ipv6 = ":" in server.ip
     _require_tcp(lab, client, server, is_ipv6=is_ipv6)

@@ -1,23 +1,4 @@
-"""The drill `images`: roll out images that no node has, without a failed request.
-
-First, a new version names an image that cannot be pulled. The drill diagnoses the stuck rollout,
-and loads the image on the nodes. Second, the nodes pull another image through a caching registry
-inside the cluster. The faults `VisitingImage` and `VisitingRegistry` change nothing themselves;
-their undo removes the images and registries that the drill has added.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `service` calls the Service's node ports from outside; `pod-service` calls the
-  Service from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
-"""
+"""The drill `images`: roll out images that no node has, without a failed request."""
 
 from __future__ import annotations
 
@@ -108,7 +89,6 @@ def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
 
 def roll_out_a_missing_image(lab: Lab, nodes: Sequence[Node], *, repair: bool) -> None:
     """Roll out an image that no node can pull, load it on the nodes, and roll back."""
-    # The undo of this fault removes the image from the nodes.
     with lab.fault(VisitingImage(tuple(names(nodes)), MISSING_IMAGE)):
         began_at = _start_rollout(lab, MISSING_IMAGE)
         stuck_pod = _await_failed_pull(lab)
@@ -142,7 +122,7 @@ def roll_out_through_a_cache(lab: Lab, nodes: Sequence[Node], *, pointed: bool) 
     Args:
         pointed: whether the nodes are told to use the cache.
     """
-    host = registry.find_registry_node(lab.cluster.nodes)  # the node that runs both registries
+    host = registry.find_registry_node(lab.cluster.nodes)
     upstream = Registry("upstream", host.address, UPSTREAM_PORT)
     cache = Registry("cache", host.address, CACHE_PORT, upstream=upstream.url)
     node_names = tuple(names(nodes))
@@ -164,7 +144,6 @@ def roll_out_through_a_cache(lab: Lab, nodes: Sequence[Node], *, pointed: bool) 
 
 
 def require_no_leftover_images(lab: Lab, nodes: Sequence[Node]) -> None:
-    """Require that the undo has removed both of the drill's images from all nodes."""
     leftovers = []
     for node in nodes:
         for image in (MISSING_IMAGE, CACHED_IMAGE):
@@ -335,8 +314,6 @@ def _build_and_load(lab: Lab, serving_pods: Sequence[PulledPod]) -> None:
 def _build_and_push(lab: Lab, upstream: Registry) -> None:
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
         archive = _build_archive(lab, _list_pods(lab)[0], CACHED_IMAGE, Path(directory))
-        # Push the image as hello:3. `lab.cluster.proxy` is how this machine reaches the nodes'
-        # network.
         push.push(archive, upstream.url, "hello", "3", lab.say, lab.cluster.proxy)
 
 

@@ -3,24 +3,6 @@
 Without heartbeats, the controller manager marks the pods of every worker as not ready, although
 they still serve. The drill then repeats the freeze with the controller manager stopped, which is
 what Gardener's dependency watchdog does in this situation. This time no request may fail.
-
-`timers` are the cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds
-since the drill began. `bystanders` are the user's own pods. `assume_killable` ends the drill as
-inconclusive if the fault would delete their data.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `pod-service` calls the Service from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
-  failing.
-- `lab.hold` waits while the probes run.
 """
 
 from __future__ import annotations
@@ -54,6 +36,7 @@ OUTAGE_SECONDS = 8
 # Seconds that a kubelet may take to report its node, and then its pods, as ready again.
 REPORT_SECONDS = 20
 
+# Start and end of a part of the run, in seconds.
 Window = tuple[float, float]
 
 
@@ -68,7 +51,6 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     stop_managers = [
         RemoveStaticPod(node, CONTROLLER_MANAGER) for node in names(lab.control_planes())
     ]
-    # Stop before any change if the cluster's configuration would make that fault ineffective.
     require_no_clash(lab.cluster, *stop_managers)
     for worker in names(lab.workers()):
         bystanders.assume_killable(lab, worker, seconds=OUTAGE_SECONDS + REPORT_SECONDS)
@@ -108,7 +90,6 @@ def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
         )
         unready_at = lab.now()
         lab.hold(OUTAGE_SECONDS)
-        # Record the cause of the failed requests, so that they are not excused by a busy host.
         recovery.blame_cluster(lab, unready_at, "no pod on a worker counted as ready")
         thawed_at = lab.now()
     await_recovery(lab)
@@ -129,8 +110,7 @@ def freeze_under_a_watchdog(
             stack.enter_context(lab.fault(*stop_managers, role="marks silent nodes"))
         with freeze_kubelets(lab):
             seconds_to_outage = timers.node_grace + timers.node_monitor + PROXY_SECONDS
-            # `lab.hold` multiplies its seconds by `lab.cluster.slowdown`, the slowness of the
-            # nodes. Kubernetes' timers do not depend on that, so divide first.
+            # Kubernetes' timers do not run slower on slow nodes, so cancel the stretch of `hold`.
             lab.hold(seconds_to_outage / lab.cluster.slowdown)
         # A kubelet that wakes may report its runtime as down, until its next check.
         lab.hold(seconds=2)
@@ -161,7 +141,7 @@ def await_recovery(lab: Lab) -> None:
     """Wait until all nodes and pods are ready, and requests have shown whether they succeed."""
     recovery.await_nodes(lab, within=60)
     workload.await_hello(lab, replicas=2)
-    lab.await_watched()  # the pods of any Service that the user asked to measure
+    lab.await_watched()
     recovery.await_requests(lab)
 
 
@@ -172,7 +152,6 @@ def format_summary(lab: Lab, freeze: Window, recovery_seconds: float) -> str:
     # Find the outage that was going on when the kubelets were resumed.
     outage_starts = [start for start, end in outages if start < thawed_at < end]
     if not outage_starts:
-        # A doubt makes the run inconclusive.
         lab.doubts.append("no pod counted as ready, but no outage was seen")
         return ""
     return (

@@ -1,23 +1,7 @@
 """The drill `many-nodes`: measure scheduling and eviction in a cluster of a thousand nodes.
 
 The nodes are "hollow": Node objects without a machine, whose heartbeats and pod status the
-simulator kwok provides. `lab.api.hollow()` returns {name: is Ready} for all of them. `timers` are
-the cluster's own timeouts, in seconds.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API.
-- `lab.expect` and `lab.require_seen` poll a function until a check of its result passes, for up to
-  `within` seconds. `predicted` is the expected time, for the log only. `lab.from_now` restarts that
-  clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
-  checks that no acknowledged API write was lost.
-- `lab.command` only logs a step, without running it; `lab.fact` adds a value to the report.
+simulator kwok provides.
 """
 
 from __future__ import annotations
@@ -108,7 +92,6 @@ def lose_some_nodes(lab: Lab, pods: Sequence[PodSnapshot], count: int, tolerate:
     dead_nodes = tuple(used_nodes[:DEAD_NODE_COUNT])
     lost_count = sum(pod.node in dead_nodes for pod in pods)
     timers = recovery.read_timers(lab)
-    # Note in the report that the user's pods would be evicted at another time than the drill's.
     recovery.say_own_toleration(lab, timers, tolerate)
     with lab.fault(SilenceHollowNodes(dead_nodes), role="have pods of the Deployment"):
         lab.expect(

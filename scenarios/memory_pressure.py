@@ -1,26 +1,7 @@
 """The drill `memory-pressure`: fill a worker's memory, and check the order of evictions.
 
-Four test pods, the "tenants", differ in QoS class, priority and memory use. A worker "has a size"
-if the cluster's configuration limits its memory; only such a worker can be filled without harm to
-the host.
-
-`lab.aim` returns the worker that runs the pods of a Service which the user asked to measure (a
-"watched" Service), or None. `bystanders` are the user's own pods. `assume_drainable` ends the drill
-as inconclusive if the fault would delete their data.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
-  calls the Service's node ports from outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition.
-- `lab.command` only logs a step, without running it.
+A worker "has a size" if the cluster's configuration limits its memory. Only such a worker can be
+filled without harm to the host.
 """
 
 from __future__ import annotations
@@ -53,7 +34,7 @@ MIB = 1024 * 1024
 
 
 class Tenant(NamedTuple):
-    """A pod that holds memory on the node."""
+    """A pod that holds memory on the node. Tenants differ in QoS class, priority and memory use."""
 
     name: str
     used_mib: int
@@ -118,7 +99,6 @@ def choose_worker(lab: Lab) -> str:
         ", ".join(limited_workers) or "none has `memory` in the configuration",
     )
     watched_worker = lab.aim(limited_workers)
-    # `lab.target` records the chosen node, and the reason for the choice, in the report.
     victim = lab.target(watched_worker or Target(limited_workers[-1], "has a size"))
     bystanders.assume_drainable(lab, victim.node)
     return victim.node

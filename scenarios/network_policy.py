@@ -2,14 +2,6 @@
 
 Two client pods send requests: the "friend", which a policy later allows, and the "stranger", which
 stays blocked. A third pod checks that a policy applies from a new pod's very first packet.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-- Each `lab.require...` call adds a pass/fail criterion.
 """
 
 from __future__ import annotations

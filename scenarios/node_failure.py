@@ -1,29 +1,6 @@
 """The drill `node-failure`: kill a worker, and time how soon its pods are replaced.
 
-`node-failure` shortens Kubernetes' timers; `node-failure-default` keeps the defaults. The time
-limits are calculated from `timers`, the cluster's own settings: `node_grace` is the time without a
-heartbeat after which a node is NotReady, `node_monitor` the interval of that check, and `not_ready`
-the resulting average.
-
-A `Window` is a (start, end) pair in seconds since the drill began. `lab.aim` returns the worker
-that runs the pods of a Service which the user asked to measure (a "watched" Service), or None.
-`bystanders` are the user's own pods. `assume_killable` ends the drill as inconclusive if the fault
-would delete their data.
-
-A drill breaks a cluster on purpose and judges the result. `hello` is the sample web application
-that it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
-  calls the Service's node ports from outside; `pod-service` calls the Service from a pod; `address`
-  calls the Service's MetalLB address.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
-  failing.
-- `lab.fact` adds a value to the report.
+`node-failure` shortens Kubernetes' timers; `node-failure-default` keeps the defaults.
 """
 
 from __future__ import annotations
@@ -62,6 +39,7 @@ DEFAULT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{NOD
 UNTIL_REPLACED = "from the kill until the pods are replaced"
 WHILE_DEAD = "while the node is dead"
 
+# Start and end of a part of the run, in seconds.
 Window = tuple[float, float]
 
 
@@ -127,7 +105,6 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
     )
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
 
-    # With MetalLB, give the Service an address, and get the node that announces it; else None.
     announcer = None if watched_worker else workload.announce_hello(lab)
     preferred_worker = watched_worker or announcer
     victim = lab.target(preferred_worker or _find_worker_with_pod(pods, workers))
@@ -136,7 +113,7 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
     _note_missing_pod(lab, victim.node, pods)
 
     survivor = next((worker for worker in workers if worker != victim.node), "")
-    # `dense` keeps the request rate high, to tell random failures from an outage.
+    # Only a high request rate tells random failures from an outage.
     lab.baseline(seconds=5, inside=survivor, dense=True)
     return NodeFailureSetup(
         victim, replicas, timers, toleration, announces_address=announcer is not None
@@ -167,7 +144,7 @@ def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
         within=120,
         predicted=5,
     )
-    recovery.await_plugin(lab)  # the pods of the network plugin
+    recovery.await_plugin(lab)
     workload.await_hello(lab, setup.replicas, "the old pods are gone", predicted=5)
     lab.await_watched()
 
@@ -179,14 +156,12 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
     lab.fact("from the kill to all pods ready elsewhere", f"{replaced_at - killed_at:.1f} s")
 
     # Until the node is NotReady, kube-proxy sends every second new connection to the dead pod. So
-    # single requests fail at random (`by_chance`), but there must be no long outage. A shared
-    # cluster, one that other people use, is judged from inside.
+    # single requests fail at random, but there must be no long outage.
     probe = "pod-service" if lab.shared else "service"
     lab.require_downtime(
         probe, at_most=5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True
     )
     recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
-    # `lab.span` is the `Window` of the last fault.
     recovery_seconds = lab.require_recovery(
         "pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD
     )

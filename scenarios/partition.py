@@ -1,27 +1,7 @@
 """The drill `partition`: cut etcd's leader off, and check that it acknowledges no write.
 
 A "cut" is a network partition between the leader's node (the minority) and the other two control
-planes. There are three cuts: in both directions, outgoing only, and incoming only. During each cut,
-the drill tries writes directly on the isolated API server.
-
-`controllers` are extra probes in a pod that use the API as a controller does, with watches.
-`timers` are the cluster's own timeouts, in seconds.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
-  in `NotUndone`). `role` labels the target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_recovery` limits the seconds from a fault until requests stop
-  failing. `require_writes` checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
+planes.
 """
 
 from __future__ import annotations
@@ -186,7 +166,6 @@ def cut_the_leader_off(
     # Prove that the same write succeeds without the cut, so that only the cut explains a failure.
     write_before = _try_write(lab, writing_node, f"{UNCUT_PREFIX}{direction}")
 
-    # If the API has a floating address, `seal` extends the partition to cover that address, too.
     fault: Fault = lab.endpoint.seal(Partition(leader, tuple(followers), direction))
     lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(followers)}: {description}")
     with lab.fault(fault if healed else NotUndone(fault), role=leader.role):
@@ -199,7 +178,7 @@ def cut_the_leader_off(
         _require_only_stale_reads(lab, lab.node(leader.node))
         if is_long:
             _await_resumed_watches(lab, controllers, cut_at)
-    window = lab.span()  # (start, end) of the fault
+    window = lab.span()
     return PlayedCut(description, window, write_before, writes_during)
 
 
@@ -236,7 +215,6 @@ def require_acknowledged_before_cuts(lab: Lab, writes: Sequence[WriteAttempt]) -
 
 
 def require_none_acknowledged(lab: Lab, writes: Sequence[WriteAttempt]) -> None:
-    """Require that no write was acknowledged on the side of the minority."""
     acknowledged_count = sum(write.acknowledged for write in writes)
     lab.require(
         "the minority acknowledged no write",

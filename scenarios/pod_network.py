@@ -2,19 +2,6 @@
 
 Pods on different nodes lose contact, but all nodes stay Ready, because the nodes' own traffic is
 not forwarded. This imitates a common mistake: a FORWARD chain whose policy is DROP.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster. The probe
-  `pod-service` calls the Service from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition.
-- `lab.hold` waits while the probes run.
 """
 
 from __future__ import annotations
@@ -52,7 +39,6 @@ def run(lab: Lab, fault: Fault) -> None:
 
 
 def await_lost_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
-    """Wait until a request from one pod to the other fails."""
     lab.expect(
         "pod no longer reaches pod",
         lambda: _send_request(lab, client, server),
@@ -63,7 +49,6 @@ def await_lost_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> No
 
 
 def require_ready_nodes(lab: Lab) -> None:
-    """Require that Kubernetes sees nothing wrong with its nodes."""
     nodes = lab.api.nodes()
     ready_count = sum(node.ready for node in nodes)
     lab.require(
@@ -102,7 +87,6 @@ def diagnose(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
 
 
 def await_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
-    """Wait until a request from one pod to the other succeeds."""
     lab.expect(
         "pod reaches pod again",
         lambda: _send_request(lab, client, server),

@@ -2,16 +2,6 @@
 
 It needs a VM (the provider `vagrant`): killing a container loses no unsynced data, because the
 host's page cache survives. A file that is written without a sync proves that the cut was real.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
-  acknowledged API write was lost.
 """
 
 from __future__ import annotations
@@ -38,15 +28,13 @@ def power_cut(lab: Lab, *, sync: bool = True) -> None:
 
     write_two_files(plane, sync=sync)
     with lab.fault(PowerCut(plane.name)):
-        # `silent_for` is the time since the probe's last success. `recovery.silent` checks that
-        # this is longer than it ever is with a working API.
         lab.expect(
             "the API is silent",
             lambda: lab.monitor.silent_for("api-read"),
             recovery.silent(lab),
             within=60,
         )
-    # The undo has started the VM. Require that API reads and writes succeed again within 120 s.
+    # The undo has started the VM.
     is_api_back = recovery.require(lab, within=120)
     require_only_synced_file(lab, plane)
     if is_api_back:  # checking the writes needs a working API
@@ -69,7 +57,6 @@ def write_two_files(node: Node, *, sync: bool) -> None:
 
 
 def require_only_synced_file(lab: Lab, node: Node) -> None:
-    """Require that the power cut kept the synced file, and lost the other."""
     synced_text = node.run(["cat", SYNCED_FILE], check=False, timeout=60).stdout.strip()
     lab.require("the synced file survives", synced_text == "kept", synced_text or "nothing")
     unsynced_text = node.run(["cat", UNSYNCED_FILE], check=False, timeout=60).stdout.strip()

@@ -1,22 +1,6 @@
 """The drill `rolling-reboot`: drain and reboot every node in turn, as after an OS update.
 
-The load balancer is not told in advance, so it must notice each reboot by its health checks. etcd
-must keep its quorum, and the Service must lose no request. `bystanders` are the user's own pods.
-`assume_drainable` ends the drill as inconclusive if the fault would delete their data.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster. The probe `api-write`
-  writes to the API; `service` calls the Service's node ports from outside; `pod-service` calls the
-  Service from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_writes` checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run.
+The load balancer is not told in advance, so it must notice each reboot by its health checks.
 """
 
 from __future__ import annotations
@@ -68,7 +52,7 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
         reboot_in_turn(lab, [*etcd_nodes, *planes, *workers], first_plane=planes[0].name)
     else:
         reboot_hastily(lab, planes[0], planes[1])
-    lab.await_watched()  # the pods of any Service that the user asked to measure
+    lab.await_watched()
     recovery.await_requests(lab)
 
     lab.verify()
@@ -83,7 +67,6 @@ def run_pods(lab: Lab) -> None:
     """Run hello with a PodDisruptionBudget, and with pods that keep serving after an eviction."""
     lab.apply(workload.budget("hello", at_least=1))
     workload.run_hello(lab, replicas=2, linger=f"{LINGER_SECONDS}s", grace=2 * LINGER_SECONDS)
-    # Tell the evaluation for how long an evicted pod is known to keep serving.
     lab.probe_limits.hello_linger_seconds = LINGER_SECONDS
 
 
@@ -102,7 +85,6 @@ def reboot(lab: Lab, node: Node) -> None:
         with lab.fault(StopNode(node.name), role="reboots"):
             lab.hold(lab.cluster.spec.reboot_seconds)
             boot_timestamp = time.time()
-        # `folded` prints this one line in place of the block's own log lines.
         with lab.folded(f"waiting until {node.name} works again; Ready alone does not show that"):
             if node.role != "worker":
                 await_control_plane(lab)
@@ -145,8 +127,6 @@ def await_system_pods(lab: Lab, node: Node, boot_timestamp: float) -> None:
     """Wait until a node has sent a heartbeat and restarted its pods since `boot_timestamp`."""
     nodes = names([*lab.control_planes(), *lab.workers()])
     has_flannel = lab.cluster.spec.has_flannel
-    # `lifecycle.read_health` reads nodes and system pods. `check_healthy` checks that all `nodes`
-    # are Ready, and ignores any status that the rebooted node reported before its boot.
     lab.expect(
         f"{node.name} has started its pods again",
         lambda: lifecycle.read_health(lab.api),

@@ -3,22 +3,6 @@
 Adding a second control plane also adds a load balancer. The usual probes keep using the original
 API endpoint. So while the load balancer exists, an extra probe sends requests through it, as a
 user's kubeconfig would.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
-  checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -85,8 +69,6 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     lab.baseline(seconds=5, every=PROBE_INTERVAL_SECONDS)
 
     began_at = lab.now()
-    # The end of the block always calls `shrink_back`. If this process is killed, `invoke heal` does
-    # the same from the stored `ShrinkBack`.
     with lab.way_back(ShrinkBack(old_spec.control_planes, old_spec.workers), resizer.shrink_back):
         grow_to_full_size(lab, resizer, began_at)
         require_healthy_etcd(lab)
@@ -118,7 +100,6 @@ def assume_room_to_grow(lab: Lab) -> None:
 
 
 def run_pods(lab: Lab) -> None:
-    """Run hello with its Service."""
     hello = workload.deployment("hello", replicas=REPLICAS, spread=False)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     workload.await_hello(lab, REPLICAS)
@@ -183,7 +164,6 @@ def await_new_service(lab: Lab) -> None:
 
 
 def require_old_cluster(lab: Lab, old_addresses: dict[str, str], old_members: list[str]) -> None:
-    """Require the same nodes and members of etcd as before the drill."""
     addresses = _map_node_addresses(lab)
     lab.require(
         "the nodes are the same as before", addresses == old_addresses, ", ".join(sorted(addresses))
@@ -216,9 +196,7 @@ def require_unnoticed_removals(lab: Lab, resizer: _Resizer, *, had_balancer: boo
 class _Resizer:
     """Adds and removes nodes like `invoke add-node` and `remove-node`, and updates `lab.cluster`.
 
-    Args:
-        drained: whether workers are drained before they are removed.
-        balanced: whether a control plane leaves the load balancer before its API server stops.
+    `drained` and `balanced` are as in `scale`.
 
     Attributes:
         first_plane_removal_at: when the removal of the first control plane began; None until then.
@@ -237,7 +215,6 @@ class _Resizer:
         self.balancer_unused_at: float | None = None
 
     def add_worker(self) -> None:
-        """Add a worker, and wait until it is Ready."""
         self._add_node(control_plane=False)
         self._await_ready(self._lab.workers()[-1].name, ADD_WORKER_SECONDS)
 
@@ -258,8 +235,8 @@ class _Resizer:
     def shrink_back(self) -> None:
         """Shrink the cluster to its original size, even after a failure.
 
-        The cluster is read again first (`cluster.attach`), because after a failure `lab.cluster`
-        may not list all nodes.
+        The cluster is read again first, because after a failure `lab.cluster` may not list all
+        nodes.
         """
         lab = self._lab
         name = self._old_spec.name
@@ -267,7 +244,6 @@ class _Resizer:
         old_workers = self._old_spec.workers
         lab.cluster = cluster.attach(self._platform.provider, name)
         while True:
-            # `surplus` names the next node to remove, such as 'worker-3', or returns ''.
             short_name = whole_cluster.surplus(lab.cluster.spec, old_planes, old_workers)
             if not short_name:
                 break
@@ -314,7 +290,7 @@ class _Resizer:
                 node,
                 self._console,
                 drained=self._drained,
-                unbalanced=self._end_balancer_probe,  # called once the load balancer is unused
+                unbalanced=self._end_balancer_probe,
             )
         lab.expect(
             f"{node} is gone",

@@ -1,30 +1,10 @@
 """The drill `selfhosting`: run the control plane as DaemonSets, and check that it survives.
 
-The API server, scheduler and controller manager are moved from static pods to DaemonSets (the
-"pivot"), in nine steps that the log numbers from 1/9 to 9/9. The drill then deletes their pods,
-rolls out a flag, reboots a node, and cuts the power of all nodes. The undo of the fault
-`SelfHosted` restores the static pods.
+The move from static pods to DaemonSets is the "pivot". The log numbers its steps from 1/9 to 9/9.
+A "hosted" pod is a pod of one of these DaemonSets.
 
-A "hosted" pod is a pod of one of these DaemonSets. The "checkpoint" is a script on each control
-plane, which a systemd timer runs. If no pod of a component runs, as after a cold boot, it starts
-the component as a temporary static pod. `lease_seconds` is the time that a new scheduler or
-controller manager needs to take over the Lease.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
-  checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.change` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
+The "checkpoint" here is not a saved cluster, but a script that a systemd timer runs on each control
+plane. If no pod of a component runs, as after a cold boot, it starts a temporary static pod.
 """
 
 from __future__ import annotations
@@ -59,7 +39,6 @@ from kubedrill.api import selfhosting_manifests as hosted
 # The directory on each control plane with the saved manifests and the checkpoint's files.
 SELFHOSTING_DIRECTORY = hosted.HOME
 MANIFESTS = hosted.MANIFESTS
-# The systemd timer of the checkpoint, which starts components as static pods while the API is down.
 CHECKPOINT_TIMER = hosted.TIMER
 IN_KUBE_SYSTEM = ("--namespace", "kube-system")
 # With the arguments `static-serves COMPONENT`, this script succeeds if the static pod responds.
@@ -124,7 +103,6 @@ def prepare(lab: Lab, self_hosted: SelfHosted) -> float:
 
     Return the seconds that a new leader waits for a Lease.
     """
-    # Stop before any change if the manifests have settings that the drill cannot move.
     require_no_clash(lab.cluster, self_hosted)
     workload.run_hello(lab, replicas=2, spread=False)
     lease_seconds = recovery.read_timers(lab).takeover
@@ -311,7 +289,6 @@ def require_short_outages(
         booted_at: when the cluster had recovered from the cold boot, and the undo began.
         undo_seconds: how long the return to static pods took.
     """
-    # Say in the report that the drill drained each API server at the load balancer first.
     recovery.note_help_of_balancer(lab)
     # With several control planes, another one always responds. But three API servers that start at
     # once on one machine leave little CPU to others. A single API server restarts three times: for
@@ -480,7 +457,6 @@ def _list_rollout_commands() -> dict[str, list[str]]:
 
 
 def _require_new_flag(lab: Lab, control_planes: Sequence[str]) -> None:
-    """Require that the process of each API server has NEW_FLAG on its command line."""
     command_lines = [
         lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout
         for node in control_planes
@@ -566,7 +542,6 @@ def _await_hosted_pods(lab: Lab, nodes: Sequence[str], *, within: float, predict
 def _await_command(
     lab: Lab, expectation: str, node: str, command: list[str], *, within: float, predicted: float
 ) -> None:
-    """Repeat a command in a node until it succeeds."""
     lab.expect(
         expectation,
         lambda: lab.node(node).run(command, check=False, show=False),

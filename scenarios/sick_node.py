@@ -1,29 +1,7 @@
 """The drill `sick-node`: kill a worker that is NotReady already, and see its pods stay in use.
 
 In a "clean death", a node dies while it is Ready, and Kubernetes soon takes its pods out of their
-Services. A "sick" node became NotReady earlier (here, its containerd is stopped), and then
-Kubernetes keeps sending requests to its dead pods. The drill shows this, and requires that the
-out-of-service taint ends it.
-
-`timers` are the cluster's own timeouts, in seconds. `lab.aim` returns the worker that runs the pods
-of a Service which the user asked to measure (a "watched" Service), or None. `bystanders` are the
-user's own pods. `assume_drainable` ends the drill as inconclusive if the fault would delete their
-data.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster. The probe
-  `pod-service` calls the Service from a pod.
-- `lab.expect` and `lab.require_seen` poll a function until a check of its result passes, for up to
-  `within` seconds. `predicted` is the expected time, for the log only. `lab.from_now` restarts that
-  clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_recovery` limits the seconds from a fault until requests stop failing.
-- `lab.hold` waits while the probes run.
+Services. If the node was NotReady before, Kubernetes keeps sending requests to its dead pods.
 """
 
 from __future__ import annotations
@@ -92,7 +70,7 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
     timers = recovery.read_timers(lab)
     victim = run_pods(lab)
     survivors = [worker for worker in names(lab.workers()) if worker != victim.node]
-    # `dense` keeps the request rate high, to tell random failures from an outage.
+    # Only a high request rate tells random failures from an outage.
     lab.baseline(seconds=5, inside=survivors[-1], dense=True)
 
     with lab.fault(StopUnit(victim, "containerd"), role=victim.role):
@@ -102,7 +80,7 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
             aftermath = observe_dead_pods(lab, victim.node, timers, eviction_due_at)
             tainted_window = declare_out_of_service(lab, victim.node, tainted=tainted)
     recovery.await_nodes(lab, within=120)
-    lab.await_watched()  # the pods of the watched Services
+    lab.await_watched()
     recovery.await_requests(lab)
 
     lab.verify()
@@ -141,8 +119,7 @@ def observe_dead_pods(lab: Lab, node: str, timers: Timers, eviction_due_at: floa
     died_at = lab.now()
     clean_death_seconds = timers.node_grace + timers.node_monitor + PROXY_SECONDS
     lab.say(f"after a clean death, requests would stop failing within {clean_death_seconds:g} s")
-    # `lab.hold` multiplies its seconds by `lab.cluster.slowdown`, the slowness of the nodes.
-    # Kubernetes' timers do not depend on that, so divide first.
+    # Kubernetes' timers do not run slower on slow nodes, so cancel the stretch of `hold`.
     lab.hold((clean_death_seconds + OBSERVE_SECONDS) / lab.cluster.slowdown)
     pods = lab.read(partial(lab.pods, "hello"))
     is_routed = any(pod.node == node and pod.ready and not pod.deleting for pod in pods)
@@ -176,7 +153,6 @@ def format_summary(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> s
     if not aftermath.is_routed:
         return "this cluster took the dead pod out of its Service by itself, as after a clean death"
     if not failed_count:
-        # A doubt makes the run inconclusive.
         lab.doubts.append("the dead pod was still in its Service, but no request was seen to fail")
     seconds_dead = start - aftermath.died_at
     seconds_to_eviction = aftermath.eviction_due_at - aftermath.died_at

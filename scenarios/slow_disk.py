@@ -1,16 +1,7 @@
 """The drill `slow-disk`: delay etcd's disk syncs on a follower, the leader, and all members.
 
-`DiskCheck.play` delays the syncs of some members for a while, and records the effects.
-If the user's own load balancer configuration (`--endpoint`) is in front of the API, the drill also
-checks that the load balancer does not take every API server out of service when etcd is slow.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside=None` leaves out the probes that run in a pod.
-- Each `lab.require...` call adds a pass/fail criterion. `require_writes` checks that no
-  acknowledged API write was lost.
+With the user's own load balancer (`--endpoint`), the drill also checks that a slow etcd does not
+make it take every API server out of service.
 """
 
 from __future__ import annotations
@@ -40,17 +31,16 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS_MS, healed: bool = Tru
     check = DiskCheck(lab)
     if has_users_balancer:
         check.watch_endpoint()
-    # Measure a sync without a delay, to learn the overhead of the tool that injects it (strace).
     check.calibrate()
 
     play_all_delays(check, delays, healed=healed)
     check.await_quick_syncs()
     recovery.await_apis(lab, within=120)
     recovery.await_balancer(lab, within=30)
-    recovery.require(lab, within=60)  # API reads and writes succeed again
+    recovery.require(lab, within=60)
 
     lab.verify()
-    check.sum_up()  # writes the report's summary
+    check.sum_up()
     if has_users_balancer:
         check.require_endpoint(UNREACHABLE_LIMIT_SECONDS)
     lab.require_writes()
@@ -59,8 +49,8 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS_MS, healed: bool = Tru
 
 def play_all_delays(check: DiskCheck, delays: Sequence[int], *, healed: bool) -> None:
     """Apply each delay to a follower, then to the leader, and then to all members."""
-    # Before each step, `choose_leader` moves etcd's leadership to the node of the active controller
-    # manager, so that the result does not depend on where the two happen to be.
+    # Choose the leader before each step, so that the result does not depend on where etcd's leader
+    # and the active controller manager happen to be.
     for delay in delays:
         leader = check.choose_leader()
         followers = [member for member in check.members if member != leader]

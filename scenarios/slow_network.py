@@ -1,23 +1,4 @@
-"""The drill `slow-network`: add latency between nodes, to a Service, and around etcd's leader.
-
-The first two parts check that a delay has the expected size and loses no request. The third raises
-the delay step by step, to find where etcd elects another leader. A `Window` is a (start, end) pair
-in seconds since the drill began.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end (unless they are wrapped
-  in `NotUndone`). `role` labels the target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-write` writes to the API; `service` calls the Service's node ports from
-  outside.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-- Each `lab.require...` call adds a pass/fail criterion. `require_downtime` limits a probe's longest
-  outage, in seconds. `require_writes` checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
-"""
+"""The drill `slow-network`: add latency between nodes, to a Service, and around etcd's leader."""
 
 from __future__ import annotations
 
@@ -57,6 +38,7 @@ PING_COUNT = 50
 # Stands for the delay that caused an election, if none did.
 NO_ELECTION = 0
 
+# Start and end of a part of the run, in seconds.
 Window = tuple[float, float]
 
 
@@ -134,7 +116,7 @@ def delay_the_leader(lab: Lab, delays: Sequence[int]) -> tuple[int, Window]:
         if not _does_leader_survive(lab, delay):
             return delay, writable_window
         if delay == WRITABLE_DELAY_MS:
-            writable_window = lab.span()  # (start, end) of the last fault
+            writable_window = lab.span()
     return NO_ELECTION, writable_window
 
 
@@ -173,7 +155,6 @@ def require_slow_but_working_service(lab: Lab, window: Window) -> None:
     # A request takes two round trips: one opens its connection.
     expected_seconds = 2 * (DELAY_MS + JITTER_MS) / 1000
     when = f"while it is {DELAY_MS} ms away"
-    # Limit the 99th percentile, with a margin of 150 ms, and allow no failed request.
     lab.require_latency("service", expected_seconds + 0.15, between=window, when=when)
     lab.require_failures("service", 0, between=window, when=when)
 

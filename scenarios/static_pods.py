@@ -1,21 +1,4 @@
-"""The drill `static-pods`: show how a kubelet runs a pod from a file, without the API.
-
-It creates, changes and removes a static pod on a worker, and compares it with a DaemonSet. The
-fault `StaticPod` writes a manifest to the worker, and its undo removes the file. `lab.shared` is
-true on a shared cluster, one that other people use; there the disruptive parts are skipped.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it.
-"""
+"""The drill `static-pods`: show how a kubelet runs a pod from a file, without the API."""
 
 from __future__ import annotations
 
@@ -363,7 +346,6 @@ def time_a_removal(lab: Lab, worker: Node) -> None:
 
 
 def require_no_manifests(lab: Lab, worker: Node) -> None:
-    """Require that the drill has left no file in the worker's directory of manifests."""
     files = worker.run(["sh", "-c", f"ls -A {MANIFESTS}"], check=False).stdout.split()
     lab.require(
         "the directory of manifests is as before", not files, ", ".join(files) or "empty or missing"
@@ -493,7 +475,6 @@ def _compare_without_controller_manager(lab: Lab, worker: Node) -> None:
             not daemon_pods,
             f"DaemonSet: {_describe_pods(daemon_pods)}",
         )
-    # Seconds until a restarted controller manager has taken over the Lease.
     takeover = recovery.read_timers(lab).manager.takeover
     _await_daemon_pod(
         lab,

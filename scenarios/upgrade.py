@@ -1,25 +1,6 @@
 """The drill `upgrade`: upgrade to the next Kubernetes version under load, with an interruption.
 
-It first checks that skipping a minor version is refused. Then it starts an upgrade, interrupts it,
-and resumes it. No request to the Service may fail, and no write may be lost.
-
-A checkpoint is a saved copy of all nodes. The drill takes one first and restores it at the end,
-because an upgrade cannot be undone. `platform` gives access to Docker and to the provider of the
-nodes, and `cluster.attach` reads a cluster's current state from that provider.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. The probe `api-read` reads from the API; `api-write` writes to the API; `service` calls the
-  Service's node ports from outside; `pod-service` calls the Service from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only. `lab.from_now` restarts that clock.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_writes`
-  checks that no acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.command` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
+An upgrade cannot be undone, so the drill takes a checkpoint first, and restores it at the end.
 """
 
 from __future__ import annotations
@@ -141,8 +122,6 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     platform = cluster.local_platform(Console())
     console = Console()
     assume_safe_checkpoint(lab, platform)
-    # The end of the block always restores the checkpoint. If this process is killed, `invoke heal`
-    # does the same from the stored `PutBack`.
     with lab.way_back(PutBack(CHECKPOINT), lambda: _restore_checkpoint(lab, platform, console)):
         lab.command(f"invoke checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
         checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console)
@@ -188,14 +167,13 @@ def upgrade_under_load(
     has_several_planes = len(lab.control_planes()) > 1
     old_minor = versions.minor_of(lab.cluster.spec.version())
     new_minor = versions.next_minor(old_minor)
-    # Fetch or build the binaries and images of the new version, before anything is measured.
     new_build = build.ensure(platform.docker, new_minor, platform.missing, console.say)
     version = new_build.store.kubernetes
     run_pods(lab, replicas, linger)
     lab.baseline(seconds=5)
 
     try_to_skip_a_minor(lab, platform, old_minor)
-    settings = SettingsCheck(lab)  # remembers the nodes' settings, for `require_kept`
+    settings = SettingsCheck(lab)
     began_at = interrupt_the_upgrade(lab, platform, version)
     lab.hold(seconds=3)
     lab.say("resume the upgrade: finished steps are not repeated")
@@ -205,8 +183,6 @@ def upgrade_under_load(
     lab.hold(seconds=3)
 
     lab.verify()
-    # Say in the report that each API server was drained at the load balancer first, which plain
-    # kubeadm does not do.
     recovery.note_help_of_balancer(lab)
     settings.require_kept()
     require_complete_upgrade(lab, upgraded_cluster, version)
@@ -288,7 +264,6 @@ def require_complete_upgrade(lab: Lab, upgraded_cluster: Cluster, version: str) 
 
 
 def require_short_outages(lab: Lab, *, has_several_planes: bool) -> None:
-    """Require that the Service lost no request, and limit the API's downtime."""
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
     limits = LIMITS_WITH_SEVERAL_PLANES if has_several_planes else LIMITS_WITH_ONE_PLANE
@@ -323,8 +298,7 @@ def _run_upgrade(lab: Lab, platform: cluster.Platform, console: Console, version
         lab.from_now()
 
     current_cluster = cluster.attach(platform.provider, name)
-    # `stay` keeps drains from evicting the probe pod, which has no controller to replace it. `done`
-    # is called after each node.
+    # Drains must spare the probe pod, which has no controller to replace it.
     return upgrades.upgrade(
         platform, current_cluster, target, console, stay="app!=kubedrill-probe", done=await_node
     )

@@ -2,28 +2,6 @@
 
 Two applications run: `hello` is spread over the zones and must survive, while `unspread` runs only
 in the failing zone and must show an outage.
-
-`timers` are the cluster's own timeouts, in seconds. A `Window` is a (start, end) pair in seconds
-since the drill began. `lab.aim` returns the worker that runs the pods of a Service which the user
-asked to measure (a "watched" Service), or None. `bystanders` are the user's own pods.
-`assume_killable` ends the drill as inconclusive if the fault would delete their data.
-
-A drill breaks a cluster on purpose and judges the result. Its negative control is a variant that
-must fail, to prove that the drill can detect a failure. `hello` is the sample web application that
-it deploys. `lab` is its handle on the cluster and the report:
-- `lab.fault` injects faults for a `with` block, and undoes them at its end. `role` labels the
-  target in the report.
-- `lab.baseline` starts the probes, clients that send requests continuously, and `lab.verify` stops
-  them. `inside` is the node for the pod that probes from within the cluster. The probe `service`
-  calls the Service's node ports from outside; `pod-service` calls the Service from a pod.
-- `lab.expect` polls a function until a check of its result passes, for up to `within` seconds.
-  `predicted` is the expected time, for the log only.
-- Each `lab.require...` call adds a pass/fail criterion, and each `lab.assume...` call a
-  precondition. `require_downtime` limits a probe's longest outage, in seconds. `require_recovery`
-  limits the seconds from a fault until requests stop failing. `require_writes` checks that no
-  acknowledged API write was lost.
-- `lab.hold` waits while the probes run; `lab.change` only logs a step, without running it;
-  `lab.fact` adds a value to the report.
 """
 
 from __future__ import annotations
@@ -60,6 +38,7 @@ REPLICAS = 3
 # Seconds from NotReady until kube-proxy has dropped the lost pods.
 PROXY_SECONDS = 5
 
+# Start and end of a part of the run, in seconds.
 Window = tuple[float, float]
 
 
@@ -91,12 +70,10 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     zone = choose_zone(lab)
     dns_outage = predict_dns_outage(lab, zone)
     timers = recovery.read_timers(lab)
-    # Note in the report that the user's pods would be evicted later than the drill's.
     recovery.say_own_toleration(lab, timers, TOLERATION_SECONDS)
     for node in zone.nodes:
         bystanders.assume_killable(lab, node, seconds=TOLERATION_SECONDS + 60)
     run_both_applications(lab, zone, spread=spread)
-    # Add a probe for the second application, and get its name.
     unspread_probe = lab.watch(f"{lab.namespace}/unspread:80/")
     survivor = next(name for name in names(lab.workers()) if name not in zone.nodes)
     lab.baseline(seconds=5, inside=survivor, every=0.2, dense=True)
@@ -104,7 +81,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     cut_off = cut_the_zone_off(lab, zone)
     move_pods_back(lab, zone)
     powerless = cut_the_power(lab, zone)
-    lab.await_watched()  # the pods of the watched Services
+    lab.await_watched()
 
     lab.verify()
     recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
@@ -174,7 +151,6 @@ def run_both_applications(lab: Lab, zone: FailingZone, *, spread: bool) -> None:
     """Run hello across the zones, and the application `unspread` in the failing zone alone."""
     deployment = partial(workload.deployment, tolerate=TOLERATION_SECONDS, linger="2s", grace=5)
     hello_node = "" if spread else zone.worker  # the negative control keeps hello in the zone
-    # `over` is the node label to spread by, and `near` a node that the pods prefer.
     hello = deployment("hello", REPLICAS, spread=spread, over=ZONE, near=hello_node)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     unspread = deployment("unspread", 2, spread=False, near=zone.worker)
@@ -223,7 +199,7 @@ def require_survival(
 ) -> None:
     """Require that hello had no long outage, and that its requests soon stopped failing."""
     # Until the nodes are NotReady, kube-proxy sends every third connection to the lost zone. So
-    # single requests fail at random (`by_chance`), but there must be no long outage.
+    # single requests fail at random, but there must be no long outage.
     lab.require_downtime(probe, outage_limit, between=window, when=when, by_chance=True)
     lab.require_recovery("pod-service", recovery_limit, between=window, when=when)
 
