@@ -1,7 +1,6 @@
 """Prepare "bare" nodes, on which a learner installs Kubernetes by hand: `invoke up --bare`.
 
-kubedrill starts such nodes but does not run kubeadm. This module supplies the files and commands
-that let ordinary kubeadm tutorials work there, although the nodes are containers and may have no
+Ordinary kubeadm tutorials must work there, although the nodes are containers and may have no
 internet access.
 """
 
@@ -116,13 +115,7 @@ def list_files(
     flannel_image: str,
     key: str,
 ) -> list[File]:
-    """Return the files to write into a bare node so that kubeadm works there offline.
-
-    Args:
-        machine: facts about the nodes, such as the cgroup version and image tags.
-        keys: the bootstrap token and certificate key.
-        key: the node's short name, such as 'control-plane-1'.
-    """
+    """Return the files to write into a bare node so that kubeadm works there offline."""
     kubelet_flags = (
         f"--config=/var/lib/kubelet/config.yaml --config-dir={_KUBELET_SETTINGS_DIRECTORY}"
     )

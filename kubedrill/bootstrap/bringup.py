@@ -1,15 +1,7 @@
 """The main sequence of `invoke up`: boot nodes, run kubeadm on them, and wait for a Ready cluster.
 
-One such run is a "bring-up". `BringUp.steps` lists its steps. To save time, most steps start their
-work in a thread pool and return; a later step waits for the results that it needs. A bring-up can
-be repeated on an existing cluster, where it only adds what is missing.
-
-Terms:
-- key: a node's name without the cluster's prefix, such as 'worker-1'.
-- leader: the control plane on which `kubeadm init` and kubectl run. It is unrelated to leader
-  election. The other control planes are the "further" ones.
-- slow nodes: emulated machines that are several times slower than real hardware. They get longer
-  timeouts, and less runs in parallel.
+To save time, most steps start their work in a thread pool and return. A later step waits for the
+results that it needs.
 """
 
 from __future__ import annotations
@@ -51,8 +43,6 @@ class _State:
 
     Args:
         publish: stores the text of admin.conf for the user, and returns a kubeconfig for this host.
-        first_key: the key of the leader, usually control-plane-1.
-        further_keys: the keys of the other control planes.
         nodes: by key. Each future completes once its node has booted.
         may_boot_other_nodes: usually set once the leader's kubelet runs.
         new_cluster: the running `kubeadm init`; None if the cluster existed before.
@@ -81,12 +71,10 @@ class _State:
 
     @property
     def leader(self) -> Node:
-        """The first control plane."""
         return self.nodes[self.first_key].result()
 
     @property
     def has_further_control_planes(self) -> bool:
-        """Whether the leader is not the only control plane."""
         return bool(self.further_keys)
 
 
@@ -104,14 +92,12 @@ class BringUpStep:
     after: Callable[[_State], None] = lambda _: None
 
 
-# `old_parameters` and `OldName` keep the names of earlier releases working.
 @old_parameters(made="images")
 @dataclass
 class BringUp:
     """One bring-up of a cluster: creates its nodes, and joins them with kubeadm.
 
     Args:
-        provider: creates the nodes, as containers, VMs or pods.
         api_host: the address at which this machine reaches the API. With 127.0.0.1, the API's port
             is published on this machine as `api_port`.
         existing: the nodes that have joined already, by host name.

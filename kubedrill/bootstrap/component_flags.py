@@ -1,8 +1,4 @@
-"""Convert command-line flags of Kubernetes components to kubeadm's `extraArgs`.
-
-kubedrill holds flags as {name: value}, where the value is a list for a repeated flag. kubeadm's
-ClusterConfiguration wants a list of {"name": ..., "value": ...} entries instead.
-"""
+"""Convert command-line flags of Kubernetes components to kubeadm's `extraArgs`."""
 
 from __future__ import annotations
 
@@ -28,7 +24,6 @@ def flags(values: Mapping[str, str | Sequence[str]]) -> list[dict[str, str]]:
 
 
 def as_list(value: str | Sequence[str]) -> list[str]:
-    """Return the values of a flag as a list."""
     return [value] if isinstance(value, str) else list(value)
 
 

@@ -1,11 +1,4 @@
-"""`BringUpContext`, the object that all steps of one `invoke up` (a "bring-up") share.
-
-The steps run in several threads. The context gives them the cluster's settings, runs kubeadm, polls
-with timeouts, and lets the failure of one step stop the others.
-
-"Slow nodes" are emulated machines, several times slower than real hardware. All timeouts are
-stretched for them.
-"""
+"""The context that all steps of one bring-up share, across their threads."""
 
 from __future__ import annotations
 
@@ -35,18 +28,14 @@ KUBEADM_SECONDS = 600
 API_SECONDS = 300
 
 
-# `old_parameters` and `OldName` keep the names of earlier releases working.
 @old_parameters(real="base_facts", keys="secrets")
 @dataclass
 class BringUpContext:
     """The settings, secrets and helpers that all steps of a bring-up share.
 
     Args:
-        provider: creates the nodes, as containers, VMs or pods.
-        base_facts: facts about the nodes, such as the cgroup version. Use `read_node_facts`, which
-            adds the measured slowdown.
+        base_facts: these lack the measured slowdown, which `read_node_facts` adds.
         existing: the nodes that had joined before this bring-up, by host name.
-        secrets: the bootstrap token and certificate key.
         failed: set when any step fails. Every `wait` then stops.
         reset: names of the nodes that exist, and join again after a `kubeadm reset`.
     """
@@ -71,15 +60,7 @@ class BringUpContext:
         files_on_success: Sequence[File] = (),
         unwritten_logs: list[File] | None = None,
     ) -> None:
-        """Run the kubeadm command `argv` in a node, and store its output in a log file there.
-
-        Args:
-            name: the first part of the log's file name; by default, the command's first two words.
-            part: a suffix for that file name, such as '-etcd'.
-            files_on_success: files to write into the node if the command succeeds.
-            unwritten_logs: if given, a successful run writes no files, and appends its log to this
-                list for the caller to write.
-        """
+        """Call `kubeadm.run_kubeadm` with the time limit for these nodes."""
         run_kubeadm(
             node,
             argv,
@@ -152,7 +133,6 @@ class BringUpContext:
         return speed.stretch_timeout(seconds, self.slowdown())
 
     def slowdown(self) -> float:
-        """Return how many times slower than real hardware the nodes are."""
         return self.provider.slowness(self.spec.name)
 
     def has_slow_nodes(self) -> bool:

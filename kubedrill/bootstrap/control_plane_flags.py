@@ -1,14 +1,9 @@
 """Switch the flags that depend on whether a cluster has one control plane or several.
 
-This runs when a cluster grows from one control plane to two, or shrinks back. kubeadm gives a
-joining control plane the flags in the ConfigMap `kubeadm-config`, which were chosen at `kubeadm
-init`. So both the ConfigMap and the existing control plane need new flags. For example, a single
-control plane on a slow node runs without leader election, which would let two controller managers
-act at the same time. And all etcd members must agree on heartbeat and election timeout.
-
-`slow` is how many times slower than real hardware the nodes are; it is 1 except on emulated
-machines. `configuration` is the YAML text of a ClusterConfiguration, and `part` is one of its
-sections: 'etcd', 'controllerManager' or 'scheduler'.
+kubeadm gives a joining control plane the flags in the ConfigMap `kubeadm-config`, which were chosen
+at `kubeadm init`. So both the ConfigMap and the existing control plane need new flags. For example,
+a single control plane on a slow node runs without leader election, which would let two controller
+managers act at the same time. And all etcd members must agree on heartbeat and election timeout.
 """
 
 from __future__ import annotations
@@ -108,6 +103,8 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
 
     Only the flags in _COMPONENTS_BY_PART change. Regenerating the manifest with `kubeadm init
     phase` would lose the user's edits, and etcd's `--initial-cluster`, which must not change.
+
+    `configuration` is YAML text, and `part` is 'etcd', 'controllerManager' or 'scheduler'.
     """
     component = _COMPONENTS_BY_PART[part]
     defaults = component.kubeadm_flags

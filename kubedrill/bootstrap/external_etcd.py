@@ -1,11 +1,9 @@
 """Set up an external etcd cluster on dedicated nodes, with kubeadm's phases.
 
-`invoke up` does this before `kubeadm init` if the cluster's settings say `etcd: external`. It also
-replaces a lost member. Each etcd node runs a standalone kubelet, with etcd as a static pod:
+Each etcd node runs a standalone kubelet, with etcd as a static pod:
 https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/setup-ha-etcd-with-kubeadm/
 
-Every etcd node gets the key of etcd's CA, so any of them can be lost and replaced. A node's `key`
-is its short name, such as 'etcd-1'.
+Every etcd node gets the key of etcd's CA, so any of them can be lost and replaced.
 """
 
 from __future__ import annotations
@@ -55,7 +53,6 @@ class Members:
     """The members of an external etcd, and the steps that start or replace them.
 
     Args:
-        machine: facts about the nodes, such as the cgroup version and etcd's image tag.
         nodes: the etcd nodes by key, in order.
     """
 
@@ -162,7 +159,7 @@ class Members:
         first_etcd_node = next(iter(self.nodes.values()))
         copy_client_certificate(first_etcd_node, control_plane)
 
-    # Alias under the name that earlier releases used. `old_parameters` does the same for keywords.
+    # Alias under the name that earlier releases used.
     introduce = OldName("give_client_certificate")
 
 

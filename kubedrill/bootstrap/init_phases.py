@@ -4,16 +4,14 @@ A plain `kubeadm init` runs its phases one after another, and limits itself to f
 second after a burst of ten. kubedrill runs each of kubeadm's phases once, but in this order:
 
 1. START_ETCD_AND_API starts etcd and the API server.
-2. WRITE_HELD_MANIFESTS writes the manifests of the "controllers" (controller manager and
-   scheduler) to a directory that the kubelet does not watch.
+2. WRITE_HELD_MANIFESTS writes the manifests of the controllers where the kubelet does not look.
 3. FINALIZE_KUBELET finishes the kubelet's setup.
 4. CREATE_BUILT_IN_OBJECTS creates the built-in RBAC roles, once the API responds.
 5. START_CONTROLLERS moves the held manifests to the kubelet's directory.
 6. `api_phases` uploads the configuration and installs add-ons, at the same time as 4 and 5.
 7. `last_phases` ends the initialization. The phase show-join-command is left out.
 
-Slow (emulated) nodes lack the CPU for overlapping, and run only step 1 and `remaining_phases`. This
-module only builds commands; the caller runs them on the first control plane.
+Slow nodes lack the CPU for overlapping, and run only step 1 and `remaining_phases`.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-init/#init-phases
 """
 

@@ -1,10 +1,8 @@
 """Commands that run `kubeadm join`, whole for a worker and in three pieces for a control plane.
 
-`invoke up` runs FIRST_PHASES, ETCD_PHASE and LAST_PHASES on each joining control plane, so that its
-etcd member starts before its API server. A plain `kubeadm join` starts the API server first. While
-etcd is still missing, the API server and the kubelet back off, which delays the join.
-
-This module only builds the commands; the caller runs them on the node.
+A control plane runs FIRST_PHASES, ETCD_PHASE and LAST_PHASES, so that its etcd member starts before
+its API server. A plain `kubeadm join` starts the API server first. While etcd is still missing, the
+API server and the kubelet back off, which delays the join.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-join/#join-workflow
 """
 

@@ -1,8 +1,4 @@
-"""Run kubeadm commands in a node, and store their output in log files on that node.
-
-Creating, extending and upgrading a cluster all go through `run_kubeadm`. `await_no_kubeadm` keeps a
-repeated command from colliding with a kubeadm that an interrupted run left behind.
-"""
+"""Run kubeadm commands in a node, and store their output in log files on that node."""
 
 from __future__ import annotations
 
@@ -19,7 +15,6 @@ from kubedrill.terminal.console import Reporter
 _LIST_KUBEADM_PROCESSES = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]
 
 
-# `old_parameters` keeps the keyword names of earlier releases working.
 @old_parameters(done="files_on_success", kept="unwritten_logs")
 def run_kubeadm(
     node: Node,

@@ -1,16 +1,6 @@
 """Generate kubeadm's configuration files (init, join, upgrade) and patches for a cluster.
 
-The functions return text or dicts, which `invoke up` and other commands write into the nodes. They
-use these arguments throughout:
-
-- spec: the user's settings for the cluster.
-- key: a node's name without the cluster's prefix, such as 'worker-1'.
-- machine: `NodeFacts`, the properties of the nodes that kubedrill has detected.
-- keys: the `Secrets` for joining.
-
-The functions of `slow_nodes` return longer timeouts for emulated machines, and usually nothing on
-real hardware. The file format is kubeadm.k8s.io/v1beta4:
-https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
+The format is https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
 """
 
 from __future__ import annotations
@@ -112,7 +102,6 @@ class NodeFacts:
         pull: whether kubeadm may pull missing images.
         etcd_tag: tag of etcd's image; None for kubeadm's own.
         dns_tag: tag of CoreDNS's image; None for kubeadm's own.
-        slow: how many times slower than real hardware the nodes are.
         can_lower_oom_score: whether processes can be protected from the OOM killer, which takes
             CAP_SYS_RESOURCE.
     """
@@ -126,10 +115,9 @@ class NodeFacts:
 
     @property
     def has_full_speed(self) -> bool:
-        """Whether the nodes are as fast as real hardware."""
         return self.slow == 1
 
-    # Alias under the name that earlier releases used. `old_parameters` does the same for keywords.
+    # Alias under the name that earlier releases used.
     shields = OldName("can_lower_oom_score")
 
 
@@ -282,7 +270,6 @@ def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:
     instead of every ten, so that `up` ends sooner.
 
     Args:
-        slow: how many times slower than real hardware the nodes are.
         zones: whether to spread CoreDNS over zones.
     """
     container = {"name": "coredns", **slow_nodes.coredns_probes(slow)}
@@ -319,7 +306,6 @@ def _choose_timeouts(machine: NodeFacts) -> dict[str, Any]:
 
 
 def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
-    """Return kubeadm's ClusterConfiguration."""
     election_flags = _choose_election_flags(spec, machine)
     manager_flags = {
         **_MANAGER_BURST_FLAG,
@@ -361,7 +347,6 @@ def _choose_election_flags(spec: ClusterSpec, machine: NodeFacts) -> dict[str, s
 def _api_server_config(
     spec: ClusterSpec, addresses: Addresses, machine: NodeFacts
 ) -> dict[str, Any]:
-    """Return the section `apiServer`."""
     all_flags = {
         **slow_nodes.api_server_flags(machine.slow),
         **_read_users_flags(spec, "apiserver"),
@@ -579,7 +564,6 @@ def _feature_gates_flag(spec: ClusterSpec) -> dict[str, str]:
 
 
 def without_none(values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a mapping without the keys whose value is None."""
     return {key: value for key, value in values.items() if value is not None}
 
 

@@ -1,14 +1,4 @@
-"""Describe the nodes that `invoke up` creates: their images, resources and configuration files.
-
-`images_for_containers`, `images_for_vms` and `images_for_pods` select the images for each kind of
-node. `node_spec` combines them with the user's settings into a `NodeSpec`, from which a provider
-(Docker, Vagrant or another Kubernetes cluster) creates one node. The other functions generate files
-for a new node, or check it.
-
-An "image store" is a volume or disk with the binaries and container images of one Kubernetes
-version, which nodes mount. `built` describes the node image and the store that have been built. A
-node's `key` is its name without the cluster's prefix, such as 'worker-1'.
-"""
+"""Describe the nodes that `invoke up` creates: their images, resources and configuration files."""
 
 from __future__ import annotations
 
@@ -59,7 +49,6 @@ class NodeImages:
     Args:
         image: the node image: a container image, or the file of a Vagrant box.
         stores: {Kubernetes version: volume or disk of its image store}.
-        machine: facts for kubeadm's configuration, such as the cgroup version.
         source: where the binaries come from; 'modules' if they were compiled from Go modules.
         proxy: Docker's HTTP proxy settings.
         parts: the version and origin of each component in the nodes.
@@ -84,7 +73,6 @@ def role_of(key: str) -> Role:
     return next(role for role in ROLES if key == role or key.rpartition("-")[0] == role)
 
 
-# `old_parameters` keeps the keyword names of earlier releases working.
 @old_parameters(made="images")
 def node_spec(
     spec: ClusterSpec,

@@ -1,11 +1,8 @@
 """Timeouts and flags that keep Kubernetes working on nodes that are slower than real hardware.
 
 Emulated VMs can be over 20 times slower, and Kubernetes' default timeouts would kill components
-that only need more time. These functions return the overrides that kubedrill merges into kubeadm's
-configuration.
-
-`slow` is the measured slowdown factor. At 1 (real hardware) the defaults stay, except for the
-periods of readiness probes.
+that only need more time. On real hardware the defaults stay, except for the periods of readiness
+probes.
 """
 
 from __future__ import annotations

@@ -1,12 +1,6 @@
 """Save a whole cluster, and restore it: `invoke checkpoint`, `invoke restore`.
 
-A checkpoint is a named copy of the disks of all nodes, taken while the cluster is stopped. The
-provider, which runs the nodes as containers or VMs, does the copying. This module checks the
-preconditions, and stops and starts the cluster. Unless a docstring says otherwise, `name` is the
-checkpoint's name.
-
-In a dry run (`--dry`), `dry_run.stop_before_change` ends the command and reports the planned
-change. In a real run it does nothing.
+The disks of all nodes are copied while the cluster is stopped.
 """
 
 from __future__ import annotations
@@ -125,9 +119,8 @@ def restore(
     Everything that happened after the checkpoint is lost.
 
     Args:
-        forget: whether to remove the fault journal, the list of injected faults that have yet to be
-            undone. A caller that restores in order to undo a fault passes False, and updates the
-            journal itself.
+        forget: whether to remove the fault journal. A caller that restores in order to undo a fault
+            passes False, and updates the journal itself.
 
     Raises:
         NotFound: no such cluster or checkpoint exists. Nothing was changed.
@@ -250,7 +243,6 @@ def require_checkpoint(provider: Provider, cluster_name: str, name: str) -> Clus
 
 
 def _require_checkpoint_support(cluster: Cluster) -> None:
-    """Raise if this kind of node does not support checkpoints."""
     if not cluster.spec.kind.checkpoints:
         message = (
             f"the nodes of {cluster.spec.name} are {cluster.spec.kind.plural}, "

@@ -1,10 +1,4 @@
-"""Define `Cluster`, the handle of an existing cluster, and find a cluster by its name.
-
-Most commands begin here: `local_platform` connects to Docker and the providers, and `attach`
-returns the handle. A provider runs the nodes: as Docker containers, as Vagrant VMs, or as pods of
-another cluster. A cluster's settings (its spec) and state are stored as metadata of its nodes'
-network, and `attach` reads them from there.
-"""
+"""Define `Cluster`, the handle of an existing cluster, and find a cluster by its name."""
 
 from __future__ import annotations
 
@@ -62,7 +56,7 @@ class Cluster:
     Args:
         api_host: the address at which this machine reaches the API: 127.0.0.1, or the API
             endpoint's own address if the nodes are not containers.
-        slow: how many times slower than real hardware the nodes are. Read it as `slowdown`.
+        slow: the stored value of the property `slowdown`.
         upgrading: the target version of an interrupted upgrade; '' if there is none.
         restoring: the checkpoint of an interrupted restore; '' if there is none.
         source: where the first nodes' software came from, such as 'packages' (official binaries) or
@@ -204,15 +198,13 @@ class Cluster:
         )
 
     def running(self) -> tuple[Node, ...]:
-        """Return the nodes that are running."""
         return tuple(node for node in self.nodes if node.state() == "running")
 
     def admin_conf(self) -> str:
         """Return an administrator's kubeconfig that works on this machine."""
         for node in self.nodes:
             if node.role == "control-plane":
-                # Try the next control plane if this node lacks the file. `read_tree` returns the
-                # file as a tar, and also works on a stopped node.
+                # Try the next control plane if this node lacks the file.
                 with contextlib.suppress(NotFound):
                     text = logs.text_of(node.read_tree("/etc/kubernetes/admin.conf"))
                     return kubeconfig.create_standalone(
@@ -233,7 +225,6 @@ class Cluster:
 
 
 def local_platform(console: Reporter) -> Platform:
-    """Return the platform of this machine: Docker and the providers of nodes."""
     missing = frozenset(missing_docker_capabilities() or ())
     docker = Docker()
     providers = AllProviders(
@@ -292,7 +283,7 @@ def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) ->
             f"name one of them with --name, or for all commands: export {CLUSTER_VARIABLE}=NAME"
         )
     if create:
-        # `valid_name` raises if no cluster can have this name. Then do not suggest creating it.
+        # Do not suggest creating a cluster with an invalid name.
         with contextlib.suppress(ValueError):
             advice = f"create it: invoke up --name {valid_name(name)}"
             todo.append(f"or {advice}" if todo else advice)

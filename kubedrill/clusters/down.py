@@ -1,10 +1,4 @@
-"""Remove a cluster and everything that belongs to it: `invoke down`.
-
-A cluster leaves traces in three places. Its provider (Docker, Vagrant or another Kubernetes
-cluster) has its nodes, disks, network and checkpoints. The user's kubeconfig has its context;
-`publishing` manages that entry. And its fault journal on this machine lists the faults that drills
-have injected and not yet undone.
-"""
+"""Remove a cluster and everything that belongs to it: `invoke down`."""
 
 from __future__ import annotations
 

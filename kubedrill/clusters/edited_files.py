@@ -1,13 +1,4 @@
-"""Apply hand edits to the text of a static pod manifest or a kubelet configuration.
-
-A twin is a local cluster that copies the settings of a production cluster. A hand edit (`Edit`) is
-a setting that somebody changed directly on a production node, so that kubeadm's ConfigMaps do not
-show it. `invoke up` repeats these edits on the twin's nodes.
-
-An edit's `name` is a flag, a volume's mountPath, a resource such as 'limits.memory', or a dotted
-field of the kubelet. A `value` of None removes the setting. `survives` means that an upgrade must
-keep the edit, so it is also written as a kubeadm patch. All functions are pure.
-"""
+"""Apply hand edits to the text of a static pod manifest or a kubelet configuration."""
 
 from __future__ import annotations
 
@@ -31,7 +22,6 @@ _REPLACED_FLAGS = {"authorization-config": "authorization-mode"}
 
 
 def edit_kubelet(text: str, edits: Sequence[Edit]) -> str:
-    """Return a KubeletConfiguration with edits."""
     document = yaml.safe_load(text)
     for edit in edits:
         # Remove the field first, so that a map is replaced instead of merged.
@@ -46,7 +36,6 @@ def _merge_field(document: Any, dotted_name: str, value: Any) -> Any:
 
 
 def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
-    """Return the manifest of a static pod with edits."""
     flag_edits = [edit for edit in edits if edit.type == "flag"]
     flags_to_remove = {edit.name for edit in flag_edits}
     flags_to_remove |= {

@@ -1,15 +1,6 @@
 """Find and remove fault journals, and report the faults that killed drills have left behind.
 
-A drill injects faults into a cluster, and undoes them at its end. Each fault is noted in the
-cluster's fault journal: a directory on this machine with one JSON file per fault, which also names
-the process that owns the fault. If that process is killed, the fault is left behind until the user
-runs `invoke heal`. Commands such as `status` and `up` use this module to point that out.
-
-A lab is an exercise of `invoke course`, in which a learner has to repair a broken cluster. While a
-lab is open, its faults are kept secret.
-
-In all functions, `cluster` is the cluster's name. This module is separate from
-faults/undo/journal.py, because that module is slow to import.
+This module is separate from faults/undo/journal.py, because that module is slow to import.
 """
 
 from __future__ import annotations
@@ -49,7 +40,7 @@ class InvalidName(InvalidSpec, ValueError):
 
 
 def journal_folder(cluster: str) -> Path:
-    """Return the directory of a cluster's fault journal."""
+    """Return the directory of a cluster's fault journal, which has one JSON file per fault."""
     try:
         return paths.state() / "journal" / valid_name(cluster)
     except ValueError as error:

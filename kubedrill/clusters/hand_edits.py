@@ -1,12 +1,6 @@
 """Repeat a production cluster's hand edits on the nodes of its twin.
 
-A twin is a local cluster that copies the settings of a production cluster; `spec.imported` holds
-those settings. A hand edit is a flag, volume, resource or kubelet field that somebody changed
-directly in a node's files. `invoke up` calls `apply` after the twin has come up. As in production,
-the edits go into the nodes' own files, and not into kubeadm's ConfigMaps.
-
-This module also gives the twin's CoreDNS the Corefile of the production cluster.
-`cluster.limit(seconds)` lengthens a time limit for slow nodes, such as emulated VMs.
+As in production, the edits go into the nodes' own files, and not into kubeadm's ConfigMaps.
 """
 
 from __future__ import annotations

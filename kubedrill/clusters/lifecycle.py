@@ -1,15 +1,7 @@
 """Stop, start, pause and resume a cluster, and wait until it is healthy.
 
-This module is behind `invoke stop`, `start`, `pause` and `resume`. Other commands use its waits.
-A cluster is healthy if the API responds, all nodes are Ready, and the pod network and CoreDNS work.
-
-A lab is an exercise of `invoke course`, in which a learner has to repair a broken cluster. Nothing
-is repaired automatically while a lab is open. `cluster.limit(seconds)` lengthens a time limit for
-slow nodes, such as emulated VMs.
-
-Nodes keep their disks and addresses, so a cluster is the same after a restart. Nodes stop in this
-order: workers, control planes, nodes of an external etcd, load balancer. They start in the opposite
-order.
+Nodes stop in this order: workers, control planes, nodes of an external etcd, load balancer. They
+start in the opposite order.
 
 Members of etcd start one after another, because that is faster. kubeadm makes each member compare
 its data with its peers' before it serves (etcd's feature InitialCorruptCheck). A peer that is off
@@ -80,7 +72,6 @@ class HealthSnapshot:
 
 
 def states(cluster: Cluster) -> dict[str, State]:
-    """Return the state of each node, by name."""
     return {node.name: node.state() for node in cluster.nodes}
 
 
@@ -182,7 +173,6 @@ def pause(cluster: Cluster, console: Steps) -> bool:
 
 
 def resume(cluster: Cluster, console: Steps) -> bool:
-    """Resume all paused nodes."""
     return _change_role_by_role(
         cluster, START_ORDER, ("paused",), lambda node: node.resume(), "resumed", console
     )

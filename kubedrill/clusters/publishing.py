@@ -1,12 +1,7 @@
-"""Add clusters to the user's kubeconfig, and remove them from it.
+"""Add clusters to the user's kubeconfig ("publish" them), and remove them from it.
 
-To publish a cluster means to give it a context in that kubeconfig, so that plain `kubectl` reaches
-it. `invoke up` publishes a cluster, and `invoke down` removes the entry. In all functions, `name`
-is the cluster's name.
-
-$KUBECONFIG may list several files (`kubeconfig_files.list_paths()`). As with kubectl, an existing
-entry is changed in the file that has it. A new entry and the current context are written to the
-default file (`kubeconfig.path()`).
+$KUBECONFIG may list several files. As with kubectl, an existing entry is changed in the file that
+has it. A new entry and the current context are written to the default file.
 """
 
 from __future__ import annotations
@@ -138,7 +133,6 @@ def remove(name: str) -> bool:
 
 
 def list_published() -> list[str]:
-    """Return the names of the clusters that the user's kubeconfig has."""
     names: list[str] = []
     for path in kubeconfig_files.list_paths():
         names += kubeconfig.list_clusters(path)

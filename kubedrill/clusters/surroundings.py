@@ -1,14 +1,7 @@
 """Check that the host can run a new cluster, and choose subnets that are free on it.
 
-`invoke up` calls these functions before it creates nodes: `require_*` functions raise if something
-is missing, and `report_*` functions print a note. `invoke doctor` shows some of the same checks as
-rows of its table (`list_doctor_findings`).
-
-Docker's host may be another machine or a VM. If this machine cannot reach containers at their own
-addresses, Docker is called remote, and the nodes are reached through an HTTP proxy in their
-network. A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on.
-`spec.kind.shares_kernel` is true if the nodes are containers, rather than VMs or pods. `missing` is
-the Linux capabilities that the Docker daemon lacks, and so cannot give to containers.
+Docker is "remote" if this machine cannot reach containers at their own addresses. The nodes are
+then reached through an HTTP proxy in their network.
 """
 
 from __future__ import annotations
@@ -53,7 +46,7 @@ def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
 def require_privileged_containers(docker: Docker, missing: frozenset[str]) -> None:
     """Raise if Docker refuses to start containers with the privileges of a node.
 
-    This takes a second.
+    This takes a second. `missing` is as in `Platform`.
     """
     if refusal := trial.why_privileges_refused(docker, missing):
         raise MissingPrerequisite(
@@ -112,8 +105,7 @@ def report_open_ports(
     if spec.kind.shares_kernel:
         for line in ports.describe(daemon_host.locate(docker), metadata, spec):
             console.say(line)
-    # Older releases gave clusters in pods a proxy without a password. `is_open_to_all` sends a
-    # request to find out.
+    # Older releases gave clusters in pods a proxy without a password.
     elif record.PROXY in metadata and way.is_open_to_all(metadata[record.PROXY]):
         console.say(
             f"warning: the proxy of {spec.name} has no password, so whoever reaches port "
@@ -123,7 +115,6 @@ def report_open_ports(
 
 
 def report_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
-    """Print a note if `vm.driver: auto` falls back from KVM to VirtualBox or emulation."""
     if spec.provider != VMS or spec.vm.driver != "auto":
         return
     if vm_drivers.resolve_driver(spec.vm.driver) == vm_drivers.VIRTUALBOX:

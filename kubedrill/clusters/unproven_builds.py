@@ -1,10 +1,7 @@
 """Notice when a new build of nodes cannot start a cluster, and suggest another source.
 
-A build is the node image plus the preloaded images of one Kubernetes version. A source is where the
-nodes' software comes from: 'packages' (the official binaries and images), 'conda-forge' (prebuilt
-binaries) or 'modules' (compiled from Go modules). A build can succeed and still be broken, so it is
-unproven until its first cluster has come up. `invoke up` runs that bring-up inside
-`record_outcome`. After a failure, the next `up` prefers another source.
+A build can succeed and still be broken, so it is unproven until its first cluster has come up.
+After a failure, the next `up` prefers another source.
 """
 
 from __future__ import annotations

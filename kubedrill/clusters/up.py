@@ -1,20 +1,7 @@
 """Create a cluster, or repair an existing one: `invoke up`.
 
-`up` locks the cluster, and `_UpRun.run` then lists the phases: find the nodes that exist, build
-the images for the missing ones, run the bring-up (`BringUp` creates nodes and runs kubeadm), and
-install add-ons. Running `up` again is safe: nodes that have joined are kept.
-
-Terms in this file:
-
-- A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on.
-- A cluster's record is the metadata that kubedrill stores with the cluster: its spec, its API
-  address, and any interrupted commands.
-- A provider runs the nodes: as Docker containers, as Vagrant VMs, or as pods of another cluster.
-- The image store is a Docker volume with the unpacked container images and the binaries of one
-  Kubernetes version. Nodes mount it instead of pulling images.
-- A twin is a cluster whose settings were imported from production (`spec.imported`).
-
-Modules that are needed late or rarely are imported inside functions, so that `up` starts fast.
+`_UpRun.run` lists the phases. Running `up` again is safe: nodes that have joined are kept. Modules
+that are needed late or rarely are imported inside functions, so that `up` starts fast.
 """
 
 from __future__ import annotations
@@ -219,7 +206,6 @@ class _UpRun:
         return bool(self.existing.joined)
 
     def run(self) -> Cluster:
-        """Create or repair the cluster, and return it."""
         provider = self.platform.provider
         images, plugin_installer = self._prepare()
         requested_spec = self.spec  # a new cluster has no exact Kubernetes version yet
@@ -271,7 +257,6 @@ class _UpRun:
             merge=self.merge_kubeconfig,
             bare=self.is_bare,
         )
-        # If something would have to be built or removed, a dry run ends inside this block.
         with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
             plugin_installer = self._prepare_plugin()
             remove_remains(platform.provider, self.spec.name, self.existing, self.console)
@@ -429,7 +414,6 @@ class _UpRun:
         return {**self.existing.joined, **self.existing.reset}
 
     def _attach(self) -> Cluster:
-        """Read the cluster's current record and nodes from its provider."""
         return attach(self.platform.provider, self.spec.name)
 
 
@@ -503,7 +487,6 @@ def ensure_kubelet_bundle(
     Build or fetch them if they are missing.
 
     Args:
-        key: the worker, such as 'worker-2'.
         prefer: the source to try first.
     """
     bundle = build.binaries(
@@ -590,7 +573,6 @@ def _add_hollow_nodes(
     *,
     is_new_cluster: bool,
 ) -> None:
-    """Add Node objects without a machine, whose kubelets the program kwok simulates."""
     from kubedrill.clusters.add_ons import hollow_nodes, upstream
     from kubedrill.results import history
 

@@ -1,9 +1,4 @@
-"""Describe what `invoke up` would do, for a dry run (`--dry`).
-
-The plan is worded from the cluster's spec (the settings that the user asks for) and from a survey
-of the nodes that exist. It has one main change, such as 'create the cluster lab: ...', and further
-lines with details.
-"""
+"""Describe what `invoke up` would do, for a dry run (`--dry`)."""
 
 from __future__ import annotations
 
@@ -46,7 +41,6 @@ def describe(
 
 def _describe_plugin(plugin: NetworkPlugin, has_kube_proxy: bool) -> str:
     source = f"the chart {plugin.chart}" if plugin.chart else "its manifests"
-    # `without_directories` returns the plugin with file names in place of full paths.
     values_files = plugin.without_directories().values
     if values_files:
         source += f" with {' and '.join(values_files)}"
@@ -68,7 +62,6 @@ def _describe_nodes(spec: ClusterSpec) -> str:
 
 def _describe_repairs(spec: ClusterSpec, survey: ExistingNodes) -> list[str]:
     """Return a line for each kind of repair that the nodes of an existing cluster need."""
-    # A key is a node's name without the cluster's name, such as 'worker-2'.
     keys = [*spec.etcd_keys(), *spec.node_keys()]
     if spec.control_planes > 1:
         keys.insert(0, "load-balancer")

@@ -1,8 +1,6 @@
 """Apply the user's manifests while a cluster comes up: `invoke up --apply`.
 
-To save time, `up` first tries to apply them as soon as the API serves, while nodes are still
-joining (`apply_early`). If that does not succeed, it tries again once the cluster is up, and
-reports errors (`finish`). kubectl runs on a control plane.
+To save time, they are first tried as soon as the API serves, while nodes are still joining.
 """
 
 from __future__ import annotations

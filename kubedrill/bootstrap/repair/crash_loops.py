@@ -1,6 +1,5 @@
 """Detect control plane components that crash repeatedly or cannot start, and find the reason.
 
-While `invoke up` waits for the first control plane, it calls `require_no_crash_loop` periodically.
 A mistake such as a wrong flag then fails quickly, with the component's own error message, instead
 of after a long timeout. The API may be down, so everything is read from logs on the node.
 """
@@ -18,7 +17,7 @@ from kubedrill.providers.base import Node
 # for another one, such as an API server without etcd, takes 20 s per attempt. So it does not reach
 # this number during a normal start.
 RESTART_LIMIT = 3
-# The same limit for slow (emulated) nodes, where such harmless restarts are more frequent.
+# The same limit for slow nodes, where such harmless restarts are more frequent.
 SLOW_RESTART_LIMIT = 15
 _LOG_LINES = 60
 # Prints a block for the kubelet and for each kube-system container on the node: the line "# NAME

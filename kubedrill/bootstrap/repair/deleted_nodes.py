@@ -1,8 +1,8 @@
 """Register nodes again whose Node object was removed with `kubectl delete node`.
 
-`invoke up` does this when it runs on an existing cluster. A kubelet registers its node only at its
-start, so the kubelet is restarted. The new Node object gets a new pod subnet, so the pods are
-restarted too, and a control plane needs its labels and taints again.
+A kubelet registers its node only at its start, so the kubelet is restarted. The new Node object
+gets a new pod subnet, so the pods are restarted too, and a control plane needs its labels and
+taints again.
 """
 
 from __future__ import annotations
@@ -51,7 +51,6 @@ def register_again(
 
     Args:
         nodes: the machines that have joined the cluster.
-        slow: how many times slower than real hardware they are. It stretches the timeouts.
     """
     within = speed.stretch_timeout(_TIMEOUT_SECONDS, slow)
     node_objects = _await_nodes(api, names=[], within=within)  # only waits for the API
@@ -65,7 +64,7 @@ def register_again(
     ]
     if not deleted_nodes and not unmarked_nodes:
         return
-    # The "leader" runs kubectl. Any control plane with an admin.conf will do.
+    # Any control plane with an admin.conf will do.
     leader = next(node for node in control_planes if has_file(node, "/etc/kubernetes/admin.conf"))
 
     def kubectl(*words: str) -> None:

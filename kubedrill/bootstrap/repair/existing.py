@@ -1,11 +1,6 @@
 """Find out what already exists of a cluster when `invoke up` starts, and clean up broken parts.
 
-There are three outcomes. Nothing exists, and `up` creates the cluster. Or an interrupted `up` left
-"remains" that never became a working cluster; they are removed, and `up` starts from scratch. Or a
-cluster exists; its joined nodes are kept, and `up` adds the missing ones.
-
-The `provider` manages the nodes (containers, VMs or pods). The cluster's settings and its
-unfinished operations are stored in the metadata of the provider's network.
+Remains are removed, and `up` starts from scratch. Of a cluster, the joined nodes are kept.
 """
 
 from __future__ import annotations
@@ -132,7 +127,6 @@ def remove_remains(
 ) -> None:
     """Remove the nodes of an interrupted run, if they never became a cluster."""
     if existing.has_remains:
-        # With --dry-run, this ends the command and reports what it would do.
         dry_run.stop_before_change(f"remove what an interrupted run left of {name}")
         console.say(f"removing what an interrupted run left of {name}")
         provider.remove_cluster(name)

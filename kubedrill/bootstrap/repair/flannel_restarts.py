@@ -28,7 +28,6 @@ class FlannelRestarts:
     """Restarts flannel's pod on each Ready node that lacks a working flannel for too long.
 
     Args:
-        leader: a control plane on which kubectl runs.
         patience: factor for the allowed time, for slow nodes.
     """
 

@@ -1,13 +1,7 @@
 """Decide whether `invoke up` can repair a cluster that has lost nodes, and prepare the repair.
 
-A node is "lost" if its container or VM was removed. `up` replaces it, provided that a control plane
-and a quorum of etcd are left. The rule throughout is never to delete anything that may hold the
-user's data.
-
-The `provider` manages the nodes. Some providers keep the disk of a lost node (`DiskKeeper`), or
-store checkpoints, which are saved copies of a whole cluster (`CheckpointStore`). `joined` maps host
-names to the nodes that are still part of the cluster. A `leader` is any control plane on which
-kubectl can run.
+A lost node can be replaced if a control plane and a quorum of etcd are left. The rule throughout is
+never to delete anything that may hold the user's data.
 """
 
 from __future__ import annotations

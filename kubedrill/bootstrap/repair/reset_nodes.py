@@ -1,8 +1,7 @@
 """Detect nodes on which the user has run `kubeadm reset`, so that `invoke up` joins them again.
 
 Such a node is reused, not recreated: it keeps its disk, and its Node object keeps its labels and
-taints. Nothing here resets a node or deletes etcd's data. A reset node is recognized by the
-JOINED_MARKER_FILE from its earlier join, which `kubeadm reset` leaves in place.
+taints. Nothing here resets a node or deletes etcd's data.
 """
 
 from __future__ import annotations
@@ -29,6 +28,8 @@ _COMMAND_SECONDS = 120
 
 def was_reset(node: Node) -> bool:
     """Return whether a node had joined but has lost all of kubeadm's files. It may be stopped.
+
+    `kubeadm reset` leaves the JOINED_MARKER_FILE of the earlier join in place.
 
     Raises:
         NoAnswer: the node is running but does not respond.
@@ -61,9 +62,6 @@ def report_not_ready(leader: Node, name: str) -> None:
 
     The node controller would do so only after its grace period. Until then, kubeadm refuses to join
     a node of that name, and the cluster looks healthy.
-
-    Args:
-        leader: a control plane on which kubectl runs.
     """
     get = ["kubectl", "get", "node", name, "--ignore-not-found", "--output=name"]
     if not leader.run(get, show=False, timeout=_COMMAND_SECONDS).stdout:

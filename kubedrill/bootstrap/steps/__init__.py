@@ -1,1 +1,1 @@
-"""The individual steps of `invoke up`. `bringup.py`, one level up, puts them in order."""
+"""The individual steps of a bring-up."""

@@ -1,10 +1,4 @@
-"""Steps of `invoke up` before any node joins: start an external etcd, prepare an existing cluster.
-
-`leader` is the control plane on which kubeadm and kubectl run. A node's `key` is its name without
-the cluster's prefix, such as 'etcd-1'. `context.has_joined(node)` tells whether the node was part
-of the cluster before this run, and `context.reset` names the nodes on which the user has run
-`kubeadm reset`. Each `context.step` is shown to the user as a line of progress.
-"""
+"""Steps before any node joins: start an external etcd, prepare an existing cluster."""
 
 from __future__ import annotations
 

@@ -1,12 +1,4 @@
-"""The step of `invoke up` that runs `kubeadm init` on the first control plane, the `leader`.
-
-To save time, `kubeadm init` runs as several commands that overlap; `init_phases` defines them. They
-run in the background, and `FirstControlPlane.begin` returns as soon as the API responds and flannel
-is applied. "Slow nodes" (emulated machines) run the phases one after another instead. The
-"controllers" are the controller manager and the scheduler.
-
-`context.wait(read, check, ...)` polls `read` until `check` returns (True, description).
-"""
+"""Run `kubeadm init` on the first control plane, in the pieces that `init_phases` defines."""
 
 from __future__ import annotations
 
@@ -105,7 +97,6 @@ def _names_a_source(arguments: Sequence[object]) -> bool:
     return any(isinstance(argument, str) for argument in arguments[position_of_parts:])
 
 
-# The first two decorators keep calls in the forms of earlier releases working.
 @old_signature("kubedrill._compat.old_forms:init_with_source", is_old_call=_names_a_source)
 @old_parameters(up="context")
 @dataclass(frozen=True)
@@ -290,7 +281,6 @@ class FirstControlPlane:
             self._finish_init(node, api, balancer, logs)
 
     def _build_api_phases(self) -> list[str]:
-        """Return the command that uploads kubeadm's configuration and installs the add-ons."""
         spec = self.context.spec
         return init_phases.api_phases(
             has_further_control_planes=spec.control_planes > 1,

@@ -1,8 +1,4 @@
-"""Let pods and nodes reach the user's machine (the "host") as host.kubedrill.internal.
-
-`invoke up` adds this name to CoreDNS's Corefile for pods, and to /etc/hosts of each node. In the
-functions, the argument `host` is the IP address to which the name resolves.
-"""
+"""Let pods and nodes reach the user's machine as host.kubedrill.internal."""
 
 from __future__ import annotations
 
@@ -47,7 +43,7 @@ def find_address(node: Node, gateway: str, *, is_docker_remote: bool) -> str:
 
 
 def add_host_block(corefile: str, host: str) -> str:
-    """Return a Corefile with an added server block that resolves HOST_DNS_NAME to `host`.
+    """Return a Corefile with an added server block that resolves HOST_DNS_NAME to the IP `host`.
 
     A separate block is needed, because CoreDNS allows the plugin `hosts` only once per block. The
     Corefile is returned unchanged if it has the name already. It is also left alone if it has no

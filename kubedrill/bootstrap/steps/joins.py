@@ -1,14 +1,6 @@
 """The steps of `invoke up` that join control planes and workers with `kubeadm join`.
 
-Joins run in parallel threads, and nodes that have joined before are skipped. Common arguments:
-
-- boot: a future that yields the node once it has booted.
-- key: the node's name without the cluster's prefix, such as 'worker-1'.
-- discovery: the content of kubeadm's discovery file, with the API's address and CA.
-- leader: a control plane that is already part of the cluster.
-
-"Slow nodes" are emulated machines. `context.wait(read, check, ...)` polls `read` until `check`
-returns (True, description).
+Joins run in parallel threads, and nodes that have joined before are skipped.
 """
 
 from __future__ import annotations
@@ -45,9 +37,6 @@ def _build_login_check(node: Node) -> str:
 
 
 class Joins:
-    """The steps by which nodes join a cluster during one bring-up."""
-
-    # `old_parameters` keeps the keyword names of earlier releases working.
     @old_parameters(up="context")
     def __init__(self, context: BringUpContext) -> None:
         self._context = context
@@ -59,6 +48,7 @@ class Joins:
         """Join a worker once it has booted, unless it has joined before.
 
         Args:
+            discovery: the content of kubeadm's discovery file.
             api_ready: set once the API can issue certificates. The join starts earlier; only the
                 kubelet's certificate request waits for this event.
         """

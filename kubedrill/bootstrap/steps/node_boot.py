@@ -1,7 +1,6 @@
 """The step of `invoke up` that creates or starts one node, before kubeadm runs on it.
 
-A node counts as booted once its main service runs: HAProxy on the load balancer, and containerd on
-every other node.
+A node has booted once its main service runs: HAProxy on the load balancer, otherwise containerd.
 """
 
 from __future__ import annotations
@@ -23,7 +22,6 @@ def create_node(
     """Create a node, configure its main service, and wait until that service runs.
 
     Args:
-        key: the node's name without the cluster's prefix, such as 'worker-1'.
         published_port: the host port on which to publish the API; None to publish none.
     """
     spec = context.spec

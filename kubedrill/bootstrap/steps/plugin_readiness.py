@@ -1,7 +1,6 @@
 """Steps of `invoke up` for clusters that use the user's network plugin instead of flannel.
 
-They wait for the plugin's "agents", which are the DaemonSets that set up each node's pod network,
-explain why the plugin fails, and spread CoreDNS over several nodes afterwards.
+A plugin's "agents" are the DaemonSets that set up each node's pod network.
 """
 
 from __future__ import annotations
@@ -64,7 +63,6 @@ def explain_failure(context: BringUpContext, api: Kube) -> Callable[[], Kubedril
     nodes = [node_name(spec, key) for key in spec.node_keys()]
     # `spec.network` has a namespace only if it is a Helm chart.
     namespace = getattr(spec.network, "namespace", "") or "kube-system"
-    # `starting` is the grace period before a pending pod makes the wait give up.
     missing_pods = MissingPods(api, spec.name, nodes, [namespace], starting=_DNS_SECONDS)
     return lambda: failing_plugin.find_reason() or missing_pods.why()
 
@@ -73,7 +71,7 @@ def spread_dns(context: BringUpContext, api: Kube, leader: Node) -> None:
     """Delete one CoreDNS pod if all of them run on the same node, so that it is rescheduled.
 
     This happens when the user installs a plugin by hand: all pods land on the first node that
-    becomes Ready. `leader` is the control plane on which kubectl runs.
+    becomes Ready.
     """
     if not init_phases.must_spread_dns(context.spec):  # the cluster is not highly available anyway
         return

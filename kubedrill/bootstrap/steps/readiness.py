@@ -1,8 +1,4 @@
-"""The final waits of `invoke up`: until the nodes and system pods are ready.
-
-Each check returns a pair of (passed, explanation), and `context.wait` polls it until it passes. If
-a wait drags on, its `because` function looks for the cause to show in the error.
-"""
+"""The final waits of `invoke up`: until the nodes and system pods are ready."""
 
 from __future__ import annotations
 
@@ -29,7 +25,6 @@ _QUICK_CHECK_SECONDS = 60
 
 
 def await_ready_workers(context: BringUpContext, api: Kube, keys: Sequence[str]) -> None:
-    """Wait until some workers are Ready. `keys` are their short names, such as 'worker-1'."""
     workers = [node_name(context.spec, key) for key in keys]
     context.wait(
         api.cluster,
@@ -50,7 +45,6 @@ def await_ready_cluster(
     """Wait until all nodes and system pods are ready, and restart flannel where it is stuck.
 
     Args:
-        leader: the control plane on which kubectl runs.
         find_known_cause: returns the cause of a failure if the caller knows one; else None.
     """
     spec = context.spec

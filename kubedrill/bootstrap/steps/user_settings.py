@@ -1,10 +1,4 @@
-"""Steps of `invoke up` for clusters in which the user has customized Kubernetes components.
-
-The user can set flags and fields (`spec.extra_args`), or import a kubeadm, kind or similar
-configuration (`spec.imported`). An imported configuration may refer to files, such as an audit
-policy, that each control plane needs. These steps supply the files, validate the settings, and
-check that the kubelets are still reachable with them.
-"""
+"""Steps of `invoke up` for clusters in which the user has customized Kubernetes components."""
 
 from __future__ import annotations
 
@@ -35,6 +29,8 @@ def has_custom_settings(spec: ClusterSpec) -> bool:
 
 def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
     """Return the user's files to write into each new control plane.
+
+    These are the files to which an imported configuration refers, such as an audit policy.
 
     If a control plane exists already, its copies are used instead of the configuration's, because
     keys in them may have been rotated. Log files are not copied, and start empty.
@@ -106,7 +102,7 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
     """Wait until the API server reaches every kubelet, so that `kubectl logs` works.
 
     With serverTLSBootstrap, kubelets first need their serving certificates. Their requests are
-    approved here, with kubectl on the control plane `leader`.
+    approved here.
     """
     if not has_custom_settings(context.spec):
         return

@@ -1,11 +1,6 @@
 """Keep an installed add-on manager working while its cluster grows, restarts or is upgraded.
 
-The add-on manager is an optional static pod on each control plane, which `invoke addons` installs.
-It keeps applying the manifests of CoreDNS, kube-proxy and metrics-server from a directory on its
-node, and so reverts changes to these objects. Other commands call this module: `up` copies the
-manager to new control planes, and `upgrade` pauses it while kubeadm changes the add-ons.
-
-In a cluster without an add-on manager, these calls do nothing.
+In a cluster without a manager, pausing, resuming, renewing and copying do nothing.
 """
 
 from __future__ import annotations
@@ -33,7 +28,6 @@ from kubedrill.system import dry_run
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
-# Prints a progress line for the user.
 Say = Callable[[str], None]
 # Kubernetes objects, by the name of their file in the manager's directory.
 ObjectsByFile = Mapping[str, list[dict[str, Any]]]

@@ -1,9 +1,4 @@
-"""Build the manifests of the add-on manager, and of the objects that it maintains.
-
-The add-on manager is an optional static pod on each control plane, which `invoke addons` installs.
-It keeps applying the manifests in DIRECTORY, and so reverts changes to CoreDNS and kube-proxy. This
-module turns objects from the API into such manifests, and back. All functions are pure.
-"""
+"""Build the manifests of the add-on manager, and of the objects that it maintains."""
 
 from __future__ import annotations
 
@@ -108,7 +103,6 @@ def labelled(item: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def manifest(items: Iterable[Mapping[str, Any]]) -> str:
-    """Return the text of a file in the add-on manager's directory."""
     return to_yaml(labelled(item) for item in items)
 
 
@@ -128,12 +122,9 @@ def binding() -> dict[str, Any]:
 
 
 def static_pod(period: float = PERIOD) -> str:
-    """Return the manifest of the add-on manager's static pod.
+    """Return the manifest of the add-on manager's static pod. `period` is in seconds.
 
     It is the same on every control plane.
-
-    Args:
-        period: seconds between two checks.
     """
     container = {
         "name": NAME,

@@ -1,16 +1,7 @@
 """Install the add-ons that applications expect: volumes, network policies and MetalLB.
 
-`invoke up` calls this module after the nodes have joined. Every cluster gets two add-ons, which
-this file calls the essentials: a provisioner of PersistentVolumes, and an enforcer of
-NetworkPolicies. MetalLB, which gives Services of type LoadBalancer an address, is installed only on
-request.
-
-The manifests are not applied directly. They are stored on one control plane as 0.yaml, 1.yaml and
-so on, and a systemd unit applies them in the background (see `deferred_manifests`).
-
-Nodes mount a volume of preloaded images, the image store, which normally has the essentials'
-images. `cluster.parts` lists the software in that store; it is empty if an older release created
-the cluster. `cluster.limit(seconds)` lengthens a time limit for slow nodes, such as emulated VMs.
+Every cluster gets the "essentials": a provisioner of PersistentVolumes, and an enforcer of
+NetworkPolicies. MetalLB is installed only on request.
 """
 
 from __future__ import annotations
@@ -233,7 +224,6 @@ def _await_pods(cluster: Cluster, console: Reporter) -> None:
             if parts.find(cluster.parts, name) and not has_ready_pod(name)
         ]
 
-    # Finds out why pods do not start, for the error message.
     missing_pods = MissingPods(
         api,
         cluster.spec.name,

@@ -1,8 +1,4 @@
-"""Copy prebuilt tools from conda-forge, such as Helm or Traefik, to nodes.
-
-Exercises of `invoke course` and rehearsals need such tools inside a node. Each tool is downloaded
-once into this machine's cache, in the version that images/pinned.toml pins.
-"""
+"""Copy prebuilt tools from conda-forge, such as Helm or Traefik, to nodes."""
 
 from __future__ import annotations
 
@@ -14,7 +10,7 @@ from kubedrill.terminal.console import Reporter
 
 
 def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None:
-    """Copy a tool to a path on the nodes that lack it.
+    """Copy a tool, in the version that images/pinned.toml pins, to the nodes that lack it.
 
     Raises:
         BuildFailed: the tool is not available.

@@ -1,9 +1,7 @@
 """Apply manifests in the background, through a systemd unit on a control plane.
 
-`invoke up` installs add-ons this way, so that it need not wait for them. The manifests are stored
-in a directory of the node as 0.yaml, 1.yaml and so on, beside a script that runs kubectl. systemd
-retries the script, also after a reboot, until the API has accepted all manifests. The script then
-creates the file APPLIED_MARKER, and never runs again. So if the user later changes or deletes the
+So `up` need not wait for its add-ons. systemd retries, also after a reboot, until the API has
+accepted all manifests, and never runs again after that. If the user later changes or deletes the
 objects, they are not restored.
 """
 
@@ -55,17 +53,13 @@ def apply(node: Node, directory: str, manifests: Sequence[str]) -> None:
 
 
 def store(node: Node, directory: str, manifests: Sequence[str]) -> None:
-    """Store manifests, so that `start` or `finish` can apply them."""
+    """Store manifests as 0.yaml, 1.yaml and so on, so that `start` or `finish` can apply them."""
     files = [File(f"{directory}/{number}.yaml", text) for number, text in enumerate(manifests)]
     node.write([*files, *_service_files(directory, _APPLY, [file.path for file in files])])
 
 
 def finish(node: Node, directory: str, add_on_name: str, console: Reporter) -> None:
-    """Restart the systemd unit of a directory, unless its manifests were already applied.
-
-    Args:
-        add_on_name: only for the progress line.
-    """
+    """Restart the systemd unit of a directory, unless its manifests were already applied."""
     # {file name: content} of all files in the node's directory.
     texts = {
         PurePosixPath(path).name: text

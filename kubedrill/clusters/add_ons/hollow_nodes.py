@@ -1,9 +1,4 @@
-"""Add hollow nodes to a cluster: Node objects without a machine behind them.
-
-Hollow nodes load the control plane like a large cluster, at little cost. The program kwok
-(sigs.k8s.io/kwok) simulates their kubelets. `invoke up` calls `add` if the cluster's settings ask
-for hollow nodes; `spec.hollow` is their number.
-"""
+"""Add hollow nodes to a cluster."""
 
 from __future__ import annotations
 

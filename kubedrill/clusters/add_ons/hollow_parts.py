@@ -1,11 +1,4 @@
-"""Build the manifests of hollow nodes, and the configuration of kwok.
-
-A hollow node is a Node object without a machine. The program kwok (sigs.k8s.io/kwok) simulates its
-kubelet: kwok renews the node's lease, and reports the node's pods as running. So a hollow node
-loads the API server, etcd, the scheduler and the controllers like a real node, although nothing
-runs there. `invoke up` installs these files if the user asks for hollow nodes. All functions are
-pure.
-"""
+"""Build the manifests of hollow nodes, and the configuration of kwok."""
 
 from __future__ import annotations
 
@@ -52,9 +45,6 @@ def render_nodes(numbers: Iterable[int]) -> str:
 
     They have no label kubernetes.io/os. kube-proxy and flannel select nodes by this label, so they
     get no pods there.
-
-    Args:
-        numbers: the numbers of the hollow nodes, counted from 1.
     """
     items = [
         {

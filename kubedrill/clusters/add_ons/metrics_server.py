@@ -1,7 +1,6 @@
 """Build the Kubernetes objects of metrics-server, which serves `kubectl top` and autoscalers.
 
-`invoke addons` writes these objects to FILE in the directory of the add-on manager, a static pod
-that keeps them applied. See https://github.com/kubernetes-sigs/metrics-server.
+See https://github.com/kubernetes-sigs/metrics-server.
 """
 
 from __future__ import annotations

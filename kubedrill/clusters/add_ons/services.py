@@ -1,7 +1,4 @@
-"""Copy a binary into a node, and run it there as a systemd unit.
-
-This is how a cluster gets the services that run outside Kubernetes, such as its image registry.
-"""
+"""Copy a binary into a node, and run it there as a systemd unit, outside Kubernetes."""
 
 from __future__ import annotations
 

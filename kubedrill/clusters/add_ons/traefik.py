@@ -1,9 +1,4 @@
-"""Build the Kubernetes objects that run Traefik as the controller of Ingresses and Gateways.
-
-Exercises of `invoke course` and rehearsals install Traefik when they need to route HTTP traffic.
-The caller copies Traefik's binary to BINARY on one node, and applies the objects. This module also
-downloads the CustomResourceDefinitions of the Gateway API.
-"""
+"""Build the Kubernetes objects that run Traefik as the controller of Ingresses and Gateways."""
 
 from __future__ import annotations
 
@@ -84,7 +79,7 @@ def objects(node: str) -> list[dict[str, Any]]:
     """Return Traefik's RBAC objects, IngressClass, Service and Deployment.
 
     Args:
-        node: the name of the node that has the binary. The pod is pinned to this node.
+        node: the name of the node that has the binary at BINARY. The pod is pinned to this node.
     """
     rules = [*INGRESS_RULES, rule("gateway.networking.k8s.io", "*", "get list watch update")]
     metadata = {"name": _NAME, "namespace": _NAMESPACE}
@@ -130,8 +125,8 @@ def _pod_spec(node: str) -> dict[str, Any]:
         "--log.level=WARN",
     ]
     ingress_port, _ = _PORTS["ingress"]
-    # The image only provides a file system, since the binary is mounted from the node. HELLO, the
-    # image of kubedrill's sample application, is on every node already.
+    # The image only provides a file system, since the binary is mounted from the node. HELLO is on
+    # every node already.
     container = {
         "name": _NAME,
         "image": HELLO,

@@ -1,10 +1,6 @@
 """Get optional add-ons from their upstream images, so that they need not be compiled.
 
-The add-ons are MetalLB, kwok (which simulates nodes) and the image registry. A control plane pulls
-the image, which requires that the nodes reach public registries. If the pull
-fails, a progress line says why, and the caller compiles the add-on from its Go modules instead.
-
-Nothing is pulled if the user has installed the add-on's binaries with `invoke build --load`.
+If a pull fails, a progress line says why, and the caller compiles the add-on instead.
 """
 
 from __future__ import annotations
@@ -67,7 +63,6 @@ def fetch_binary(cluster: Cluster, component: str, say: Callable[[str], None]) -
     def extract(directory: Path) -> None:
         _pull(node, image)
         node.run(["sh", "-c", _COPY, "sh", image, path, copy_in_node], show=False)
-        # `read_tree` returns the node's file as a tar, which is unpacked on this machine.
         logs.unpack(node.read_tree(copy_in_node), directory)
         node.run(["rm", copy_in_node], show=False)
         (directory / Path(copy_in_node).name).rename(directory / component)
@@ -104,7 +99,7 @@ def metallb_manifest(cluster: Cluster, say: Callable[[str], None]) -> str:
 
 
 def _should_pull(cluster: Cluster, component: str) -> bool:
-    """Return whether the nodes reach public registries, and the user has supplied no binaries."""
+    """Return whether the nodes reach public registries, and `build --load` gave no binaries."""
     return cluster.pulls and not loaded.find_binaries(component)
 
 

@@ -1,13 +1,7 @@
 """Load an image into the containerd of every node: `invoke load`.
 
-The image comes from Docker or from a file. `open_archive` converts it to an OCI archive, and
-`distribute` gives that archive to the nodes in one of two ways:
-
-- Linking: if the nodes share a volume for layers, one node unpacks the layers there, and all nodes
-  link to them (see `shared_images`). This is faster.
-- Importing: otherwise each node imports the archive with `ctr`.
-
-Pods find an image by its tag, or by a pinned name of the form REPOSITORY@DIGEST.
+If the nodes share a volume for layers, they link to the layers there, which is faster. Otherwise
+each node imports the archive with `ctr`.
 """
 
 from __future__ import annotations

@@ -1,14 +1,11 @@
 """Copy the images of `invoke load` to new nodes, and remove images that a later load replaced.
 
-`invoke up` and `invoke add-node` call `copy_to_new_nodes`; `invoke load` calls `remove_replaced`.
-
 There is no separate list of loaded images. Instead, each loaded name has a label in the nodes'
 containerd. So checkpoints include this information, and `crictl rmi` on all nodes erases it. Images
 that add-ons or older releases loaded have no label. They count as loaded if a control plane has
 them without having pulled them.
 
-In this file, an image is the list of its names in containerd. Nodes that are containers keep the
-unpacked layers of loaded images in one shared volume, and link to them (see `shared_images`).
+Here an image is the list of its names in containerd.
 """
 
 from __future__ import annotations
@@ -265,7 +262,6 @@ def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by:
             archive = directory / "image.tar"
             with archive.open("wb") as sink:
                 for name in result.stdout.split():
-                    # `read_tree` returns the node's file as a tar.
                     logs.unpack(source.read_tree(f"{pieces_directory}/{name}"), directory)
                     sink.write((directory / name).read_bytes())
                     (directory / name).unlink()

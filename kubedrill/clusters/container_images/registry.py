@@ -1,15 +1,8 @@
 """Run image registries inside the cluster: `invoke registry`.
 
-There are two kinds of registry:
-
-- The lab registry (named LAB) receives the images that the user pushes.
-- A mirror is a pull-through cache of one public registry. That registry's name as it appears in
-  image names, such as 'docker.io', is called the `source`.
-
-Each registry is a systemd unit on one node: the load balancer, or the first control plane if there
-is none. It only listens on that node's address in the cluster's network. To point a node at a
-registry means to add the registry to a hosts.toml in /etc/containerd/certs.d, so that containerd
-tries it first (see docs/hosts.md of containerd).
+The lab registry receives the images that the user pushes. A mirror is a pull-through cache of one
+public registry, its `source`, such as 'docker.io'. Each registry is a systemd unit that listens
+only on its node's address in the cluster's network.
 """
 
 from __future__ import annotations
@@ -75,7 +68,6 @@ class Registry:
 
     @property
     def is_mirror(self) -> bool:
-        """Whether this registry is a pull-through cache of another."""
         return bool(self.upstream)
 
     @property
@@ -85,7 +77,6 @@ class Registry:
 
     @property
     def unit(self) -> str:
-        """Name of the registry's systemd unit."""
         return f"kubedrill-registry@{self.name}.service"
 
 
@@ -221,7 +212,6 @@ def _suggest_diagnosis(node: Node, registry: Registry) -> str:
 
 def require_valid_mirror(source: str, upstream: str) -> None:
     """Raise if `mirror` would refuse the name or the URL of a registry."""
-    # The constructor validates the name and the URL; the object itself is not needed.
     Registry(source, "", PORT, upstream)
     _require_registry_name(source)
 
@@ -238,7 +228,7 @@ def point(
 ) -> None:
     """Make nodes try the registries `lab` and `mirror` first for all images from `source`.
 
-    containerd reads this setting at each pull, so it needs no restart.
+    containerd reads its hosts.toml at each pull, so it needs no restart (see its docs/hosts.md).
     """
     _require_registry_name(source)
     dry_run.stop_before_change(f"point the nodes at the cache of {source}")

@@ -1,13 +1,8 @@
 """Speed up `invoke load`: unpack an image once, in a volume that all nodes of a cluster mount.
 
-Normally containerd would copy, hash and unpack each layer on each node. Instead, `unpack` lets one
-node extract the layers with tar, in the form that overlayfs expects. `link` then gives each node
-containerd snapshots that are symbolic links to these directories, and imports only the image's
-manifest and configuration. This works only for plain layers: those that tar extracts exactly as
-containerd would (see `plain_layers`).
-
-Each layer's directory is named after its chain ID, the OCI hash of the layer together with all
-layers below it.
+Normally containerd would copy, hash and unpack each layer on each node. Instead, one node extracts
+the layers with tar, and each node gets snapshots that are symbolic links to these directories. This
+works only for plain layers: those that tar extracts exactly as containerd would.
 
 Links do not work for a pod with `hostUsers: false`. A node that gets such a pod first copies the
 layers to its own disk: see images/files/usr/local/sbin/kubedrill-own-layers.
@@ -147,7 +142,7 @@ class Layer:
     """A layer of an image. Its string form is an argument for the script UNPACK.
 
     Args:
-        chain: the chain ID without 'sha256:'.
+        chain: the OCI chain ID without 'sha256:'. It names the layer's directory.
         diff_id: the digest of the uncompressed layer.
         digest: the digest of the layer's blob in the archive, which may be compressed.
         reader: the program that decompresses the blob: 'cat' or 'zcat'.
@@ -160,7 +155,6 @@ class Layer:
 
     @property
     def is_compressed(self) -> bool:
-        """Whether the blob is compressed with gzip."""
         return self.reader != "cat"
 
     def __str__(self) -> str:

@@ -1,10 +1,7 @@
-"""Build and load optional images on first use: metrics-server and agnhost.
+"""Build and load the "spare" images, which new nodes lack: metrics-server and agnhost.
 
-These two are called spare images, because nodes are created without them. agnhost is the test image
-of Kubernetes' end-to-end tests. Both are compiled from Go modules, and get the names of their
-upstream images, so that ordinary manifests work without a registry.
-
-In all functions, `spare` is METRICS_SERVER or AGNHOST, and `kubernetes` is the cluster's version.
+Both are compiled from Go modules, and get the names of their upstream images, so that ordinary
+manifests work without a registry.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""Keep `invoke remove-node` from deleting the user's data without permission.
-
-A node's disk is removed with the node. The disk may hold PersistentVolumes, hostPath volumes and
-emptyDir volumes. If it does, the removal stops with the error DataInTheWay, unless the user has
-passed `--delete-data`. Directories that the node mounts from the host survive, and do not count.
-"""
+"""Keep `invoke remove-node` from deleting the user's data without permission."""
 
 from __future__ import annotations
 
@@ -23,7 +18,8 @@ from kubedrill.terminal.console import Reporter
 class LeavingData:
     """The data on a node that is about to be removed.
 
-    Both public methods raise DataInTheWay if they find data and `may_delete` is False.
+    Directories that the node mounts from the host survive, and do not count. Both public methods
+    raise DataInTheWay if they find data and `may_delete` is False.
 
     Args:
         node_name: the name of that node. Its container or VM may be missing already.
@@ -60,7 +56,6 @@ class LeavingData:
         The result also includes bound volumes whose data stays on the host.
         """
         spec = self.cluster.spec
-        # Read all volumes, nodes and pods from the API.
         survey = Survey.read(self.cluster.nodes, self.cluster.slowdown, [self.node_name])
         used_volumes = [volume for volume in survey.volumes_on(self.node_name) if volume.in_use]
         if self._existing_node:

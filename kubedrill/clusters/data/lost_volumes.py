@@ -1,16 +1,8 @@
 """Detect and report PersistentVolumes whose data was lost with a node's disk.
 
-`invoke status` lists the affected PersistentVolumeClaims (`lost_claims`). When `invoke up` replaces
-a missing node, it copies volumes back from the old disk if Docker still has that disk
-(`survey_before_replacement`, `restore_after_replacement`).
-
 Most losses are visible as a missing node or a missing directory. But on a new node of the same
 name, the kubelet creates an empty directory for a hostPath volume, which hides the loss. So volumes
-get an annotation when their node's disk goes away: DATA_LOST_ANNOTATION names the node, and
-DATA_KEPT_ANNOTATION names the directory on the host in which the data has survived.
-
-A `Survey` is a snapshot of the cluster's volumes, nodes and pods. `affinity_terms` is a volume's
-node affinity, and `Volume.local` says that its type is `local` rather than hostPath.
+get an annotation when their node's disk goes away.
 """
 
 from __future__ import annotations
@@ -58,7 +50,6 @@ class LostClaim:
     todo: tuple[str, ...]
 
     def lines(self) -> list[str]:
-        """Return the text for a user."""
         return [
             f"PersistentVolumeClaim {self.claim} has lost its data: {self.why}",
             *(f"  {command}" for command in self.todo),

@@ -1,12 +1,4 @@
-"""Find the user's data on a node, and stop a command that would delete that data.
-
-`invoke remove-node`, `invoke upgrade` and `invoke up` delete disks or drain nodes. Before that,
-they look for data in three steps:
-
-1. `Survey` reads volumes, pods and workloads from the API, and lists where data may be.
-2. `select_existing` looks at the node's disk, and keeps the places that really have files.
-3. `require_allowed` raises, unless the user has passed `--delete-data`.
-"""
+"""Find the user's data on a node, and stop a command that would delete that data."""
 
 from __future__ import annotations
 
@@ -88,7 +80,6 @@ class Survey:
         """Read the objects through the first control plane whose API responds.
 
         Args:
-            slowdown: how many times slower than real hardware the nodes are.
             missing: names of nodes that no longer exist.
 
         Raises:
@@ -118,7 +109,6 @@ class Survey:
         )
 
     def volumes(self) -> list[Volume]:
-        """Return all PersistentVolumes."""
         return [Volume(item) for item in self._select("PersistentVolume")]
 
     def volumes_on(self, node_name: str) -> Iterator[Data]:

@@ -1,9 +1,4 @@
-"""Find out whether directories on a node contain files, even if the node is stopped.
-
-Commands use this before they delete a node, to tell whether the user would lose data. On a running
-node, a shell script looks at the directories. From a stopped node, each directory is streamed as a
-tar, whose entries are inspected on this machine.
-"""
+"""Find out whether directories on a node contain files, even if the node is stopped."""
 
 from __future__ import annotations
 
@@ -81,7 +76,10 @@ def _holds_data(entry: tarfile.TarInfo) -> bool:
 
 
 def _read_entries(node: Node, path: str) -> Generator[tarfile.TarInfo]:
-    """Yield the entries at and below a path of a node; none if the path is missing."""
+    """Yield the entries at and below a path of a node; none if the path is missing.
+
+    The entries are streamed as a tar, so the node need not be running.
+    """
     try:
         yield from files.list_entries(node.stream_tree(path))
     except NoAnswer:

@@ -1,10 +1,6 @@
 """Warn about data that is lost when nodes stop, and about data that a checkpoint lacks.
 
-Commands that stop a cluster, such as `invoke checkpoint`, call this module first. Data in memory
-(tmpfs, or an emptyDir with medium Memory) does not survive a stop. Directories that nodes mount
-from the host do survive, but a checkpoint, which copies the nodes' disks, does not include them.
-
-The owner of a path is a phrase for the warning, such as 'volume cache of pod default/web'.
+Data in memory (tmpfs, or an emptyDir with medium Memory) does not survive a stop.
 """
 
 from __future__ import annotations
@@ -99,7 +95,10 @@ def describe_host_mounts(spec: ClusterSpec) -> list[str]:
 def list_candidate_paths(
     node: str, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Mapping[str, Any]]
 ) -> dict[str, str]:
-    """Return {path: owner} for the paths on a node in which pods may have data in memory."""
+    """Return {path: owner} for the paths on a node in which pods may have data in memory.
+
+    An owner is a phrase for the warning, such as 'volume cache of pod default/web'.
+    """
     owners = dict(_ALWAYS_EXAMINED)
     for volume in volumes:
         source = volume["spec"].get("hostPath") or volume["spec"].get("local")

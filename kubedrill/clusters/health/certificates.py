@@ -1,8 +1,7 @@
 """Find expired certificates of a cluster, and renew them.
 
 kubeadm's certificates are valid for a year. A running kubelet renews its own certificate, but
-nothing renews the certificates of a stopped cluster. So `invoke start` and `invoke resume` call
-`renew`, and `invoke status` uses `find_expired` to explain why the API is down. See
+nothing renews the certificates of a stopped cluster. See
 https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/
 """
 

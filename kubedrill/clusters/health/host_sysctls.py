@@ -1,9 +1,7 @@
 """Check whether pods can change the host's kernel settings through their node's /proc/sys.
 
-Nodes that are containers share the host's kernel. Network plugins such as Cilium mount the node's
-/proc/sys and write sysctls there, which would affect the host. Current nodes prevent this with a
-read-only /proc/sys. `invoke up` warns about nodes without this protection, and refuses to install a
-network plugin on them.
+Network plugins such as Cilium mount the node's /proc/sys and write sysctls there. If the node is a
+container, that would affect the host. Current nodes prevent this with a read-only /proc/sys.
 """
 
 from __future__ import annotations

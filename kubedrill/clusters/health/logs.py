@@ -1,9 +1,4 @@
-"""Collect the logs of all nodes, running or not: `invoke logs`.
-
-`invoke up` also collects them after a failure. A tree is a file or a directory of a node, with
-everything below it. `Node.read_tree` returns a tree as the bytes of a tar, even from a stopped
-node. Other modules use the last three functions of this file to read such tars.
-"""
+"""Collect the logs of all nodes, running or not: `invoke logs`."""
 
 from __future__ import annotations
 

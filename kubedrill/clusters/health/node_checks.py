@@ -1,9 +1,4 @@
-"""Check running nodes directly for two problems that the API shows late or not at all.
-
-The problems are that somebody ran `kubeadm reset` on the node, and that the node's etcd member is
-not running. `invoke status` calls `find_problem` for each node, and collects the results in
-`NodeProblems`.
-"""
+"""Check nodes for what the API shows late or never: a `kubeadm reset`, or a stopped etcd."""
 
 from __future__ import annotations
 
@@ -48,11 +43,7 @@ class NodeProblems:
 
 
 def find_problem(node: Node, *, has_etcd_member: bool, timeout: float) -> str:
-    """Return a node's problem: RESET, NO_ETCD, or '' if it has none or does not respond in time.
-
-    Args:
-        has_etcd_member: whether the node should run a member of etcd.
-    """
+    """Return a node's problem: RESET, NO_ETCD, or '' if it has none or does not respond in time."""
     command = ["sh", "-c", SCRIPT, "sh", "member" if has_etcd_member else "other"]
     try:
         return node.run(command, check=False, show=False, timeout=timeout).stdout.strip()

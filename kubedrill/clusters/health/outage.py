@@ -1,8 +1,4 @@
-"""Find out why a cluster's API is down: etcd has no quorum, or certificates have expired.
-
-`invoke status` shows the cause. Commands that wait for the API use it to give up early. A cause is
-returned as a `Hopeless` error, which means that waiting will not help.
-"""
+"""Find out why a cluster's API is down: etcd has no quorum, or certificates have expired."""
 
 from __future__ import annotations
 
@@ -140,11 +136,7 @@ def find_lost_quorum(cluster: Cluster) -> Hopeless | None:
 
 
 def is_starting(node: Node, slow: float) -> bool:
-    """Return whether a node's kubelet started so recently that static pods may still be missing.
-
-    Args:
-        slow: how many times slower than real hardware the node is.
-    """
+    """Return whether a node's kubelet started so recently that static pods may still be missing."""
     words = node.run(_READ_KUBELET_AGE, check=False, show=False, timeout=30).stdout.split()
     if len(words) < 2:
         return False

@@ -1,13 +1,4 @@
-"""Report the state of a cluster: `invoke status`.
-
-`cluster_status` combines three views: the state of each container or VM, what the Kubernetes API
-reports, and direct checks on the nodes. The result is printed as a table or as JSON.
-
-A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on. Hollow
-nodes are Node objects without a machine, whose kubelets the program kwok simulates. A lab is an
-exercise of `invoke course`, in which a learner has to repair a broken cluster. While a lab is open,
-the status does not reveal the cause.
-"""
+"""Report the state of a cluster: `invoke status`."""
 
 from __future__ import annotations
 
@@ -34,8 +25,7 @@ from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.metadata import describe_unfinished_restore
 from kubedrill.providers.record import describe, resume_command
 
-# Time limit for one response of the API or a node. `cluster.limit` allows slow nodes up to six
-# times as long.
+# Time limit for one response of the API or a node.
 _RESPONSE_SECONDS = 5
 # The value of `ClusterStatus.api` if the API responds.
 ANSWERS = "answers"
@@ -67,7 +57,7 @@ class ClusterStatus:
     """State of a cluster.
 
     Lost claims and left faults do not make the cluster itself unhealthy. While a lab is open,
-    `left_faults`, `reset` and `without_etcd` are empty.
+    `left_faults`, `reset` and `without_etcd` are empty, so that they do not reveal the cause.
 
     Args:
         api: ANSWERS, or the reason why the API does not respond.
@@ -101,7 +91,6 @@ class ClusterStatus:
 
     @property
     def does_api_respond(self) -> bool:
-        """Whether the API responded when this status was read."""
         return self.api == ANSWERS
 
     @property

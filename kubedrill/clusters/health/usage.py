@@ -1,7 +1,4 @@
-"""Measure the memory and disk space that a node uses, in MiB.
-
-Benchmarks record these numbers. Each function runs one command inside the running node.
-"""
+"""Measure the memory and disk space that a node uses, in MiB."""
 
 from __future__ import annotations
 

@@ -1,12 +1,6 @@
 """Create, configure and bypass the load balancer in front of a cluster's API servers.
 
-The load balancer is an extra node that runs HAProxy. `invoke add-node` creates it when a cluster
-gets its second control plane, and `invoke remove-node` removes it with that control plane. Each
-time, the cluster's API endpoint moves to another address.
-
-A cluster's spec is its settings: the number of nodes, the Kubernetes version, and so on. A
-cluster's record is the metadata that kubedrill stores with the cluster: its spec, its API address,
-and any interrupted commands.
+The load balancer comes and goes with the second control plane. Each time, the API endpoint moves.
 """
 
 from __future__ import annotations

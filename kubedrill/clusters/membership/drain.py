@@ -1,11 +1,7 @@
 """Drain a node with `kubectl drain`, and explain a failure, such as a blocking budget.
 
-`invoke upgrade`, `invoke remove-node` and drills drain nodes through this module. A budget is a
-PodDisruptionBudget. A budget is called hopeless if it can never allow an eviction, as with
-`maxUnavailable: 0`. Such a budget is reported before the drain begins.
-
-In all functions, kubectl runs on `control_plane`, and `flags` are further flags of `kubectl drain`,
-which choose the pods to evict. Errors tell the user to run `retry_command` after the fix.
+A PodDisruptionBudget is "hopeless" if it can never allow an eviction, as with `maxUnavailable: 0`.
+Such a budget is reported before the drain begins.
 """
 
 from __future__ import annotations
@@ -52,7 +48,6 @@ class DrainFailed(KubedrillError):
 
 @old_parameters(first="control_plane")
 def list_budgets(control_plane: Node) -> list[Budget]:
-    """Return all disruption budgets of a cluster."""
     return [
         Budget(item)
         for item in _get_items(control_plane, "poddisruptionbudgets", "--all-namespaces")
@@ -114,6 +109,7 @@ def drain(
     """Cordon a node and evict its pods.
 
     Args:
+        flags: further flags of `kubectl drain`, which choose the pods to evict.
         within: the time limit in seconds. It is raised if the pods' grace periods and probes need
             longer.
 

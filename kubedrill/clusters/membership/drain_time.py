@@ -1,6 +1,6 @@
 """Estimate the time limit for draining a node, from the specs of the node's pods.
 
-A fixed limit would fail for pods with a long grace period or a slow start. All functions are pure.
+A fixed limit would fail for pods with a long grace period or a slow start.
 """
 
 from __future__ import annotations

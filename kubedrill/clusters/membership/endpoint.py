@@ -1,12 +1,8 @@
 """Move a cluster's API endpoint from the only control plane to a load balancer, and back.
 
-`invoke add-node` does this before a second control plane joins, and `invoke remove-node` reverses
-it. kubeadm assumes that controlPlaneEndpoint never changes, so this module replaces the address
+kubeadm assumes that controlPlaneEndpoint never changes, so this module replaces the address
 everywhere: in kubeadm's configuration, the API server's certificate, the workers' kubelets, the
 administrators' kubeconfigs, kube-proxy, the ConfigMap cluster-info and flannel.
-
-Some flags of the control plane's components depend on whether there is one control plane or
-several. They change together with the endpoint (see bootstrap/control_plane_flags.py).
 """
 
 from __future__ import annotations
@@ -61,7 +57,6 @@ def move(
         proxy: whether the cluster has kube-proxy.
     """
     first_control_plane = control_planes[0]
-    # Flags and time limits are scaled for slow nodes, such as emulated VMs.
     slowdown = control_plane_flags.read_slowdown(first_control_plane)
     is_moving_to_balancer = new_address not in [node.address for node in control_planes]
     with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):

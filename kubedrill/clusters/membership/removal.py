@@ -1,13 +1,7 @@
 """Take one node out of a cluster: the steps of `invoke remove-node`.
 
-The node is checked for the user's data, drained and deleted. A control plane is first taken out of
-the load balancer and out of etcd. Removing the second of two control planes is a special case: the
-load balancer is removed too, and the API endpoint moves back to the remaining control plane. Each
-step can be repeated after a failure.
-
-A node's key is its name without the cluster's name, such as 'worker-2'. A cluster's record is the
-metadata that kubedrill stores with the cluster: its spec, its API address, and any interrupted
-commands. `cluster.limit(seconds)` lengthens a time limit for slow nodes, such as emulated VMs.
+With the second of two control planes, the load balancer is removed too, and the API endpoint moves
+back to the remaining control plane. Each step can be repeated after a failure.
 """
 
 from __future__ import annotations
@@ -48,7 +42,6 @@ class NodeRemoval:
     """The removal of one node.
 
     Args:
-        key: the key of the node to remove.
         new_spec: the cluster's settings without that node.
     """
 
@@ -100,11 +93,9 @@ class NodeRemoval:
             leaving_data.check_if_api_is_down()
             self._regain_quorum(first_control_plane)
         self._await_api(first_control_plane)
-        # This raises if the node holds data that the user has not agreed to delete.
         volumes = leaving_data.find(self._provider)
         if running_node and drained and _has_node_object(first_control_plane, self._name):
             self._drain(first_control_plane, leaving_data.retry_command)
-        # A dry run ends here, unless it has ended before the drain.
         dry_run.stop_before_change(f"remove {self._name} with its disk, without a drain")
         if self._is_control_plane:
             self._leave_control_plane(first_control_plane, running_node)
@@ -239,7 +230,6 @@ class NodeRemoval:
             api_port=direct_api.port,
             api_host=direct_api.host,
         )
-        # Write the API's new address to the user's kubeconfig.
         publishing.republish(direct_cluster)
 
     def _save_record(self) -> None:

@@ -1,12 +1,7 @@
 """Add and remove nodes: `invoke add-node`, `invoke remove-node`.
 
-To add a node, raise the count in the cluster's spec (its settings), store the spec, and let `up`
-create what is missing. Nodes are numbered without gaps, so only the last node of a role can be
-removed. A node's key is its name without the cluster's name, such as 'worker-2'. Each step can be
-repeated after a failure.
-
-In a dry run (`--dry`), `dry_run.stop_before_change` ends the command and reports the planned
-change. In a real run it does nothing.
+To add a node, raise the count in the spec, store the spec, and let `up` create what is missing.
+Nodes are numbered without gaps, so only the last node of a role can be removed.
 """
 
 from __future__ import annotations
@@ -243,7 +238,6 @@ def _require_removable(spec: ClusterSpec, key: str, role: str, number: str, coun
 
 
 def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
-    """Return the spec with one more node of a role."""
     count = getattr(spec, _COUNT_FIELDS[role])
     maximum = MAX_WORKERS if role == "worker" else MAX_CONTROL_PLANES
     if count >= maximum:

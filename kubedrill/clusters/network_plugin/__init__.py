@@ -1,1 +1,4 @@
-"""Install the user's network plugin, from a Helm chart or from manifests."""
+"""Install the user's network plugin, from a Helm chart or from manifests.
+
+To "fit" a plugin means to put the cluster's own API address and pod subnet into its settings.
+"""

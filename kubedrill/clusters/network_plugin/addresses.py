@@ -1,17 +1,11 @@
 """Rewrite the addresses in a network plugin's settings, so that they fit the local cluster.
 
-A user can give `invoke up` the Helm values or manifests of a network plugin, often copied from
-production. They may name the API server or the pod subnet in two ways:
-
-- As a placeholder: ${API_ENDPOINT}, ${CONTROL_PLANE_1}, ${POD_SUBNET} or ${POD_SUBNET_V6}.
-- As a production address. It can be replaced only in a twin, a cluster that was imported from
-  production, because only a twin knows which placeholder each address stands for.
+The settings may name the API server or the pod subnet by a placeholder, such as ${API_ENDPOINT}, or
+by a production address. Only a twin knows which placeholder such an address stands for.
 
 Any other outside address is refused. It must not stay, because the plugin would connect to
 production. Nor is its replacement guessed: naming one control plane instead of the load balancer is
 exactly the kind of mistake that a drill should find.
-
-A value's `path` is its dotted position, such as 'k8s.apiServerURLs'. Nothing here does I/O.
 """
 
 from __future__ import annotations
@@ -102,7 +96,10 @@ class AddressTranslator:
         return _PLACEHOLDER.sub(look_up, text)
 
     def translate(self, value: Any, path: str = "") -> Any:
-        """Return a copy of Helm values or of a Kubernetes object, with this cluster's addresses."""
+        """Return a copy of Helm values or of a Kubernetes object, with this cluster's addresses.
+
+        `path` is the value's dotted position, such as 'k8s.apiServerURLs'.
+        """
         if isinstance(value, Mapping):
             return {
                 key: self.translate(value[key], _extend_path(path, value, key)) for key in value

@@ -1,9 +1,4 @@
-"""Install the user's network plugin, such as Cilium or Calico, during `invoke up`.
-
-The plugin comes as a Helm chart or as manifests. `prepare` validates it before any node is created.
-Later, `up` calls `PluginInstaller.install`, which fits the plugin to the cluster's addresses, loads
-those of its images that Docker has into the nodes, and runs Helm or kubectl.
-"""
+"""Install the user's network plugin, such as Cilium or Calico, during `invoke up`."""
 
 from __future__ import annotations
 
@@ -62,7 +57,6 @@ class PluginInstaller:
             new_nodes = [node for node in nodes if node.name not in self.existing]
             loaded_images.copy_to_new_nodes(spec.name, nodes, new_nodes, self.console)
             return
-        # Plugins write sysctls. Raise if these writes would reach the host's kernel.
         host_sysctls.require_protected(spec, nodes[0])
         addresses = clusters.addresses(self.platform.provider, spec.name)
         with self.source.fitted(spec, addresses) as plugin:

@@ -1,12 +1,7 @@
 """Read the Helm chart or the manifests of the user's network plugin, and fit them to a cluster.
 
-To fit a plugin means to put the cluster's own API address and pod subnet into its settings. An
-`AddressTranslator` does that: `fill` replaces placeholders such as ${API_ENDPOINT} in a text, and
-`translate` replaces production addresses in parsed values. It collects unknown addresses as
-`problems`, for which this module raises.
-
-`invoke up` fits the plugin twice: with dummy addresses as a check before anything is created, and
-with the real addresses for the installation.
+A plugin is fitted twice: with dummy addresses as a check before anything is created, and with the
+real addresses for the installation.
 """
 
 from __future__ import annotations
@@ -137,7 +132,6 @@ class PluginSource:
         filled = [
             ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in manifests
         ]
-        # `objects.install` only parses the manifests into objects; it does not touch a cluster.
         return _translate_objects(translator, objects.install(filled, "").objects)
 
     def _fit_chart(

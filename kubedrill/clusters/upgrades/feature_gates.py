@@ -1,15 +1,11 @@
 """Before an upgrade, find the cluster's feature gates that the new Kubernetes version refuses.
 
 A Kubernetes program exits at startup if it gets a gate that it does not know, or a gate that is
-locked to another value. That would break `invoke upgrade` halfway. So each gate is first tried on
-the new version's own binaries, in a temporary container. The binaries are in that version's image
-store, a Docker volume.
+locked to another value. That would break the upgrade halfway. So each gate is first tried on the
+new version's own binaries, in a temporary container.
 
-Gates are found in two places. Live gates are in the cluster's ConfigMaps and in files on its nodes;
-a refused one stops the upgrade. Recorded gates are in the spec, the settings that kubedrill stored
-with the cluster; a refused one is only dropped from the spec.
-
-A question is one gate for one program, written as 'PROGRAM GATE=VALUE'.
+Live gates are in the cluster's ConfigMaps and in files on its nodes; a refused one stops the
+upgrade. Recorded gates are in the spec; a refused one is only dropped from there.
 """
 
 from __future__ import annotations
@@ -90,7 +86,7 @@ class Setting:
 
     @property
     def question(self) -> str:
-        """The setting as an argument for the script TRY_GATES_SCRIPT."""
+        """The setting as an argument for the script TRY_GATES_SCRIPT: 'PROGRAM GATE=VALUE'."""
         return f"{self.program} {self.gate}={self.value}"
 
     def __str__(self) -> str:
@@ -107,7 +103,7 @@ def require_known_gates(
     Nothing is changed.
 
     Args:
-        built: the node image and the image store of the other version.
+        built: the build of the other version.
         retry_command: the command that the error tells the user to run after the fix.
 
     Returns:

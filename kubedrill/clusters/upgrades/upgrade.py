@@ -1,18 +1,12 @@
 """Upgrade a running cluster to the next Kubernetes minor version: `invoke upgrade`.
 
 The order is that of https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/:
-control planes first, then workers. A control plane gets no new connections from the load balancer
-during its upgrade. On each node, kubeadm upgrades the files that it wrote; then the node is
-drained, gets its new kubelet, and is uncordoned. Nodes of an external etcd come last, and only get
-a new kubelet.
+control planes first, then workers. On each node, kubeadm upgrades the files that it wrote; then the
+node is drained, gets its new kubelet, and is uncordoned. Nodes of an external etcd come last, and
+only get a new kubelet.
 
 Marker files on each node show how far its upgrade has come, so the same command continues an
-interrupted upgrade. If a kubeadm of the interrupted run is still running in a node, the upgrade
-first waits for it to end.
-
-A bundle holds the binaries and images of the new version, to be copied to running nodes. A
-cluster's record is the metadata that kubedrill stores with the cluster: its spec, its API address,
-and any interrupted commands.
+interrupted upgrade.
 """
 
 from __future__ import annotations
@@ -63,8 +57,7 @@ from kubedrill.terminal.console import Reporter
 
 # Marker file in a node: kubeadm has finished its part for that version.
 DONE = "/var/lib/kubedrill/kubeadm-of-{version}"
-# Name of the PodDisruptionBudget that keeps one pod of CoreDNS running during drains. Without it,
-# both pods are evicted together if they share a node.
+# Name of the PodDisruptionBudget that keeps one pod of CoreDNS running during drains.
 BUDGET = "kubedrill-upgrade"
 # A generous time limit for one kubeadm command: kubeadm gives each static pod five minutes.
 _KUBEADM_SECONDS = 1500

@@ -1,9 +1,8 @@
 """Upgrade the kubelets on the nodes of an external etcd, one node at a time.
 
-This is the last step of `invoke upgrade`. kubeadm does not know these nodes, and their kubelets run
-without an API server. etcd itself keeps its version. But a kubelet of another version may restart
-its static pods, so each etcd member may be down for a moment. To keep the quorum, the next node is
-upgraded only after all members are healthy again.
+kubeadm does not know these nodes, and etcd itself keeps its version. But a kubelet of another
+version may restart its static pods, so each member may be down for a moment. To keep the quorum,
+the next node is upgraded only after all members are healthy again.
 """
 
 from __future__ import annotations

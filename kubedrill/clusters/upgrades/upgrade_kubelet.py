@@ -1,7 +1,6 @@
 """Replace a node's kubelet during `invoke upgrade`: drain, install, restart, uncordon.
 
-This is the second half of each node's upgrade, after `kubeadm upgrade` has run there. The new
-binaries come in a `Bundle`. Each step can be repeated, so an interrupted upgrade can continue.
+Each step can be repeated, so an interrupted upgrade can continue.
 """
 
 from __future__ import annotations
@@ -44,8 +43,6 @@ class Kubelets:
         control_plane: the control plane on which kubectl runs.
         drain_flags: further flags for `kubectl drain`.
         retry_command: the command that the user runs to continue after a failure.
-        slow: how many times slower than real hardware the nodes are. Time limits are scaled
-            accordingly.
     """
 
     api: Kube
@@ -109,7 +106,6 @@ class Kubelets:
             node.run(["rm", "-f", CORDONED_MARKER])
 
     def read_node(self, name: str) -> NodeSnapshot:
-        """Return what the API says of a node."""
         for node in self._read_until(self.api.nodes):
             if node.name == name:
                 return node

@@ -1,9 +1,7 @@
 """Check that a cluster's software allows an upgrade, and list that software afterwards.
 
-`invoke upgrade` makes these checks before it changes anything. A part is one piece of a node's
-software, such as Kubernetes, etcd or containerd. A cluster stores the list of its parts, each with
-a version and an origin. A part is official if it is upstream's own release, rather than compiled
-here or taken from Debian. `built` is the build of the new Kubernetes version.
+A part, such as etcd, is "official" if it is upstream's own release, rather than compiled here or
+taken from Debian.
 """
 
 from __future__ import annotations
