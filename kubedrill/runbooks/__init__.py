@@ -1,11 +1,16 @@
 """Run a user's runbook against a test cluster, and keep it from reaching anything else.
 
-A runbook is an Ansible playbook or a shell script for maintenance, such as rebooting or upgrading
-nodes. `invoke scenario --runbook` runs it while kubedrill measures the downtime.
+Start with `runbook.py`, which parses the flags, then `loading.py` and `jump_host.py`.
 
-`runbook.py` parses the flags, and `files.py` chooses the files to copy. `loading.py` validates the
-runbook, and `inventory.py` maps the user's hosts to nodes. `preparation.py` installs a firewall and
-sshd on the nodes, and `jump_host.py` runs the runbook in a container. `evidence.py` and `work.py`
-find out what it did. `upgrades/` implements `--upgrade-to`, and `restores/` examines a restored
-etcd.
+Terms:
+
+- jump host: the container in the cluster's network from which the runbook runs.
+- guard: the firewall, on the jump host and on each node, that lets no traffic leave the cluster.
+- witness: a service on each node that logs boots, and the starts and ends of processes.
+- task log: the log of when each Ansible task or script line began.
+- work: an upgrade, a package installation or an etcd restore. A runbook that does such work cannot
+  pass a drill that does not check it.
+- excuse: a cause of failure that exists only in the test cluster, such as its lack of internet
+  access. It makes the run inconclusive instead of failed. A "mistake" would occur in production
+  too.
 """

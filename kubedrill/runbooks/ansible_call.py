@@ -1,9 +1,7 @@
 """Build the command line and the environment of `ansible-playbook`.
 
-`invoke scenario --runbook` runs the user's playbook in a container, against a test cluster. The
-playbook is first loaded, to validate it, and then run; both steps use these settings. kubedrill
-generates its own inventory of the cluster's nodes, and never uses the user's credentials. The path
-constants are paths inside the container. This module does no I/O.
+kubedrill generates its own inventory, and never uses the user's credentials. The path constants are
+paths inside the container.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Build the Docker image that runs users' runbooks: the nodes' distribution, plus Ansible.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. The image is built on first use. Its tag is a hash of the inputs, so a
-change of the inputs causes a new build.
+The tag is a hash of the inputs, so a change of the inputs causes a new build.
 """
 
 from __future__ import annotations
@@ -41,7 +39,7 @@ _DOWNLOAD_TIMEOUT = 1800
 
 
 def ensure(docker: Docker, say: Callable[[str], None]) -> str:
-    """Return the name of the image, and build it if it is missing. `say` prints progress."""
+    """Return the name of the image, and build it if it is missing."""
     script = read_asset("install_ansible.sh")
     tag = digest.content_address(_PIP_REQUIREMENTS, _PACKAGES, script, *processor.cache_key_parts())
     name = f"{IMAGE}:{tag}"
@@ -52,7 +50,6 @@ def ensure(docker: Docker, say: Callable[[str], None]) -> str:
 
 def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], None]) -> None:
     """Download Ansible and its dependencies, and install them with `script` into a new image."""
-    # With --dry, this raises, and so ends the command before anything is built.
     dry_run.stop_before_change("fetch Ansible, and let it check the runbook")
     base_image = build.ensure_base(docker, say)
     fetch_script = preparation.FETCH_SCRIPT.format(packages=_PACKAGES)
@@ -65,7 +62,6 @@ def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], No
         # Each entry is a directory in the container, and a tar archive to unpack there.
         archives = [("/", tar_stream(wheel, f"/build/{wheel.name}")) for wheel in wheels]
         archives.append(("/", tar_stream(packages_tar, "/build/programs.tar")))
-        # Run the installation in a container. `keep` saves the result as an image of that name.
         result, _ = docker.run_once(
             base_image,
             ["sh", "-c", script],

@@ -1,12 +1,7 @@
-"""Parse the logs that show what a runbook did to a cluster.
+"""Parse the task log and the witnesses' logs, which tell what a runbook did to a cluster.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. The task log says when each Ansible task or script line began. The witness,
-a service on each node, logs reboots and the starts and ends of processes. Together they tell which
-task caused an outage.
-
-Parsed times are in seconds since the start of the run, and a `Window` is a pair (start, end). The
-parameter `run_start` is a timestamp of the log's own clock. This module does no I/O.
+Parsed times are in seconds since the start of the run. `run_start` is a timestamp of the log's own
+clock.
 """
 
 from __future__ import annotations
@@ -96,7 +91,6 @@ class ProgramRun:
 
     @property
     def is_running(self) -> bool:
-        """Whether the process had not ended when the log was read."""
         return self.end == math.inf
 
 
@@ -160,7 +154,6 @@ class _HistoryBuilder:
         self._etcd_down_since: float | None = None
 
     def add_line(self, time: float, subject: str, state: str) -> None:
-        """Process the next line of the log."""
         has_changed = state != self._last_states.get(subject, state)
         self._last_states[subject] = state
         if subject == "witness":

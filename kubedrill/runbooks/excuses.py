@@ -1,10 +1,4 @@
-"""Recognize runbook failures that may be due to the test cluster, and not to the runbook.
-
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. That cluster has no internet access and few packages, so a step that works
-in production may fail there. Such a reason is called an excuse: it makes the run inconclusive
-instead of failed. This module does no I/O.
-"""
+"""Recognize runbook failures that may be due to the test cluster, and not to the runbook."""
 
 from __future__ import annotations
 

@@ -1,7 +1,5 @@
 """Collect the files of a runbook's directory, leaving out secrets.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. The runbook runs in a container, and its whole directory is copied there.
 Private keys, kubeconfigs, vault passwords and hidden files are not copied, so that the runbook
 cannot get into production.
 """
@@ -107,7 +105,6 @@ class RunbookFiles:
 
 
 def collect(runbook: Runbook) -> RunbookFiles:
-    """Return the files of a runbook's directory."""
     try:
         file = runbook.file.resolve()
         if not file.is_file():

@@ -1,13 +1,12 @@
 """Map the hosts and groups of a user's Ansible inventory to the nodes of a test cluster.
 
-This lets `invoke scenario --runbook` run a production playbook unchanged. Here, a "host" is always
-an entry of the user's inventory, and a "node" belongs to the test cluster. Each node stands in for
-one host of the same role, and gets that host's groups and variables. The node keeps its own name,
-by which Kubernetes knows it. The host's name becomes a group that contains only this node.
+This lets a production playbook run unchanged. Here, a "host" is always an entry of the user's
+inventory. Each node stands in for one host of the same role, and gets that host's groups and
+variables. The node keeps its own name, by which Kubernetes knows it. The host's name becomes a
+group that contains only this node.
 
-A host's role is guessed from its group names. The user can override the guess with `--group
-NAME=VALUE`. VALUE is a list of nodes such as `worker-1`, or a "kind": control-planes, workers,
-etcd, all or none. This module does no I/O.
+A host's role is guessed from its group names, unless `--group` gives it. A "kind" is a value of
+that flag: control-planes, workers, etcd, all or none.
 """
 
 from __future__ import annotations
@@ -114,7 +113,6 @@ class InventoryMap:
         self.hosts = self._assign_hosts()
 
     def build(self) -> dict[str, Any]:
-        """Return the content of an inventory file."""
         content: dict[str, Any] = {}
         for name, members in self.list_groups().items():
             content[name] = {"hosts": dict.fromkeys(node.name for node in members)}

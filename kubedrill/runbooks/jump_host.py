@@ -1,13 +1,4 @@
-"""Run a user's runbook in a "jump host": a container in the test cluster's network.
-
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. From the jump host, it reaches the nodes over ssh, as it would from an
-administrator's machine. A firewall, called the guard, keeps it from reaching anything outside the
-cluster. The jump host itself is in no inventory.
-
-A "store" is a Docker volume with the binaries of one Kubernetes version. HOME is kubedrill's
-working directory in the container.
-"""
+"""The jump host, from which a runbook reaches the nodes over ssh. It is in no inventory."""
 
 from __future__ import annotations
 
@@ -98,12 +89,11 @@ class JumpHost:
     ) -> dict[str, str]:
         """Start the container with its firewall, and return the ssh key pair and the kubeconfig.
 
-        The result maps file names to contents. `preparation.prepare_servers` copies these files to
-        the nodes.
+        The result maps file names to contents.
 
         Args:
             other_names: entries for /etc/hosts besides the nodes, as {name: IP address}.
-            more_stores: further stores to mount, as {Kubernetes version: volume}.
+            more_stores: further image stores to mount, as {Kubernetes version: volume}.
         """
         self.remove()
         cluster_name = self._cluster.spec.name

@@ -1,12 +1,7 @@
 """Validate a runbook before it runs, and assemble everything that its container needs.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. A runbook is refused if it cannot pass: for example, if it waits for input,
-or if none of its plays has a host. No running cluster is needed for this.
-
-`Work` is an operation that needs special checks afterwards: a Kubernetes upgrade, a package
-installation, or an etcd restore. A runbook that is certain to do such work is refused unless the
-chosen drill (the test scenario) checks that work.
+A runbook is refused if it cannot pass: for example, if it waits for input, or if none of its plays
+has a host. No running cluster is needed for this.
 """
 
 from __future__ import annotations
@@ -66,7 +61,6 @@ def load(
 
     Args:
         checked_work: the kinds of work that the drill will check.
-        say: prints progress.
     """
     text = files.contents[files.main].decode(errors="replace")
     if runbook.file.suffix == ".j2" or "\0" in text:
@@ -106,7 +100,6 @@ def load_playbook(
     texts = {ansible_call.VARIABLES_FILE: json.dumps(dict(runbook.variables))}
     user_inventory = _read_user_inventory(ansible, files, sources, texts)
 
-    # Generate an inventory of the nodes, and load the playbook with it.
     inventory = InventoryMap(user_inventory, nodes, runbook.groups)
     _require_readable_hosts(files.main, user_inventory, inventory)
     inventory_paths = ansible_call.place_inventories(user_inventory.sources, list(files.contents))
@@ -119,7 +112,6 @@ def load_playbook(
         evidence = [*refusal.evidence, *notes]
         raise InvalidSpec(refusal.what, evidence=evidence, todo=refusal.todo) from None
 
-    # Check the plays. Each `_require_*` function raises if the run cannot pass.
     tasks = [task for play in playbook.plays for task in play.tasks]
     made_groups = [_to_group_pattern(task) for task in tasks if task.module == "group_by"]
     _require_answers(runbook, playbook.plays, tasks)

@@ -1,11 +1,7 @@
 """Inspect a user's Ansible playbook and inventory without running them.
 
-`invoke scenario --runbook` does this to validate the playbook first. Loading a playbook executes
-the user's plugins, so it happens in a throwaway container without a network. There, the script
-`assets/load.py` writes a summary as JSON, which this module turns into dataclasses.
-
-FILES_DIR is the container's copy of the playbook's directory. The roles and collections of
-requirements.yml are installed in REQUIREMENTS_DIR.
+Loading a playbook executes the user's plugins, so `assets/load.py` does it in a throwaway container
+without a network.
 """
 
 from __future__ import annotations

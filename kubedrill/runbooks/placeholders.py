@@ -1,8 +1,7 @@
 """Replace placeholders, such as {snapshot} or {worker-1}, in a runbook's variables and arguments.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. On the command line, the user writes placeholders for values that are known
-only once that cluster exists. A node's short name, such as {worker-1}, stands for its IP address.
+They stand for values that are known only once the cluster exists. A node's key, such as {worker-1},
+stands for its IP address.
 """
 
 from __future__ import annotations

@@ -1,12 +1,7 @@
 """Prepare the nodes of a test cluster for a user's runbook, and inspect them afterwards.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. It expects ordinary servers, so each node gets sshd, Python and sudo. Each
-node also gets two services. The "guard" is a firewall that lets no traffic leave the cluster, and
-restores its rules if they are flushed. The "witness" logs when the node boots, and when its
-programs start and end.
-
-None of this is ever undone: a runbook may leave timers or pods that would reach production later.
+A runbook expects ordinary servers, so each node gets sshd, Python and sudo. None of this is ever
+undone, nor is the guard: a runbook may leave timers or pods that would reach production later.
 """
 
 from __future__ import annotations
@@ -122,7 +117,6 @@ _END_SESSIONS = (
 
 def require_confinable(spec: ClusterSpec) -> None:
     """Raise FaultRefused if a runbook could not be confined to a cluster with these settings."""
-    # Hollow nodes are simulated nodes, which run no real containers.
     if spec.kind is not KINDS[CONTAINERS] or spec.ip_family != "ipv4" or spec.hollow:
         message = "a runbook needs nodes that are containers, with IPv4 alone, and no hollow ones"
         raise FaultRefused(message, todo=[USE_CONTAINERS_HINT])

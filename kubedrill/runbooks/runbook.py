@@ -1,10 +1,4 @@
-"""Parse the runbook flags of `invoke scenario` into a `Runbook`.
-
-A runbook is the user's own Ansible playbook or shell script, such as one that reboots or upgrades
-nodes. kubedrill runs it against a test cluster, and measures the downtime. The flag `--group
-NAME=VALUE` assigns nodes to a group of the Ansible inventory. VALUE is a key of USUAL_GROUPS, or a
-list of node keys. A node key is a node's name without the cluster's prefix, such as `worker-1`.
-"""
+"""Parse the runbook flags of `invoke scenario` into a `Runbook`."""
 
 from __future__ import annotations
 
@@ -46,7 +40,8 @@ class Runbook:
 
     Args:
         variables: extra variables of a playbook, or the environment of a script.
-        groups: the values of `--group`, by the name of a group or a host.
+        groups: the values of `--group`, by the name of a group or a host. Each is a key of
+            USUAL_GROUPS, or a list of nodes such as 'worker-1,worker-2'.
         on_control_planes: run a script on each control plane in turn.
         reports_output: whether the report may include the runbook's output, which may hold secrets.
         upgrade_to: the version that the runbook upgrades the cluster to; '' if it does not.
@@ -64,7 +59,6 @@ class Runbook:
 
     @property
     def is_playbook(self) -> bool:
-        """Whether Ansible runs the file."""
         return self.file.suffix in (".yml", ".yaml")
 
     def list_groups(self) -> dict[str, str]:
@@ -72,16 +66,13 @@ class Runbook:
         return list_usual_groups() | dict(self.groups)
 
     def dumps(self) -> str:
-        """Serialize the runbook as JSON."""
         return TypeAdapter(Runbook).dump_json(self).decode()
 
     @classmethod
     def loads(cls, text: str) -> Runbook:
-        """Parse the JSON that `dumps` has written."""
         return TypeAdapter(Runbook).validate_json(text)
 
 
-# The sample playbook that kubedrill ships.
 EXAMPLE = Runbook(paths.repository() / "examples" / "runbook" / "patch-nodes.yml")
 
 

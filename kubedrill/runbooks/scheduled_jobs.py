@@ -1,9 +1,6 @@
 """Find what a runbook has scheduled on a node: a shutdown, a timer, or a job of systemd-run.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. It may exit while a reboot is still pending, so kubedrill waits for such
-jobs before it judges the cluster. The caller runs SCRIPT on the node, and passes the output to
-`parse`.
+A runbook may exit while a reboot is still pending, so the verdict has to wait for such jobs.
 """
 
 from __future__ import annotations

@@ -1,11 +1,7 @@
 """Recognize Kubernetes upgrades, package installations and etcd restores in shell commands.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. These three operations, called "work", need special checks, so a runbook
-that does one of them cannot pass a test without those checks.
-
 The same patterns are applied to the runbook's files before the run, and to the nodes' command logs
-after it. This module does no I/O.
+after it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Read a real cluster's settings through its API, to build a local copy (a "twin") of it.
+"""Read a real cluster's settings through its API, to build its twin: `--like CONTEXT`.
 
-This implements the option `--like CONTEXT`. Start reading with `saving.py`.
+Start reading with `saving.py`.
 """

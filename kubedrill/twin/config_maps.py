@@ -1,10 +1,8 @@
 """Convert a cluster's kubeadm ConfigMaps to the kubeadm.yaml of its twin.
 
-A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
-option `--like CONTEXT` creates one. The `SourceSurvey` holds what was read from the source.
 Defaults are dropped. An address, a secret or any other value that must not be copied is replaced by
 the marker `production.WITHHELD`. The code that later reads the file thus still sees the setting,
-and can report that the twin lacks it. This module does no I/O.
+and can report that the twin lacks it.
 """
 
 from __future__ import annotations
@@ -35,7 +33,6 @@ _COMPONENTS_BY_SECTION = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns":
 
 
 def render(survey: SourceSurvey) -> str:
-    """Return the text of a twin's kubeadm.yaml."""
     cluster = {
         "apiVersion": _KUBEADM_API,
         "kind": "ClusterConfiguration",

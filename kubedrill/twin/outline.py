@@ -1,12 +1,7 @@
 """Design the twin of a cluster: choose its nodes, and find the settings that each must have.
 
-A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
-option `--like CONTEXT` creates one. The `SourceSurvey` holds what was read from the source; a part
-is None if the user may not read it.
-
-The twin is smaller than its source. Workers with the same zone, taints and settings form one
-"kind", which becomes one node. A "hand edit" (`Edit`) is a setting of a kubelet or static pod that
-differs from what kubeadm would write from its ConfigMaps. This module does no I/O.
+The twin is smaller than its source: workers with the same zone, taints and settings form one
+"kind", which becomes one node.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Read a running cluster, and write the description of its twin to a directory.
 
-A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
-option `--like CONTEXT` creates one. The directory has the twin's nodes, its kubeadm configuration
-and its Corefile, and can be passed to `--config`.
+The directory can be passed to `--config`.
 """
 
 from __future__ import annotations

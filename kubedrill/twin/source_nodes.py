@@ -1,8 +1,4 @@
-"""Reduce the Node objects of a cluster to the facts that its twin needs.
-
-A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
-option `--like CONTEXT` creates one. This module does no I/O.
-"""
+"""Reduce the Node objects of a cluster to the facts that its twin needs."""
 
 from __future__ import annotations
 

@@ -1,10 +1,5 @@
 """Read from a running cluster all the settings that its twin needs.
 
-A twin is a local test cluster with the same settings as a real kubeadm cluster, the "source". The
-option `--like CONTEXT` creates one. The settings come from kubeadm's ConfigMaps, the control
-plane's mirror pods, and the kubelets. Where a node differs from the ConfigMaps, that is a "hand
-edit".
-
 Every request is a GET, and none is for a Secret. A missing permission is recorded, and is normally
 no error.
 """

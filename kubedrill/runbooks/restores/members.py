@@ -1,8 +1,6 @@
 """Query one etcd member on its own node, for its keys and its list of members.
 
-The drill `etcd-disaster --runbook` lets the user's script restore etcd, and then uses these
-functions to see what each member has. They need neither the Kubernetes API nor, for `read`, a
-quorum.
+This needs no Kubernetes API, and `read` needs no quorum.
 """
 
 from __future__ import annotations
@@ -73,7 +71,6 @@ def read(node: Node, prefix: str) -> MemberView:
         # A serializable read (--consistency=s) is answered locally, even without a quorum.
         listing = ["get", "--consistency=s", "--prefix", "--keys-only", prefix]
         keys = _run(node, *_ETCDCTL, *_SHORT_TIMEOUTS, *listing).split()
-        # ASK_PEER is a command that sends a request to etcd's peer port.
         members = json.loads(_run(node, *etcd.ASK_PEER, f"{view.url}/members"))
     except (KubedrillError, ValueError):
         # The member does not respond, so `keys` stays None.

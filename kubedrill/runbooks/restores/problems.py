@@ -1,11 +1,8 @@
 """Diagnose what went wrong when a user's script restored etcd from a snapshot.
 
-Before the restore, the drill `etcd-disaster` writes two markers, which are ConfigMaps. IN_SNAPSHOT
-exists only in the snapshot, and AFTER_SNAPSHOT only in the live cluster. After a correct restore,
-every etcd member and every API server shows IN_SNAPSHOT, and none shows AFTER_SNAPSHOT.
-
-A `MemberView` is what one etcd member reports. Its `keys` are the markers that it has. A `Flaw`
-is a problem in words, with advice on how to fix it. This module does no I/O.
+The drill writes two markers, which are ConfigMaps. IN_SNAPSHOT exists only in the snapshot, and
+AFTER_SNAPSHOT only in the live cluster. After a correct restore, every etcd member and every API
+server shows IN_SNAPSHOT, and none shows AFTER_SNAPSHOT.
 """
 
 from __future__ import annotations
@@ -157,7 +154,6 @@ def _are_in_one_cluster(first: MemberView, second: MemberView) -> bool:
 
 
 def list_silent_members(members: Sequence[MemberView]) -> list[Flaw]:
-    """Return a flaw if members do not respond."""
     silent = [member.node for member in members if not member.is_responding]
     advice = "put etcd's manifest back, and start the kubelet; the report has etcd's log"
     return [Flaw(f"etcd does not respond on {', '.join(silent)}", advice)] if silent else []

@@ -1,11 +1,7 @@
 """Make the container images of a Kubernetes upgrade available on nodes without internet access.
 
-With `--upgrade-to`, the user's playbook or script runs a plain `kubeadm upgrade` behind a firewall.
-So the images are loaded into the nodes beforehand, under the names that kubeadm expects. Pulls are
-answered by a fake registry on the jump host, the container that runs the playbook.
-
-An `UpgradeOffer` describes the old and the new version. Its "stores" are Docker volumes with each
-version's binaries, and its "bundle" lists the new version's images.
+The images are loaded beforehand, under the names that kubeadm expects. A fake registry on the jump
+host responds to pulls.
 """
 
 from __future__ import annotations

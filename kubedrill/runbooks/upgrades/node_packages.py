@@ -1,7 +1,6 @@
 """Read which Kubernetes packages a node has, and when its Kubernetes files were last written.
 
-kubedrill does this after a user's playbook or script has upgraded a test cluster. The data explains
-mistakes, such as a kubelet that was installed but not restarted.
+This explains mistakes, such as a kubelet that was installed but not restarted.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""Choose and validate the old and the new Kubernetes version for `--upgrade-to`.
-
-With this flag, the user's runbook (a playbook or script) upgrades a test cluster that has no
-internet access. The "offer" is what kubedrill makes available to the runbook: the binaries of both
-versions, and the container images of the new version.
-"""
+"""Choose and validate the old and the new Kubernetes version for `--upgrade-to`."""
 
 from __future__ import annotations
 
@@ -96,7 +91,6 @@ def find(
     offer = UpgradeOffer(old.store, new.store, bundle)
     # Check again, since the patch versions are known only after the build.
     require_valid_step(offer.old, offer.new)
-    # Raise if the cluster's etcd or its images do not fit the new version.
     upgrade_parts.require_compatible_etcd(cluster, offer.new)
     last_step_of_advice = "run the drill again"
     upgrade_parts.require_official_images(cluster, new, last_step_of_advice)

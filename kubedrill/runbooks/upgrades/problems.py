@@ -1,13 +1,7 @@
 """Diagnose a Kubernetes upgrade by a user's runbook, and tell real mistakes from test artifacts.
 
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. A "mistake" would also occur in production. An "excuse" is a cause that
-exists only in the test cluster, such as its lack of internet access. A `Flaw` is a problem in
-words, with advice on how to fix it.
-
 A runbook is blamed only for a cause that was observed. Messages never quote its output, which may
-hold secrets. The parameters `old` and `new` are Kubernetes versions, such as '1.34.3'. This module
-does no I/O.
+hold secrets.
 """
 
 from __future__ import annotations
@@ -228,5 +222,4 @@ def _list_runs(node: UpgradedNode, program: str) -> list[ProgramRun]:
 
 
 def _read_minor_version(run: ProgramRun) -> tuple[int, ...]:
-    """Return the (major, minor) version of a process."""
     return versions.number(run.version)[:2]

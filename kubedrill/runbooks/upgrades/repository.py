@@ -1,9 +1,7 @@
 """Serve a fake pkgs.k8s.io, with the apt packages of the old and the new Kubernetes version.
 
-With `--upgrade-to`, the user's playbook or script upgrades a test cluster that has no internet
-access. The repository runs on the jump host, which is the container that runs the playbook. It
-answers under the official host name, with a certificate and a signing key that the nodes are told
-to trust.
+It runs on the jump host under the official host name, with a certificate and a signing key that the
+nodes are told to trust.
 """
 
 from __future__ import annotations
@@ -33,7 +31,6 @@ def serve(jump_host: Node, nodes: Sequence[Node], offer: UpgradeOffer) -> None:
     """Build and start both repositories, and point apt on all machines at the old version's."""
     jump_host.write([File(f"{HOME}/serve.py", read_asset("serve.py"))])
     script = read_asset("make_repository.sh")
-    # The script builds the packages from the binaries that are mounted below STORES.
     jump_host.run(["sh", "-c", script, "sh", HOST, STORES, offer.old, offer.new], timeout=_TIMEOUT)
     certificate = File(_CERTIFICATE, jump_host.run(["cat", "/srv/work/server.crt"]).stdout)
     keyring = File(f"{HOME}/keyring", jump_host.run(["base64", "/srv/work/keyring.gpg"]).stdout)
