@@ -1,7 +1,10 @@
 """kubedrill's command line, built on the task runner Invoke (https://www.pyinvoke.org).
 
-Users type `invoke COMMAND` in a checkout, or `kubedrill COMMAND` if the package is installed.
-`tasks/` declares each command with its flags and help, using the decorator in `task.py`, and
-imports nothing slow. `commands/` implements the commands: it does the work, prints, and returns the
-exit status. This package may import every other package of kubedrill.
+Start with `task.py`. `tasks/` declares each command with its decorator, and `commands/` implements
+the commands. Every command loads `tasks/` and the modules here, except for the two pytest plugins,
+so they import slow modules only inside functions.
+
+Invoke calls a command a "task", and allows several on one line: `invoke up test`. Its own flags,
+such as `--dry` and `--help`, are the "core" flags. "Our" tasks are those that kubedrill declares; a
+user's tasks.py may add others.
 """

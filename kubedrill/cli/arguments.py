@@ -1,20 +1,4 @@
-"""Rewrite a command line into the form that Invoke, the task runner, can parse.
-
-Users write `shell worker-1` or `scenario drain dns`, but Invoke supports only a fixed number of
-positional arguments for each task. So before Invoke parses the line, this module turns each
-positional argument into a flag: `shell --node worker-1`. It also rejects invalid lines with advice.
-It runs for every command, so it imports nothing slow.
-
-Terms:
-- A "task" is a command. Invoke allows several tasks on one line: `invoke up test`.
-- A "token" or "word" is one item of the command line, as the shell has split it.
-- The "core" flags are Invoke's own, such as `--dry` and `--help`.
-- "Our" tasks are those that kubedrill declares. Users may define tasks of their own beside them.
-
-The class of a task says which positional arguments it takes: `MayName` an optional one,
-`MayNameCluster` an optional cluster name, `DrillNames` any number of drills (failure tests), and
-`TakesCommand` a shell command, which is the rest of the line.
-"""
+"""Turn positional arguments into flags, since Invoke supports only a fixed number of them."""
 
 from __future__ import annotations
 
@@ -51,7 +35,6 @@ def convert_positionals_to_flags(
 
     Args:
         typed: the command line, starting at the name of its first task.
-        tasks: all known tasks.
         core: the description of Invoke's own flags.
     """
     unread = deque(typed)
@@ -136,7 +119,6 @@ class _TaskReader:
         # The positional arguments that have no value yet, in their order.
         self._unfilled_positionals: list[Any] = context.missing_positional_args
         if isinstance(task, MayName) and task.word:
-            # `task.word` names the parameter that is the task's optional positional argument.
             self._unfilled_positionals = [context.args[task.word]]
         self._given_as_flags: list[Argument | None] = []
         self._given_as_positionals: list[str] = []

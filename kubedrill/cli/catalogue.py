@@ -1,10 +1,4 @@
-"""Collect the declared commands at start-up, and check that hints know all of them.
-
-A hint is a command line that kubedrill suggests in a message, such as `invoke heal`. Before a hint
-is printed, `program_name` adds `--name CLUSTER` to it if the command works on one cluster. That
-module has its own two lists of commands: ON_ONE_CLUSTER and OTHER_TASKS. This module raises if the
-lists disagree with the declarations.
-"""
+"""Collect the declared commands at start-up, and check that hints know all of them."""
 
 from __future__ import annotations
 

@@ -1,11 +1,4 @@
-"""The types with which each command declares what kubedrill must know beyond its flags.
-
-The decorator `task` builds a `Declaration` for every command. It says where the command appears in
-the help, which cluster it uses without `--name`, and what its "effect" is: the text with which
-`--dry` completes the sentence "this would ...". `lab` is the default name of a cluster.
-
-Every command imports this module at start-up, so it imports nothing slow.
-"""
+"""The types with which each command declares what kubedrill must know beyond its flags."""
 
 from __future__ import annotations
 
@@ -69,23 +62,11 @@ class ByFlag(Generic[_Choice]):
         return self.otherwise
 
     def choices(self) -> list[_Choice]:
-        """Return all choices that are possible."""
         return [self.otherwise, *self.by_flag.values()]
 
 
 class Declaration(NamedTuple):
-    """The facts about one command, from the arguments of the decorator `task`.
-
-    Attributes:
-        group: the command's section in the help; None for a task that a user has defined.
-        rank: the command's position within that section.
-        cluster: how the command chooses its cluster without --name.
-        effect: what `--dry` says that the command would do, or READS_ONLY. It is a template that
-            may contain `{cluster}` and the names of flags in braces.
-        values: for each flag, the placeholder of its value in the help, such as FILE.
-        command_may_follow: whether `up test` means two commands even if a cluster is named test.
-        sections: the headings of the command's own help, each with its flags.
-    """
+    """The arguments of the decorator `task`, which explains them. A user's task has no `group`."""
 
     group: HelpGroup | None
     rank: int
@@ -108,7 +89,6 @@ class Declaration(NamedTuple):
         return self.cluster.otherwise in (DefaultCluster.NAMED, DefaultCluster.ONLY_ONE)
 
     def flags_in_sections(self) -> list[str]:
-        """Return the flags of all sections of the help."""
         return list(itertools.chain.from_iterable(self.sections.values()))
 
     def flags_in_effects(self) -> list[str]:

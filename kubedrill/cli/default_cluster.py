@@ -1,9 +1,4 @@
-"""Choose the cluster for a command that the user ran without --name.
-
-Each command declares a rule for this choice (`DefaultCluster`). In general, the environment
-variable $KUBEDRILL_NAME comes first, and the default name `lab` last. Every command imports this
-module at start-up, so slow modules are imported inside the functions.
-"""
+"""Choose the cluster for a command that the user ran without --name."""
 
 from __future__ import annotations
 
@@ -21,9 +16,9 @@ def choose(rule: DefaultCluster) -> str | None:
     from_environment = os.environ.get(CLUSTER_VARIABLE)
     if from_environment:
         return from_environment
-    if rule is DefaultCluster.VARIABLE:  # without the variable, the command decides itself
+    if rule is DefaultCluster.VARIABLE:
         return None
-    if rule is DefaultCluster.ONLY_ONE:  # if exactly one cluster exists, use it
+    if rule is DefaultCluster.ONLY_ONE:
         names = list_existing()
         if len(names) == 1:
             return names[0]

@@ -1,13 +1,4 @@
-"""Pytest plugin for `scenario --repeat` and `--compare`: run one drill many times.
-
-A drill is a test that breaks a cluster and measures the downtime. A "series" consists of several
-runs of one drill. With `--compare`, the runs alternate between "variants": different values of one
-cluster setting. The plugin creates a pytest item for each run, records each result as an `Attempt`,
-and prints a table that ranks the variants. It replaces the plugin in drill_summary.py.
-
-On a `DrillItem`, `ended` is the finished run with its directory (None if no run was recorded),
-`plan` is set after a dry run, and `pool` holds the clusters that the session has created.
-"""
+"""Pytest plugin for `scenario --repeat` and `--compare`: run one drill many times."""
 
 from __future__ import annotations
 
@@ -65,7 +56,6 @@ class SeriesSummary(Summary):
         items.clear()
         if not drills:  # its file cannot be imported
             return
-        # Give the drill enough nodes for every variant.
         drill = self._series.widen(drills[0].drill)
         parent = drills[0].parent
         assert parent
@@ -157,7 +147,7 @@ class SeriesSummary(Summary):
         """
         if item.ended:
             run, _ = item.ended
-            was_aborted = bool(run.ended)  # `run.ended` is the reason for an early end
+            was_aborted = bool(run.ended)
             if run.faults or not was_aborted:
                 self._working_variants.add(variant)
             is_mistake = run.cause != "busy"
@@ -194,13 +184,12 @@ def _may_have_broken_cluster(item: DrillItem) -> bool:
     if not item.ended:
         return True
     run, _ = item.ended
-    return run.cause == "other"  # `cause` says why a run was inconclusive
+    return run.cause == "other"
 
 
 def _with_seed(drill: Scenario, seed: int) -> Scenario:
     """Return the drill with a fixed seed for the random timing of its faults."""
 
-    # A `Lab` is the object through which a drill acts on its cluster. `fact` adds to the report.
     def body(lab: Lab) -> object:
         lab.moments.seed(seed)
         lab.fact("seed of the faults' moments", seed)
@@ -216,7 +205,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the plugin."""
     register(config, get_request(config), lambda _: None)
 
 

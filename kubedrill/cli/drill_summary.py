@@ -1,14 +1,4 @@
-"""Pytest plugin that prints a summary of drills instead of pytest's own report.
-
-A drill is a test that breaks a cluster and measures the downtime. Commands such as `scenario` run
-drills as pytest items in a child process, which registers this plugin. The plugin converts each
-item's result to a `DrillOutcome`, and sends it to the parent process. Users who call pytest
-directly get pytest's report.
-
-A drill is "inconclusive" if it could neither pass nor fail, for example without a cluster. On a
-`DrillItem`, `ended` is the finished run with its directory (None if no run was recorded), and
-`plan` is set after a dry run.
-"""
+"""Pytest plugin that prints a summary of drills instead of pytest's own report."""
 
 from __future__ import annotations
 
@@ -147,7 +137,6 @@ class Summary:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the plugin."""
     register(config, Summary(Console()))
 
 
@@ -190,7 +179,6 @@ def _build_outcome(item: pytest.Item, verdict: str, reason: str = "") -> DrillOu
 def _convert_result(
     item: pytest.Item, error: BaseException | None, report: pytest.TestReport
 ) -> DrillOutcome:
-    """Convert the result of a pytest item to an outcome."""
     if isinstance(item, DrillItem) and item.plan:
         outcome = _build_outcome(item, outcomes.PLANNED, item.plan.change)
         return replace(outcome, notes=item.plan.details)

@@ -1,8 +1,4 @@
-"""The built-in drills, grouped by theme, with the typical duration of each.
-
-A drill is a test that breaks a cluster and measures the downtime. `scenario --list` prints the
-drills in this order, and tab completion offers their names. The module imports nothing slow.
-"""
+"""The built-in drills in the order of `scenario --list`, with theme and typical duration."""
 
 from __future__ import annotations
 

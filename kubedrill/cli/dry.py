@@ -1,10 +1,4 @@
-"""Implement `--dry`: run a command up to its first change, and print what it would do.
-
-Commands call `dry_run.stop_before_change` before they change anything. In a dry run, that call
-raises `dry_run.Stopped`, which may describe the change. If it does not, the command's declared
-"effect" is printed: a template such as "stop {cluster}", which completes the sentence "this would
-...". This module imports nothing slow.
-"""
+"""Run a command with `--dry`, and print what it would change."""
 
 from __future__ import annotations
 
@@ -46,7 +40,6 @@ def run(
 
 @handle_errors
 def print_plan(change: str, details: Sequence[str]) -> None:
-    """Print what a command would change."""
     from kubedrill.terminal.console import Console
 
     console = Console()

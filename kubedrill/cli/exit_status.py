@@ -1,8 +1,7 @@
 """Wrap a command so that errors and signals become readable messages and exit statuses.
 
-Every command runs inside the wrapper `handle_errors`. Importing this module also tunes the garbage
-collector for a short-lived process. The module imports nothing slow, not even Invoke, the task
-runner behind the command line.
+Importing this module also tunes the garbage collector. It must not import Invoke, without which a
+plain `status` runs.
 """
 
 from __future__ import annotations
@@ -46,10 +45,9 @@ def handle_errors(body: Callable[..., int | None], failed: int = 1) -> Callable[
         from kubedrill.errors import KubedrillError
         from kubedrill.terminal.console import fail
 
-        # Inside this block, SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does.
         with endings.raising_interrupts():
             try:
-                with live_line.enabled():  # the progress line at the bottom of the terminal
+                with live_line.enabled():
                     status = body(*args, **kwargs)
             except KubedrillError as error:
                 fail(error)

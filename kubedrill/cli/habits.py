@@ -1,12 +1,6 @@
-"""Handle command lines that users type out of habit from kind, k3d, minikube or kubectl.
+"""Handle commands that users know from kind, k3d, minikube or kubectl, and mistyped ones.
 
-Before a command line is parsed, a foreign command that only reads or creates is translated: `create
-cluster` becomes `up`. Any other foreign command, such as `delete cluster`, is rejected with an
-error that shows the equivalent kubedrill command. The module also builds the errors for mistyped
-commands and flags, with suggestions. It imports nothing slow.
-
-`program()` is the name under which the user started kubedrill: `invoke` or `kubedrill`. A "lab" is
-an exercise of the command `course`.
+Another tool's command is translated only if it reads or creates. Any other is rejected with advice.
 """
 
 from __future__ import annotations

@@ -1,12 +1,4 @@
-"""Build the texts of `kubedrill --help` and `kubedrill COMMAND --help`.
-
-The texts come from each command's docstring and from its `declaration`, the arguments of the
-decorator `task`. A "task" is a command, as in Invoke, the task runner behind the command line. The
-attribute `task.word` names a command's optional positional argument, if it has one.
-
-`program()` is the name under which the user started kubedrill, `invoke` or `kubedrill`, and
-`adapt_hints` writes that name into the commands in a text. This module imports nothing slow.
-"""
+"""Build the texts of `kubedrill --help` and `kubedrill COMMAND --help`."""
 
 from __future__ import annotations
 

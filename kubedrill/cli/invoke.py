@@ -1,12 +1,7 @@
-"""Adapt Invoke, the task runner behind the command line, to kubedrill's commands.
-
-Invoke calls a command a "task", and its own flags, such as `--dry`, the "core" flags. This module
-adds what Invoke lacks: optional positional arguments, kubedrill's help and tab completion, the
-commands of similar tools (`habits`), and advice for mistyped lines. A user's tasks.py may mix
-kubedrill's tasks ("our" tasks) with others, which are left to Invoke.
+"""Adapt Invoke's parser, help and tab completion to kubedrill's commands.
 
 Importing this module replaces two methods of Invoke's class `Program`; the comment near the end
-says why. The module imports nothing slow.
+says why.
 """
 
 from __future__ import annotations
@@ -171,7 +166,6 @@ def _complete(program: Program) -> None:
 
 
 def print_version() -> None:
-    """Print kubedrill's version, with its commit if that is known."""
     from kubedrill.system import version
 
     _print(f"kubedrill {version.describe()}\n")

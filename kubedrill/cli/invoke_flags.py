@@ -1,9 +1,6 @@
-"""Check the flags of Invoke, the task runner behind the command line, after a line is parsed.
+"""Check the core flags of a parsed line: each must work as documented, be rejected, or warn.
 
-Invoke accepts its own flags, such as `--hide` or `-f`, with every command, but many of them make no
-sense for kubedrill's commands. This module makes sure that each either works as documented, is
-rejected, or gets a warning. It also rejects lines in which Invoke would take a cluster's name for a
-second command. `lab` is the name of the default cluster.
+Invoke accepts them with every command, although many make no sense for kubedrill's.
 """
 
 from __future__ import annotations

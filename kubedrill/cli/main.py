@@ -1,8 +1,4 @@
-"""The entry point of the installed program `kubedrill`.
-
-In a checkout, users run the commands with the task runner Invoke: `invoke up`. This program offers
-the same commands without a checkout: `kubedrill up`. Imports are late, to keep start-up fast.
-"""
+"""The entry point of the installed program `kubedrill`."""
 
 from __future__ import annotations
 
@@ -66,7 +62,6 @@ def _print_completion_script(shell: str) -> None:
 
 
 def main() -> None:
-    """Run the command that the command line names."""
     program_name.record_program_call()  # so that messages say `kubedrill`, not `invoke`
     # Run a plain `status` without Invoke: scripts poll it, and Invoke would take a quarter of its
     # CPU time.

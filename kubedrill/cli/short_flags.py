@@ -1,9 +1,7 @@
 """The one-letter flags of all commands, such as `-n` for `--name`.
 
-Invoke, the task runner behind the command line, would give each parameter the first unused letter
-of its name, so adding a parameter could change other letters. Released letters must keep working,
-so `LETTERS` fixes them. A flag that is not listed there has no short form. This module imports
-nothing slow.
+Invoke would give each parameter the first unused letter of its name, so adding a parameter could
+change released letters. A flag that is not in `LETTERS` has no short form.
 """
 
 from __future__ import annotations

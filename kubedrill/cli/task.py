@@ -1,12 +1,6 @@
 """The decorator `task`, which declares a command, and the classes of commands.
 
-The command line is built on the task runner Invoke, which calls a command a "task". The parameters
-of a task's function are its flags. `CommandTask` extends Invoke's `Task`: it chooses the default
-cluster, and implements `--dry`. Its subclasses tell the parser which positional arguments ("words")
-a command takes.
-
-A user's own tasks.py may use these classes, too. `lab` is the name of the default cluster. This
-module imports nothing slow.
+A user's own tasks.py may use these classes, too.
 """
 
 from __future__ import annotations
@@ -215,6 +209,8 @@ def task(
 ) -> Callable[[Callable[..., int | None]], CommandTask]:
     """Declare a command. The parameters of its function are its flags, and it returns its status.
 
+    The function's docstring is the command's help.
+
     Args:
         group: the command's section in `kubedrill --help`.
         rank: the command's position within that section.
@@ -227,7 +223,8 @@ def task(
         values: the placeholder for each flag's value, such as FILE. The default is the flag's name
             in capitals.
         sections: headings for a long help, each with its flags. Every flag must be in one.
-        klass: the class of the task, which determines its positional arguments.
+        klass: the class of the task, which determines its positional arguments, and its exit
+            status after an error.
         command_may_follow: read `up test` as two commands even if a cluster is named `test`.
             Otherwise such a line is rejected if the command deletes data, or takes its cluster as a
             positional argument.
@@ -332,7 +329,6 @@ def _find_problems_of_cluster(
 
 
 def console(show_commands: bool = False, *, verbose: bool = False) -> Console:
-    """Create the console to which a command prints its progress and results."""
     from kubedrill.terminal.console import Console
 
     return Console(show_commands=show_commands, verbose=verbose)

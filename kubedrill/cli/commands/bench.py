@@ -1,10 +1,4 @@
-"""The command `bench`: measure kubedrill's own speed, memory and disk use, and print a table.
-
-A "figure" is one quantity that is measured in several runs, such as the time to create a cluster.
-Figures are measured in named "groups", such as `small` (a cluster of three nodes). A `Bench` is a
-set of figures with a description of the machine; it can be saved as JSON and compared with another
-one later. The "peer" is another tool that is measured for comparison; the only one is kind.
-"""
+"""The command `bench`: measure kubedrill's own speed, memory and disk use, and print a table."""
 
 from __future__ import annotations
 
@@ -66,7 +60,6 @@ def bench(
     docker_info = platform.docker.info()
     kubernetes = versions.kubernetes_version(versions.FIXED[versions.DEFAULT])
     sheet = Sheet(machine.describe(docker_info, kubernetes), groups, output_file)
-    # `reserve` keeps other benchmarks from running, and yields a runner of kubedrill commands.
     with user_commands.reserve(platform, console) as commands, contextlib.ExitStack() as cleanup:
         change = f"measure these groups, on clusters of its own: {', '.join(groups)}"
         dry_run.stop_before_change(change)
@@ -166,7 +159,6 @@ def _measure_kubedrill(
     runs: int,
 ) -> None:
     """Measure kubedrill alone, and print its figures."""
-    # `prepare` builds what the groups need, and returns the exact Kubernetes version.
     sheet.machine["kubernetes"] = measure.prepare(platform, console, groups)
     for group in groups:
         sheet.add(group, partial(measure.measure_group, group, commands, runs, sheet.note_missing))
@@ -232,7 +224,6 @@ def _print_side_by_side(
 
 
 def _print_machine(console: Console, description: Mapping[str, str]) -> None:
-    """Print the description of a machine. Outdated terms are replaced by current ones."""
     facts = [stored_words.modernize(f"{key} {value}") for key, value in description.items()]
     console.line("; ".join(facts))
 
@@ -293,5 +284,4 @@ def _print_comparison(console: Console, old: Bench, new: Bench) -> None:
 
 
 def _print_table(console: Console, titles: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """Print a table. Outdated terms from files of older releases are replaced by current ones."""
     console.table(titles, [[stored_words.modernize(cell) for cell in row] for row in rows])

@@ -1,13 +1,4 @@
-"""The command `checkup` on a live cluster: find settings of workloads that cause downtime.
-
-The command reads the cluster's objects (the "inventory") and applies rules to them. Each problem,
-such as a Deployment with one replica, is a "finding". Many findings come with a patch, which
-`--patch` writes to a file. `--prove` demonstrates a workload's findings in a "drill": it evicts the
-workload's pods from one node, and measures the downtime.
-
-`inventory.serving` lists the workloads behind a Service. `checkup_files.py` implements the same
-command for manifest files.
-"""
+"""The command `checkup` on a live cluster."""
 
 from __future__ import annotations
 
@@ -78,11 +69,10 @@ def checkup(
         namespace: the only namespace to examine; '' for all.
         patch: the file to which all safe patches are written; '' for none.
         prove: NAMESPACE/NAME of the workload for the drill; '' for no drill.
-        image: the image of the drill's probe pods; '' for kubedrill's sample image `hello`.
+        image: the image of the drill's probe pods; '' for hello.
         pull_secret: the name of the Secret with which nodes pull that image.
         delete_data: let the drill evict pods that have local data.
         form: the value of `--format`.
-        gate: decides which findings are accepted, and which fail the command.
 
     Returns:
         The exit status: the drill's, or else 1 if a finding fails the gate.
@@ -94,7 +84,6 @@ def checkup(
     gate = gate or CheckupGate()
     target_namespace, _, _ = prove.partition("/")
     inventory = _read_inventory(login, target_namespace or namespace)
-    # Mark the objects whose findings the user accepts. The notes report names that match no object.
     gate_notes = gate.annotate(inventory)
     all_findings = rules.findings_of(inventory)
     findings = [finding for finding in all_findings if not finding.accepted]
@@ -173,7 +162,7 @@ def _log_in(name: str, context: str, kubeconfig: str) -> Login:
             merge = shlex.join(["invoke", "kubeconfig", "--merge", "--name", cluster_name])
             todo = [f"if the cluster exists: {merge}", *error.todo]
             raise NotFound(error.what, evidence=error.evidence, todo=todo) from error
-    login.begin()  # runs the context's credential plugin, which may prompt the user
+    login.begin()
     return login
 
 
@@ -220,7 +209,7 @@ def _build_proof_commands(
 
     Return none if the finding cannot be demonstrated, or if that would restart pods with data.
     """
-    disruption = finding.provable  # the kind of event that would show the finding, if any
+    disruption = finding.provable
     if disruption is None or state.find_data_sign(workload):
         return []
     if disruption is Disruption.ROLLOUT or workload.kind == "DaemonSet":

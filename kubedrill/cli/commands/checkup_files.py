@@ -1,12 +1,4 @@
-"""The command `checkup` on manifests or a Helm chart: find causes of downtime without a cluster.
-
-The command reads the objects of an application (the "inventory") and applies rules to them. Each
-problem, such as a Deployment with one replica, is a "finding". `--patch` writes the fixes as a
-kustomize component. `--from` names an old version of the application to compare with.
-
-`finding.known` is true if the old version has the same finding. The "gate" decides which findings
-fail the command. To start fast, this module imports no code for clusters.
-"""
+"""The command `checkup` on manifests or a chart. To start fast, it imports no code for clusters."""
 
 from __future__ import annotations
 
@@ -38,15 +30,12 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     """Examine the objects in files, print the findings, and return the exit status.
 
     Args:
-        sources: the files and the chart, and where to find their old version.
         patch: a directory for the kustomize component; '' for none.
         form: the value of `--format`.
-        gate: decides which findings are accepted, and which fail the command.
     """
     _require_valid_flags(patch, form)
     application = versions.read(sources)
     inventory = _build_inventory_with_previous(application)
-    # Mark the objects whose findings the user accepts. The notes report names that match no object.
     gate_notes = gate.annotate(inventory)
     all_findings = rules.findings_of(inventory)
     findings = [finding for finding in all_findings if not finding.accepted]

@@ -1,10 +1,5 @@
 """The commands `up`, `exec`, `shell`, `kubeconfig` and `logs`: create a cluster and access it.
 
-A "spec" holds the settings of a cluster. A "twin" is a local cluster with the settings of another
-running cluster, such as production (`up --like CONTEXT`). A "bare" cluster has only nodes, on which
-a learner runs kubeadm by hand (`up --bare`). The "platform" is Docker and the provider that creates
-nodes on this machine.
-
 Modules that `up` does not need are imported inside functions, so that `up` starts fast.
 """
 
@@ -55,7 +50,7 @@ def up(
     Args:
         config: the path of a configuration file; '-' for standard input.
         flags: the settings given as flags, by field of the spec. They override `config` and `like`.
-        source: where the Kubernetes binaries come from: the value of `--source`.
+        source: the value of `--source`.
         keep: keep the nodes if the bring-up fails.
         bare: only create the nodes, and do not run kubeadm.
         delete_data: replace a half-joined node even if that deletes its volumes.
@@ -65,7 +60,6 @@ def up(
     _require_compatible_flags(config, like, apply, bare=bare)
     installation = objects.read(apply)
     manifests = objects.as_manifests(installation.objects)
-    # Tell the user which parts of the files will not be applied.
     for line in omissions.describe(installation.omissions):
         console.say(printable(line))
 
@@ -76,7 +70,6 @@ def up(
     platform = cluster.local_platform(console)
     if not config and like is None:
         requested_spec = _with_stored_settings(platform.provider, requested_spec)
-    # Refuse to repair a cluster that is broken on purpose for a lab (a course exercise).
     fault_journals.require_no_lab(requested_spec.name)
     new_cluster = bring_up(
         platform,
@@ -176,9 +169,8 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
     if name and "name" not in settings.model_fields_set:
         valid_name = spec.load_mapping({"name": name}, source=f"${variable}").name
         settings = settings.model_copy(update={"name": valid_name})
-    # Commands that are suggested from here on name this cluster.
     program_name.set_hinted_cluster(settings.name)
-    if settings.kind.is_pod:  # the nodes are pods of another cluster, the host cluster
+    if settings.kind.is_pod:
         from kubedrill.remote.login import Login
 
         Login.of(settings.host_cluster.context).begin()  # fails early if the context is unknown
@@ -208,7 +200,6 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     if ready_cluster.spec.network == "none":
         from kubedrill.clusters.health.status import cluster_status
 
-        # Without a network plugin, `waits` says what the user must install before pods can run.
         network_note = cluster_status(ready_cluster).waits
         if network_note:
             console.say(network_note)

@@ -1,12 +1,4 @@
-"""The command `course`: lessons to read, and labs in which a learner repairs a cluster.
-
-A "lab" is an exercise: `--break` breaks a cluster on purpose, the learner repairs it, `--check`
-verifies the repair, and `--undo` removes the lab. From `--break` to `--undo` the lab is "open".
-Labs are grouped by the "domains" of the CKA curriculum. An exam is a timed set of labs.
-
-The clock of an open lab runs except while the lab is being prepared or undone. Except in the
-function `course`, the parameter `name` is the name of the cluster.
-"""
+"""The command `course`: lessons to read, and labs in which a learner repairs a cluster."""
 
 from __future__ import annotations
 
@@ -113,7 +105,6 @@ def list_labs(console: Console, domain: str | None, language: str) -> None:
 
 
 def print_lines(console: Console, lines: Iterable[str]) -> None:
-    """Print the lines of a page."""
     for line in lines:
         console.line(line)
 
@@ -162,7 +153,6 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
         return named_lab or _choose_next_lab(spec)
 
     purpose = f"the lab {named_lab.name}" if named_lab else "your next lab"
-    # If a dry run stops inside this block, it reports this change, with no further details.
     with dry_run.preparing(lambda: (f"break {name} for {purpose}", ())):
         first_lab = named_lab or catalogue.load_labs()[0]
         with prepare_cluster(console, name, first_lab, choose_lab) as (lab_cluster, chosen_lab):
@@ -243,8 +233,8 @@ def _undo_lab(
     open_exam = exam.load_open_exam(lab_cluster.spec.name)
     lab_names = open_exam.labs if open_exam else [progress.lab]
     labs = [lab for lab in catalogue.load_labs() if lab.name in lab_names]
-    # A lab whose fix takes time to show (`settles`), and that cannot share a cluster with others in
-    # an exam, has usually stopped a part of the control plane.
+    # A lab whose fix takes time to show, and that cannot share a cluster with others in an exam,
+    # has usually stopped a part of the control plane.
     has_broken_control_plane = any(lab.settles and not lab.can_share_cluster for lab in labs)
     dry_run.stop_before_change(f"undo {progress.lab} in {lab_cluster.spec.name}")
     with console.step(f"undo of {progress.lab}"):
@@ -300,7 +290,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
     language = syllabus.choose_language(language)
     _require_cluster_or_lab(console, name)
     with lock_cluster(console, name) as (platform, lab_cluster):
-        if lab_cluster.installing:  # created by `up --bare`, for the learner to run kubeadm
+        if lab_cluster.installing:
             return _check_installation(console, platform, lab_cluster, language)
         lab, progress = _read_open_lab(name)
         dry_run.stop_before_change()

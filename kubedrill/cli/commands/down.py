@@ -1,8 +1,4 @@
-"""The command `down`: delete one cluster, or all clusters, with their data.
-
-The command has a module of its own so that it starts fast: it imports none of the code that creates
-clusters.
-"""
+"""The command `down`. To start fast, it imports none of the code that creates clusters."""
 
 from __future__ import annotations
 
@@ -19,7 +15,7 @@ from kubedrill.terminal.console import Console
 def down(console: Console, name: str | None, *, ignore_not_found: bool = False) -> None:
     """Remove a cluster. If `name` is None, remove all clusters and the leftovers of killed runs."""
     platform = cluster.local_platform(console)
-    platform.provider.check()  # raises if Docker is not available
+    platform.provider.check()
     if name is None:
         _remove_all(console, platform)
     elif remove_cluster(platform.provider, name, console):

@@ -1,10 +1,4 @@
-"""Print the list of drills for `scenario --list`, as text or as JSON.
-
-A drill (class `Scenario`) is a test that breaks a cluster and measures the downtime. The list
-begins with the drills recommended to newcomers. The other built-in drills follow, grouped by theme,
-and the user's own drills come last. Each line shows a drill's name, its typical duration, the
-cluster that it needs, and its title.
-"""
+"""Print the list of drills for `scenario --list`, as text or as JSON."""
 
 from __future__ import annotations
 
@@ -45,13 +39,11 @@ class _ListedDrill:
 
     @property
     def heading(self) -> str:
-        """The heading above this drill."""
         is_for_newcomers = self.theme != _USERS_HEADING and self.drill.name in DRILLS_FOR_NEWCOMERS
         return _NEWCOMERS_HEADING if is_for_newcomers else self.theme
 
 
 def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool = False) -> int:
-    """Print the list of drills, and return the exit status 0."""
     entries = _arrange(drills)
     if as_json:
         document = {"schema": SCHEMA, "drills": [_to_json(entry) for entry in entries]}

@@ -1,13 +1,4 @@
-"""The commands `heal`, `scenario --list` and `report`.
-
-A drill is a test that injects faults into a cluster and measures the downtime. Before it injects a
-fault, it writes the fault's undo to the cluster's "journal" on disk. If the drill is killed, `heal`
-performs the undos that remain in the journal.
-
-Each "run" of a drill leaves a directory with an HTML report, which `report` opens. To "judge" a run
-is to compute its verdict (passed, failed or inconclusive) from its samples. The "history" is a file
-with the key figures of all runs, from which `report --trends` draws its page.
-"""
+"""The commands `heal`, `scenario --list` and `report`."""
 
 from __future__ import annotations
 
@@ -116,11 +107,10 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
         broken_cluster = cluster.attach(platform.provider, name)
         _require_control_plane(broken_cluster, journal)
         _stop_dry_run(name, journal)
-        # Some faults are undone for the whole cluster, for example by restoring a checkpoint.
         cluster_undo = whole_cluster.cluster_undo(name, console)
         for line in injection.heal(broken_cluster, journal, whole=cluster_undo):
             console.say(line)
-        # If the faults belonged to a lab (a course exercise), the lab is over.
+        # If the faults belonged to a lab, the lab is over.
         fault_journals.lab_file(name).unlink(missing_ok=True)
         # Attach again, since the undo may have restored a checkpoint, which replaces the nodes.
         caretaker.warn_of_running_probe_pods(cluster.attach(platform.provider, name), console)
@@ -257,7 +247,7 @@ def _build_no_report_error(runs: Path, drill: str) -> NotFound:
 def _judge_again(directory: Path) -> tuple[Run, Run]:
     """Judge a saved run again with this version's rules, and return the old and the new run.
 
-    The run is either a drill, or a rehearsal (`invoke rehearse`), which saves other evidence.
+    The run is either a drill, or a rehearsal, which saves other evidence.
     """
     # Imported late, since rehearsals import all rules of `checkup`.
     from kubedrill.rehearsal.report import again

@@ -1,10 +1,4 @@
-"""The command `heal --drop`: give up the undo of a fault that can never succeed.
-
-Before a drill (a failure test) injects a fault, it writes an entry with the fault's undo to the
-cluster's "journal" on disk. `heal` performs these undos. An undo that always fails would block the
-cluster for ever, so the user can "drop" its entry: the entry is deleted, and the fault may remain.
-A "lab" is a course exercise, whose faults are in the same journal.
-"""
+"""The command `heal --drop`: give up an undo that always fails, and would block its cluster."""
 
 from __future__ import annotations
 
@@ -35,8 +29,7 @@ def drop(console: Console, name: str, entry_id: str) -> None:
     journal = Journal.of(name)
     with locks.lock_cluster(name):
         dry_run.stop_before_change()
-        # `claim` reads the entries, and raises Busy if a running process owns one. An unreadable
-        # entry is not among them, so `entry` may be None.
+        # An unreadable entry is not among these, so `entry` may be None.
         entries, _ = journal.read_unless_busy()
         entry = next((entry for entry in entries if entry.id == entry_id), None)
         journal.drop(entry_id)
@@ -113,7 +106,6 @@ def _describe_dropped(name: str, entry_id: str, entry: Entry | None) -> list[str
             f"dropped {entry_id} of {name}: {fault_journals.UNREADABLE}",
             f"its fault is unknown, and may remain; check the cluster: invoke status --name {name}",
         ]
-    # `whole` is an undo of the whole cluster, if any; `undo` holds the actions on single nodes.
     steps = [str(step) for step in (entry.whole, *entry.undo) if step is not None]
     lines = [
         f"dropped {entry_id} of {name}: {entry.fault}",

@@ -1,4 +1,4 @@
-"""Apply an action to several clusters and collect the failures, as `down --all` and `heal` do."""
+"""Apply an action to several clusters, and collect the failures."""
 
 from __future__ import annotations
 

@@ -1,13 +1,4 @@
-"""Validate `scenario --endpoint` and `--fault` before a drill starts, and explain them for `--dry`.
-
-A drill is a test that breaks a cluster and measures the downtime. `--endpoint` puts another load
-balancer in front of the cluster's API servers. Its value names a "set-up": a built-in or
-user-supplied directory with configuration files, such as those of HAProxy and keepalived. A
-`Layout` is a set-up mapped to the nodes and addresses of a cluster.
-
-`layout.floating` lists the virtual IP addresses that move between nodes; without any, the proxy has
-no standby. A `Harm` is the effect of a fault on the set-up, such as the death of the proxy.
-"""
+"""Validate `scenario --endpoint` and `--fault` in advance, and explain them for `--dry`."""
 
 from __future__ import annotations
 
@@ -36,7 +27,7 @@ def check(
         drills: the drills that will run.
         settings: the values of `--setting`.
     """
-    endpoint_swap.require_endpoint_support(drills, all_drills)  # each drill must support --endpoint
+    endpoint_swap.require_endpoint_support(drills, all_drills)
     layout.arrange(directory.read(name))  # raises if the set-up cannot be mapped to a cluster
     if name != directory.DEFAULT:
         cluster_spec = spec_loader.load(None, cluster_settings.parse(settings))

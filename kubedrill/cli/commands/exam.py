@@ -1,11 +1,6 @@
 """The command `course --exam`: begin a mock CKA exam, show its tasks, and hand it in.
 
-Each task of an exam is a "lab": an exercise in which the learner repairs or changes a cluster. A
-"seed" determines which labs are chosen. An exam has one of two "forms": in `tasks` all tasks are
-open at once, and in `repairs` they come in turn.
-
-The exam's clock starts when the open tasks are first shown, and is stopped between two tasks. The
-parameter `name` is always the name of the cluster.
+The exam's clock starts when the open tasks are first shown, and is stopped between two tasks.
 """
 
 from __future__ import annotations

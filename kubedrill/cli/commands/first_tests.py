@@ -1,9 +1,6 @@
 """Run the tests of `invoke test` without flags: the quick unit tests, and then one drill.
 
-A drill is a test that breaks a real cluster and measures the downtime. It runs here exactly as it
-does for users, on a temporary cluster. Its "verdict" is passed or failed; a drill that could not
-decide has no verdict. The module also builds the pytest command for the other modes of `invoke
-test`.
+The drill runs exactly as it does for users, on a temporary cluster.
 """
 
 from __future__ import annotations
@@ -55,7 +52,6 @@ def run(console: Console) -> int:
     """
     began = time.monotonic()
     console.line(PLAN)
-    # Install and start what is missing for clusters in Docker, and print what was done.
     console.line("; ".join(host.set_up_containers()))
     with tempfile.TemporaryDirectory(prefix="kubedrill-test-") as directory:
         status, counts = _run_unit_tests(Path(directory) / "unit.json")
@@ -99,7 +95,6 @@ def _run_unit_tests(result_file: Path) -> tuple[int, Counter[str]]:
 
 def _run_drill(console: Console) -> tuple[int, DrillOutcome]:
     """Return the command's exit status, and how the drill ended."""
-    # The drill runs in a child process, and the ledger receives its outcome.
     ledger = Ledger()
     request = DrillRequest(
         names=(DRILL,), directories=(discovery.built_in_directory(),), fresh=True
@@ -108,7 +103,6 @@ def _run_drill(console: Console) -> tuple[int, DrillOutcome]:
     (drill,) = ledger.outcomes
     if ledger.is_interrupted:
         return _EXIT_INTERRUPTED, drill
-    # The cause "busy" means that the host was too loaded for a verdict.
     is_acceptable = drill.verdict == outcomes.PASSED or drill.cause == "busy"
     status = 0 if is_acceptable else _EXIT_FAILED
     return status, drill

@@ -1,12 +1,6 @@
 """The commands that prepare this machine: `doctor`, `setup`, `build` and `prune`.
 
-A "build" is anything that kubedrill builds once and caches. The main builds are the node image, and
-the "image store": a Docker volume with the unpacked images and binaries of one Kubernetes version.
-A "loaded" build was made on another machine, and installed with `build --load`. A "provider"
-creates nodes as containers, VMs or pods. A "drill" is a failure test.
-
-These commands have their own module because its imports take a tenth of a second, for which `up`
-and other commands would have to wait.
+Their imports take a tenth of a second, so `up` and other commands must not import this module.
 """
 
 from __future__ import annotations
@@ -138,7 +132,7 @@ def build(
     """Build the node image and the image store, unless they exist.
 
     Args:
-        source: where the Kubernetes binaries come from: the value of `--source`.
+        source: the value of `--source`.
         box: also build the Vagrant box and the disk that VMs need.
         extras: also build the add-ons that are otherwise built at first use.
     """
@@ -177,7 +171,6 @@ def ensure_built(
         binaries = saving.OPTIONAL_COMPONENTS if extras else drill_binaries
         with console.step("binaries that drills use"):
             for name in binaries:
-                # Compiles the binary, unless it is cached or a loaded build contains it.
                 loaded_builds.ensure_binaries(name, console.say)
     return built
 
@@ -250,7 +243,7 @@ def _find_needed_builds(docker: Docker, *, keep_current: bool) -> frozenset[str]
     """
     needed = pruning.in_use(docker, paths.state() / "vagrant")
     # Keep the loaded builds of existing clusters. Without them, repairing a cluster or adding a
-    # node would need a new build. `addresses` extracts the content addresses from a text.
+    # node would need a new build.
     needed |= pruning.addresses(" ".join(loaded_builds.list_directories_in_use(needed)))
     if keep_current:
         needed |= pruning.addresses(" ".join(_list_current_builds(docker)))

@@ -1,10 +1,4 @@
-"""The commands `dashboard`, `components` and `addons`, which work on a running cluster.
-
-`dashboard` serves a live web page of the cluster. `components` lists the cluster's components
-(kubelet, etcd, CoreDNS and so on) with their health and settings. It also lists the "parts" of the
-nodes: each piece of software in them, with its version and origin. `addons` installs or removes an
-add-on manager.
-"""
+"""The commands `dashboard`, `components` and `addons`, which work on a running cluster."""
 
 from __future__ import annotations
 
@@ -33,7 +27,6 @@ def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
         )
     platform = cluster.local_platform(console)
     platform.provider.check()
-    # Hide the terminal's progress line while the server runs.
     with live_line.suspended():
         board.show(platform.provider, name, int(port), console.line, browser=browser)
 
@@ -44,7 +37,6 @@ def components(
     """Print the components of a cluster; return 1 if one of them is unhealthy, else 0.
 
     Args:
-        name: the cluster.
         node: show only this node; None for all nodes.
         component: show only this component; '' for all.
         explained: also explain each flag and field.
@@ -67,7 +59,6 @@ def components(
         raw(json.dumps(document, indent=1) + "\n")
     else:
         is_detailed = bool(node or component or explained)
-        # A block is a heading, a table and lines of text. Each of these may be empty.
         for block in inspect.blocks(selected, detailed=is_detailed, explained=explained):
             if block.heading or block.rows:
                 console.line(block.heading)
@@ -77,7 +68,6 @@ def components(
                 console.line(line)
         if named_cluster.parts and not (node or component):
             _print_parts(console, named_cluster)
-    # `healthy` is None if a component's health is unknown.
     has_unhealthy = any(item.healthy is False for item in selected)
     return 1 if has_unhealthy else 0
 
@@ -88,7 +78,7 @@ def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
     console.line(f"\nParts of the nodes (in trends: parts={fingerprint(named_cluster.parts)})")
     rows = []
     for part in named_cluster.parts:
-        name = stored_words.modernize(part.name)  # older releases stored other names
+        name = stored_words.modernize(part.name)
         short_digest = part.digest[:19]  # "sha256:" and 12 digits
         rows.append((name, part.version or "-", part.describe_origin(), short_digest or "-"))
     console.table(("part", "version", "origin", "digest"), rows)
@@ -102,7 +92,7 @@ def addons(console: Console, name: str, *, remove: bool) -> None:
     with lock_cluster(console, name) as (_, named_cluster):
         lifecycle.require_running(named_cluster)
         outage.require_api(named_cluster)
-        require_healed(name)  # no injected fault may be left in the cluster
+        require_healed(name)
         foreign.require_no_other_metrics_server(named_cluster, removing=remove)
         if remove:
             manager.remove(named_cluster, console.say)

@@ -1,14 +1,4 @@
-"""The command `matrix`: show the jobs of kubedrill's nightly CI run, or run them.
-
-The nightly run executes drills (failure tests) on many kinds of clusters. Terms:
-- The "table" is the content of matrix.toml: the axes of the matrix, and estimated durations.
-- A "cell" is one combination of the axes, and so the settings of one cluster.
-- A "job" is the drills of one cell that one CI runner executes. A "plan" is all jobs.
-- Not all jobs fit into one night. The `Rotation` spreads them over a cycle of numbered "nights".
-- A "slice" is a part of the slow pytest tests. Slices rotate through the nights, too.
-- A "shard" K/N is one of N parts of the jobs that take about equally long.
-- A "minor" is a minor version of Kubernetes, such as 1.37.
-"""
+"""The command `matrix`: show the jobs of kubedrill's nightly CI run, or run them."""
 
 from __future__ import annotations
 
@@ -132,7 +122,6 @@ def run(
         plan: a file that `invoke matrix --json` printed, perhaps on another host; '' to make the
             plan here.
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
-        ledger: receives the outcome of each drill.
 
     Returns:
         The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is

@@ -1,10 +1,4 @@
-"""Run jobs of the nightly test matrix on this host, one after another: `invoke matrix --run`.
-
-A drill is a test that breaks a cluster and measures the downtime. A `Job` is a list of drills for
-one CI runner; `job.cell` holds the cluster settings that they have in common. The drills of a job
-are divided into "groups", and each group runs on a new cluster. The `Ledger` lists every expected
-drill, and receives its outcome when it ends.
-"""
+"""Run jobs of the nightly matrix on this host, one after another: `invoke matrix --run`."""
 
 from __future__ import annotations
 
@@ -79,7 +73,6 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
     except KubedrillError as error:
         fail(error)
         for indexes in indexes_by_group:
-            # Record an error for each drill of the job.
             ledger.end_unfinished(indexes, outcomes.ERROR, f"invoke setup failed: {error.what}")
         return
     for group, indexes in zip(job.groups, indexes_by_group, strict=True):
@@ -109,7 +102,6 @@ def _judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
     An error counts as failed, and so does an inconclusive drill, unless the cause was a busy host.
     A skipped drill counts as inconclusive. Otherwise nobody would notice a drill that never runs.
     """
-    # The cause of an inconclusive drill is "busy" for an overloaded host, and else "other".
     must_be_fixed = outcome.verdict == outcomes.INCONCLUSIVE and outcome.cause == "other"
     if must_be_fixed or outcome.verdict == outcomes.ERROR:
         return replace(outcome, verdict=outcomes.FAILED)

@@ -1,13 +1,4 @@
-"""The commands that change an existing cluster.
-
-These are `stop`, `start`, `pause`, `resume`, `checkpoint`, `restore`, `add-node`, `remove-node`,
-`upgrade`, `load` and `registry`. Each locks the cluster while it works. The parameter `name` is
-always the name of the cluster.
-
-A "checkpoint" is a saved copy of all nodes. A "drill" (a failure test) or a "lab" (a course
-exercise) injects faults into a cluster, and lists them in the cluster's `Journal`. A cluster is
-"healed" if no such fault is left; most changes require that.
-"""
+"""The commands that change an existing cluster. Each locks the cluster while it works."""
 
 from __future__ import annotations
 
@@ -35,9 +26,7 @@ from kubedrill.terminal.console import Console, several
 
 
 def stop(console: Console, name: str) -> None:
-    """Shut down all nodes of a cluster cleanly."""
     with lock_cluster(console, name) as (_, target):
-        # Warn about data that the nodes hold only in memory.
         volatile.warn_about_losses(target, console.say)
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
@@ -48,7 +37,6 @@ def start(console: Console, name: str) -> None:
     """Start a stopped cluster, and wait until it is healthy."""
     with lock_cluster(console, name) as (platform, target):
         surroundings.require_usable_docker(platform.docker, target.spec)
-        # If a drill has left faults, this is the error to raise should the cluster stay unhealthy.
         leftover_faults = fault_journals.announce_leftover_faults(name, console.say)
         has_changed = lifecycle.start_and_wait(target, console, leftover_error=leftover_faults)
         # The add-on manager's credentials may have expired while the cluster was stopped.
@@ -58,7 +46,6 @@ def start(console: Console, name: str) -> None:
 
 
 def pause(console: Console, name: str) -> None:
-    """Freeze all nodes of a cluster."""
     with lock_cluster(console, name) as (_, target):
         has_changed = lifecycle.pause(target, console)
         # If no node was paused, either now or before, the cluster is stopped: raise that error.
@@ -122,7 +109,6 @@ def _remove_checkpoint(console: Console, checkpoint: str, name: str) -> None:
 
 
 def restore(console: Console, checkpoint: str, name: str) -> None:
-    """Restore a cluster to a checkpoint."""
     provider = cluster.local_platform(console).provider
     provider.check()
     # `docker system prune` removes the network of a stopped cluster. Create it again first, since
@@ -144,7 +130,6 @@ def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
 
 
 def add_node(console: Console, name: str, *, control_plane: bool) -> None:
-    """Add a worker or a control plane to a cluster."""
     with lock_cluster(console, name) as (platform, before):
         require_healed(name)
         after = scaling.add(platform, before, console, control_plane=control_plane)
@@ -159,7 +144,6 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
 
 
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
-    """Remove a node from a cluster."""
     with lock_cluster(console, name) as (platform, before):
         # `invoke heal` refuses to remove a node that a drill added if it holds user data, so this
         # command is the only way to get rid of such a node.
@@ -182,12 +166,10 @@ def _are_all_faults_added_nodes(name: str) -> bool:
     faults, unreadable = Journal.of(name).read()
     if unreadable or not faults:
         return False
-    # `whole` is a fault's undo for the whole cluster, and ShrinkBack removes added nodes.
     return all(isinstance(fault.whole, ShrinkBack) for fault in faults)
 
 
 def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) -> None:
-    """Upgrade a cluster to another Kubernetes version."""
     with lock_cluster(console, name) as (platform, before):
         require_healed(name)
         after = upgrades.upgrade(platform, before, to, console, delete_data=delete_data)

@@ -1,10 +1,4 @@
-"""Tell users of `doctor` which drills and events this host cannot run, and why.
-
-A "drill" is a failure test of the command `scenario`. An "event" is a failure that the command
-`rehearse` applies to the user's application. Some of them need a kernel feature, and some drills
-need VMs. This module returns two rows for the table that `doctor` prints: one for the events, and
-one for the drills.
-"""
+"""Tell users of `doctor` which drills and events this host cannot run, and why."""
 
 from __future__ import annotations
 

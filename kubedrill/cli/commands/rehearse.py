@@ -1,10 +1,4 @@
-"""The command `rehearse`: test how the user's application survives failures, and print the result.
-
-A "rehearsal" installs the user's manifests in a cluster, applies "events" to it (a rollout, a
-drain, the failure of a node and so on), and measures the downtime of each Service. `--event`
-selects events. It may also name a "drill", one of the failure tests of the command `scenario`. The
-package `kubedrill.rehearsal` does the work; this module checks the flags and prints.
-"""
+"""The command `rehearse`: check the flags, run a rehearsal, and print its result."""
 
 from __future__ import annotations
 
@@ -38,7 +32,6 @@ def rehearse(
         name: an existing cluster to use; '' to create one.
         keep: keep the created cluster afterwards.
         out: a directory for the report; '' for the default location only.
-        ledger: receives the outcome, for `--json`.
     """
     if keep and name:
         problem = "--keep is for a new cluster, and the one of --name stays anyway"
@@ -47,7 +40,6 @@ def rehearse(
     directory = Path(out) if out else None
 
     def show(result: RehearsalResult) -> None:
-        # With --out, `directory` is a copy of the run's own directory, `original`.
         original_directory = result.original or result.directory
         result_screen.show(result.run, original_directory, console, result.directory)
         ledger.add_run(result.run, result.directory)

@@ -1,10 +1,4 @@
-"""The commands `measure` and `build --image`, for clusters that kubedrill did not create.
-
-`measure` starts probe pods in a cluster, and records the downtime while the user upgrades, drains
-or reboots it. It reaches the cluster only through a kubeconfig context. The probe pods run
-kubedrill's sample image `hello` (HELLO), which `build --image` exports so that such a cluster can
-pull it.
-"""
+"""The commands `measure` and `build --image`, for clusters that kubedrill did not create."""
 
 from __future__ import annotations
 
@@ -30,7 +24,6 @@ from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 
-# The exit status for each verdict.
 EXIT_STATUS_BY_VERDICT = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
@@ -39,7 +32,6 @@ def export_probe_image(console: Console, target: str) -> None:
 
     def write_archive(file: Path) -> None:
         platform = cluster.local_platform(console)
-        # A bundle holds the images and binaries of one Kubernetes version, including `hello`.
         _, bundle = build.upgrade_bundle(
             platform.docker, versions.DEFAULT, platform.missing, console.say
         )
@@ -80,14 +72,12 @@ def measure(
         seconds: the duration as the user typed it, such as '90s' or '10m'.
         image: the image of the probe pods; '' for `hello`.
         pull_secret: the name of the Secret with which nodes pull that image.
-        watching: the user's own URLs and Services to measure, with their limits.
-        ledger: receives the outcome, for `--json`.
     """
-    # A measurement runs as a drill (a failure test) that injects no fault.
+    # A measurement runs as a drill that injects no fault.
     drill = measuring.measurement(measuring.duration(seconds))
     require_one_cluster(name, context, kubeconfig)
     if watching:
-        watching.require_good()  # raises if one of the user's URLs is already failing
+        watching.require_good()
     flags = cluster_flags(name, context, kubeconfig)
     if not (context or kubeconfig):
         # Treat a kubedrill cluster like any other, and use its context. Opening it by name would

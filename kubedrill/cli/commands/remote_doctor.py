@@ -1,12 +1,4 @@
-"""Check what a cluster that kubedrill did not create allows: `invoke doctor --context`.
-
-The command reports which drills (failure tests) can run in that cluster, or whether it can host the
-nodes of a kubedrill cluster as pods. Each "finding" is one row of the printed table. With `--rbac`,
-it prints the RBAC objects that grant the necessary permissions instead.
-
-`allow` is the value of `--allow`: `api` for drills that only use the API, or `nodes` to include
-drills that break nodes.
-"""
+"""Check what a cluster that kubedrill did not create allows: `invoke doctor --context`."""
 
 from __future__ import annotations
 
@@ -62,7 +54,6 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
     """Print findings as a table or as JSON; return 1 if one of them is a failure, else 0."""
     if as_json:
         document = json.dumps([asdict(finding) for finding in findings], indent=1)
-        # `adapt_hints` adapts suggested commands to the program's name.
         raw(adapt_hints(document) + "\n")
     else:
         rows = [

@@ -1,11 +1,4 @@
-"""Check the user's runbook before a cluster is created, and describe its run for `--dry`.
-
-A "runbook" is the user's own Ansible playbook or script (`scenario --runbook FILE`). A "drill" runs
-it against a cluster, and measures the downtime. Two drills accept one: `maintenance`, in which the
-runbook may also upgrade Kubernetes (`--upgrade-to`), and `etcd-disaster`, in which it must restore
-etcd from a snapshot. `Work` names the kinds of work, such as a restore, that the runbook is
-expected to contain.
-"""
+"""Check the user's runbook before a cluster is created, and describe its run for `--dry`."""
 
 from __future__ import annotations
 
@@ -54,7 +47,6 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     spec = _find_spec(console, request, runbook_drills.with_runbook(drills[0], runbook))
     preparation.require_confinable(spec)
     if runbook.upgrade_to:
-        # The target version must be newer than the cluster's, by one minor version at most.
         offer.require_valid_step(spec.kubernetes, runbook.upgrade_to)
 
     file_count = several(len(runbook_files.contents), "file")

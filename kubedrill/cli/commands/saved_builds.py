@@ -1,9 +1,4 @@
-"""The commands that move a build between machines: `invoke build --save` and `--load`.
-
-A "build" is what kubedrill needs to create nodes of one Kubernetes version: the node image, the
-cluster's images, and some binaries. Saving it to a file or a registry lets another machine create
-clusters without building anything.
-"""
+"""The commands that move a build between machines: `invoke build --save` and `--load`."""
 
 from __future__ import annotations
 
@@ -43,7 +38,7 @@ def save(
 
     Args:
         kubernetes: the value of `--kubernetes`; None for the default version.
-        source: where the Kubernetes binaries come from: the value of `--source`.
+        source: the value of `--source`.
         target: FILE.tar, or oci://REGISTRY/PATH[:TAG].
         overwrite: replace the target if it exists.
         extras: also include the binaries that are otherwise compiled at first use.
@@ -51,7 +46,6 @@ def save(
     location = saved_location.parse_target(target, _resolve_version(kubernetes))
     docker = cluster.local_platform(console).docker
     saving.require_free_target(docker, location, overwrite=overwrite)
-    # A dry run stops in this block, and reports the save together with any build that it needs.
     with dry_run.preparing(lambda: (f"save the build to {location}", ())):
         built = host.ensure_built(console, kubernetes, source, extras=extras)
         dry_run.stop_before_change()

@@ -1,16 +1,4 @@
-"""The command `scenario`: validate its flags, and run the requested drills.
-
-A drill (class `Scenario`) is a test that breaks a cluster and measures the downtime. A
-`DrillRequest` holds the flags of the command. All flags are checked here first, because creating a
-cluster takes time. The drills then run in a child process, and a `Ledger` receives their outcomes.
-
-Terms:
-- `request.elsewhere` describes a cluster that kubedrill did not create (`--context`).
-- A "twin" is a new cluster with the settings of a running one (`--like`).
-- A "series" runs one drill several times (`--repeat`), or with several variants (`--compare`).
-- A "runbook" is the user's playbook or script that a drill runs (`--runbook`).
-- The "endpoint" is the load balancer in front of the API servers (`--endpoint`).
-"""
+"""The command `scenario`. It checks all flags first, because creating a cluster takes time."""
 
 from __future__ import annotations
 
@@ -80,7 +68,7 @@ def _check_and_run(
         drills = [runbook_drills.with_runbook(drill, request.runbook) for drill in drills]
 
     runs = 0  # the number of runs in a series; 0 without a series
-    # `fresh` asks for a new cluster, which a configuration file always needs.
+    # A configuration file always needs a new cluster.
     request = replace(request, fresh=request.fresh or request.config is not None)
     if request.is_series:
         planned = _plan_series(request, drills, all_drills)
@@ -183,7 +171,6 @@ def _check_context_flags(
     if request.delete_emptydir_data:
         todo = ["leave out --delete-emptydir-data"]
         raise InvalidSpec("with --context, a drain evicts only the drill's own pods", todo=todo)
-    # Raise if a drill is not safe on a shared cluster, or needs more than --allow permits.
     require_shared(drills, other_cluster.allow)
     other_cluster.check(request.watching)
 
@@ -235,7 +222,7 @@ def _check_drill_flags(
         endpoints.check_fault(request.fault, request.names, setups)
     if request.checkpoint:
         operations.require_checkpoint(console, request.checkpoint, request.cluster)
-    request.watching.require_good()  # raises if one of the user's URLs is already failing
+    request.watching.require_good()
 
 
 def _plan_series(

@@ -1,9 +1,4 @@
-"""Validate `scenario --repeat` and `--compare` before the first run begins.
-
-These flags run one drill (a failure test) as a "series" of runs. `--compare KEY=A,B` gives the
-series one "variant" of the cluster's settings for each value. A series may take hours, so every
-variant is checked in advance.
-"""
+"""Validate `scenario --repeat` and `--compare` in advance, since their runs may take hours."""
 
 from __future__ import annotations
 
@@ -38,8 +33,8 @@ def require_commas(compare: str, names: Sequence[str], drill_names: Sequence[str
 def require_unchanged_clusters(series: RunSeries, drill: Scenario, request: DrillRequest) -> None:
     """Raise InvalidSpec unless each run of a drill that cannot be undone gets a clean cluster.
 
-    A drill that runs the user's runbook (a playbook or script) changes its cluster for good. Its
-    runs cannot share a cluster, and keeping their clusters would pile them up.
+    A drill that runs the user's runbook changes its cluster for good. Its runs cannot share a
+    cluster, and keeping their clusters would pile them up.
     """
     # There is no problem if a checkpoint is restored before each run, or if there is only one run.
     if not drill.runbook or request.checkpoint or len(series.list_turns()) == 1:
@@ -80,9 +75,8 @@ def check(
             todo=[f"leave out {given_flags[0]}"],
         )
     for variant in series.variants:
-        if variant.endpoint:  # the variant has its own load balancer for the API
+        if variant.endpoint:
             endpoint.check(variant.endpoint, drills, all_drills, variant.settings)
-    # Give the drill enough nodes for every variant.
     drill = series.widen(drills[0])
     for variant in series.variants:
         settings = cluster_settings.parse(variant.settings)

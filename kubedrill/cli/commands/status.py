@@ -1,9 +1,4 @@
-"""The command `status`: print each cluster with its nodes, its problems, and how to fix them.
-
-Scripts poll this command, so the module imports as little as it can. A "lab" is a course exercise
-in which a learner repairs a cluster that was broken on purpose. A "drill" is a failure test; if it
-is killed, it may leave faults behind.
-"""
+"""The command `status`. Scripts poll it, so this module imports as little as it can."""
 
 from __future__ import annotations
 
@@ -52,7 +47,6 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     statuses = [report.status for report in reports]
     if as_json:
         document = json.dumps([asdict(status) for status in statuses], indent=1)
-        # `adapt_hints` adapts the commands suggested in the text to the program's name.
         raw(adapt_hints(document, keep_names=True) + "\n")
     elif not cluster_names:
         console.line("there is no cluster; create one with: invoke up")
@@ -65,7 +59,6 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
 
 def _read_status(named_cluster: Cluster) -> _StatusReport:
     pending_services: list[str] = []
-    # The callback runs with an API client, if the API responds.
     status = cluster_status(
         named_cluster, lambda api: pending_services.extend(without_address(named_cluster, api))
     )
@@ -98,7 +91,7 @@ def _print_status(console: Console, status: ClusterStatus, pending_services: lis
 
 def _print_remarks(console: Console, status: ClusterStatus) -> None:
     """Print the state of volumes, of the network plugin, and of simulated nodes."""
-    for claim in status.lost_claims:  # PersistentVolumeClaims whose data is gone
+    for claim in status.lost_claims:
         console.line("\n".join(claim.lines()))
     if status.plugin:
         console.line(
@@ -106,9 +99,9 @@ def _print_remarks(console: Console, status: ClusterStatus) -> None:
         )
     elif status.plugin_problem:
         console.line(status.plugin_problem)
-    if status.waits:  # what the user must install before pods can run
+    if status.waits:
         console.line(status.waits)
-    if status.hollow:  # the number of simulated nodes
+    if status.hollow:
         console.line(status.hollow_summary)
 
 

@@ -1,9 +1,4 @@
-"""The command `test`: run kubedrill's own tests with pytest, in a checkout.
-
-Unit tests run in parallel. Tests on real clusters run one after another, after the node image is
-built. A "drill" is one of kubedrill's failure tests. A "slice" is the selection of tests for one CI
-run: the main tests, and a rotating part of the others.
-"""
+"""The command `test`: run kubedrill's own tests with pytest, in a checkout."""
 
 from __future__ import annotations
 
@@ -48,7 +43,8 @@ def test(
         everything: also run the slow tests.
         vagrant: run only the tests in VMs.
         keyword: run only the tests that match, as with pytest's -k.
-        turn: the number of the slice to run; None for no slice.
+        turn: the number of the slice, which is the main tests and a rotating part of the others;
+            None for no slice.
         more: run all tests except the slow ones.
 
     Returns:

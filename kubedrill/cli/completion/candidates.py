@@ -1,9 +1,4 @@
-"""Tab completion: find the commands, flags or values that may stand at the cursor.
-
-Two kinds of shell scripts call this module: kubedrill's own (see `scripts.py`), and those of
-Invoke, the task runner on which the command line is built. A "task" is a command. One line may hold
-several commands, and a user's tasks.py may add tasks that kubedrill does not complete.
-"""
+"""Find the commands, flags or values that may stand at the cursor."""
 
 from __future__ import annotations
 
@@ -113,7 +108,6 @@ class _CommandLine:
         self._task = task
         self._context = ParserContext(args=task.get_arguments())
         required = [name for name in task.positional if name not in task.iterable]
-        # `task.word` names the command's optional positional argument, if it has one.
         names = [task.word] if task.word else required
         # The positional arguments that have no value yet.
         self._unfilled_positionals: list[Argument] = [self._context.args[name] for name in names]

@@ -1,9 +1,6 @@
 """The tab completion scripts that `kubedrill --print-completion-script SHELL` prints.
 
-Each script runs `kubedrill --complete-line LINE` with the line up to the cursor. The first line of
-the output is `files` if the shell should also offer file names, else `words`. Each further line is
-a candidate. The scripts of Invoke, the task runner behind the command line, are not used, because
-they cannot tell whether the last word is finished.
+Invoke's own scripts cannot tell whether the last word is finished.
 """
 
 from __future__ import annotations

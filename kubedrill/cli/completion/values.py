@@ -1,12 +1,7 @@
-"""Tab completion: list the values that a flag or a positional argument accepts.
-
-Each command declares a placeholder for the value of a flag, which its help shows. A lowercase
-placeholder lists the choices (`en|zh`), and one such as `FILE` means a path. All other values come
-from a "source": a function in `_SOURCES`, such as the one that lists the existing clusters.
+"""List the values that a flag or a positional argument accepts.
 
 Completion must be fast and safe, so each source imports its modules late, and none runs a user's
-code. "Drills" are the failure tests of the command `scenario`, and "events" the failures of
-`rehearse`.
+code.
 """
 
 from __future__ import annotations

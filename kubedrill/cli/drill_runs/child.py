@@ -1,10 +1,4 @@
-"""The child process that runs drills for a command such as `scenario`. `launch.py` starts it.
-
-A drill is a test that breaks a cluster and measures the downtime. The process receives a
-`DrillRequest` from its parent through a pipe, runs the drills with pytest, and sends back the
-outcome of each. Its exit status does not tell whether the drills passed: it is 0 if pytest ran to
-the end, 1 if pytest aborted, and 2 after an interruption.
-"""
+"""The child process that runs a command's drills."""
 
 from __future__ import annotations
 
@@ -25,11 +19,13 @@ _EXIT_INTERRUPTED = 2
 
 
 def main() -> int:
-    """Run the drills that the parent asks for, and return the exit status."""
-    # Inside this block, SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does.
+    """Run the drills that the parent asks for, and return the exit status.
+
+    The status does not tell whether the drills passed: it is 0 if pytest ran to its end.
+    """
     with endings.raising_interrupts():
         try:
-            locks.record_parent_command()  # cluster locks will name the parent process, too
+            locks.record_parent_command()
             parent = Parent()
             return run(parent.receive_request(), parent.reply)
         except KeyboardInterrupt:

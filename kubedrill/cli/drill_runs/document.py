@@ -1,9 +1,6 @@
-"""Print the result of `scenario`, `rehearse`, `measure` or `matrix --run` as JSON: `--json`.
+"""Print the result of a command's drills as exactly one JSON document, however the command ends.
 
-These commands run drills: tests that break a cluster and measure the downtime. A `Ledger` collects
-the outcome of each drill. With `--json`, standard output holds exactly one JSON document, even
-after an error, an interruption or a dry run. A dry run ends with the exception `dry_run.Stopped`,
-which carries the plan. This module imports nothing slow.
+This module imports nothing slow.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""Start the child process that runs drills, and record the outcomes that it reports.
-
-A drill is a test that breaks a cluster and measures the downtime. The `Ledger` lists the outcomes
-of all drills of one command; each begins as "not run". The child sends an outcome whenever a drill
-begins or ends. If the child dies, its unfinished drills are recorded as errors.
-"""
+"""Start the child process that runs drills, and record the outcomes that it reports."""
 
 from __future__ import annotations
 
@@ -36,12 +31,10 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
         elif isinstance(reply, DrillOutcome) and _identify_run(reply) in index_by_run:
             ledger.update(index_by_run[_identify_run(reply)], reply)
 
-    # Send the request, call `record_reply` for each reply, and wait for the child's exit.
     child_exit = shell.run_tied_child(
         [sys.executable, "-m", _CHILD_MODULE], request, record_reply, env=_build_environment()
     )
 
-    # A negative status is the number of the signal that killed the child.
     if child_exit.status < 0 and not child_exit.interrupted:
         reason = f"signal {-child_exit.status} ended the drills"
         console.line(f"{reason}; undo the faults that they left: invoke heal")

@@ -1,9 +1,4 @@
-"""Keep track of the outcome of each drill that a command was asked to run.
-
-A drill is a test that breaks a cluster and measures the downtime. Its `DrillOutcome` has a
-"verdict", such as passed, failed or not run. The `Ledger` is the list of these outcomes; the
-command's exit status and its `--json` output are computed from it.
-"""
+"""The outcomes of a command's drills, from which its exit status and `--json` are computed."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""Pytest plugin that connects a pytest session to the kubedrill command that started it.
-
-Commands such as `scenario` run drills (failure tests) as pytest items in a child process. This
-plugin makes the command's flags, the `DrillRequest`, available to the items, replaces pytest's
-output by kubedrill's own, and records how the session ended.
-"""
+"""Pytest plugin that connects a pytest session to the kubedrill command that started it."""
 
 from __future__ import annotations
 
@@ -21,9 +16,6 @@ from kubedrill.terminal.console import Console
 class CommandSession:
     """Plugin that passes the request to the drills, and records how the session ends.
 
-    Args:
-        reply: sends an object, such as the outcome of a drill, to the parent process.
-
     Attributes:
         has_finished: whether all drills were collected, and pytest did not crash.
         is_interrupted: whether a signal ended the session.
@@ -38,7 +30,7 @@ class CommandSession:
     def pytest_configure(self, config: pytest.Config) -> None:
         """Store the request, and register the summary that takes the place of pytest's output."""
         config.stash[REQUEST] = self._request
-        if self._request.is_series:  # --repeat or --compare
+        if self._request.is_series:
             from kubedrill.cli import drill_series
 
             drill_series.register(config, self._request, self._reply)

@@ -1,7 +1,4 @@
-"""The declarations of all commands, with their flags and help texts.
-
-The task runner Invoke calls a command a "task". The modules in `commands/` do the actual work.
-"""
+"""The declarations of all commands, with their flags and help texts."""
 
 # Invoke finds tasks among the attributes of this package. The lines below collect every task that a
 # module of the package declares, so that none can be forgotten.
@@ -10,7 +7,6 @@ The task runner Invoke calls a command a "task". The modules in `commands/` do t
 from kubedrill.cli import catalogue, invoke  # noqa: F401
 
 _COMMANDS = catalogue.collect(__name__, __path__)
-# Fail early if a command is missing from the lists that are used to print suggested commands.
 catalogue.require_known_to_hints(_COMMANDS.values())
 globals().update(_COMMANDS)
 __all__ = sorted(_COMMANDS)

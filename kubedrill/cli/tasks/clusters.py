@@ -1,14 +1,4 @@
-"""Declare the commands that create, show, access and remove clusters.
-
-Each function is one command: its parameters are the flags, and its docstring is the help text. It
-imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
-command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
-`--dry` prints, `klass` selects the positional arguments, and `values` names the flags' values in
-the help. `ByFlag(A, flag=B)` means B if that flag is given, and A otherwise.
-
-`lab` is the name of the default cluster. A "twin" is a local cluster with the settings of another
-one. The default value UNNAMED is replaced by the chosen cluster before the function runs.
-"""
+"""Declare the commands that create, show, access and remove clusters."""
 
 from __future__ import annotations
 

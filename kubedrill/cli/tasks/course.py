@@ -1,11 +1,4 @@
-"""Declare the command `course`: lessons, labs and mock exams for the CKA.
-
-A "lab" is an exercise: `--break` breaks a cluster on purpose, and the learner repairs it. The
-function's parameters are the flags, and its docstring is the help text. In `@task`, `group` and
-`rank` place the command in `--help`, `cluster` is the rule for choosing a cluster without --name,
-`effect` is what `--dry` prints, and `klass` makes `lesson` an optional positional argument.
-`ByFlag(A, flag=B)` means B if that flag is given, and A otherwise.
-"""
+"""Declare the command `course`: lessons, labs and mock exams for the CKA."""
 
 from __future__ import annotations
 

@@ -1,17 +1,4 @@
-"""Declare the commands that run drills and show their results.
-
-A "drill" is a test that breaks a cluster and measures the downtime; `scenario` runs drills. A
-"rehearsal" applies such failures to the user's own application. A "runbook" is the user's playbook
-or script, and a "twin" a new cluster with the settings of an existing one. The "ledger" collects
-the outcomes of a command, for `--json`.
-
-Each function is one command: its parameters are the flags, and its docstring is the help text. It
-imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
-command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
-`--dry` prints, `klass` selects the positional arguments or the exit status of errors, and `values`
-names the flags' values in the help. `ByFlag(A, flag=B)` means B if that flag is given, and A
-otherwise.
-"""
+"""Declare the commands that run drills and show their results."""
 
 from __future__ import annotations
 
@@ -271,7 +258,6 @@ def scenario(
         return drills.list_drills(console(), as_json=json)
     with document.reporting("scenario", as_json=json) as ledger:
         command.require_values({"--endpoint": endpoint, "--fault": fault})
-        # The flags for a cluster that kubedrill did not create.
         other_cluster = Elsewhere(context, kubeconfig, image, pull_secret, stop_when, allow)
         request = DrillRequest(
             names=tuple(drill),
@@ -540,7 +526,7 @@ def rehearse(
     from kubedrill.cli.drill_runs import document
     from kubedrill.rehearsal.plan import settings
 
-    # These flags may also be keys in the file of --config; `settings.load` merges both.
+    # These flags may also be keys in the file of --config.
     flags = {
         "filename": filename,
         "image": image,

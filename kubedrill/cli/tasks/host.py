@@ -1,14 +1,4 @@
-"""Declare the commands that work on this machine: setup, doctor, build, prune, test and bench.
-
-Each function is one command: its parameters are the flags, and its docstring is the help text. It
-imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
-command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
-`--dry` prints, and `values` names the flags' values in the help. `ByFlag(A, flag=B)` means B if
-that flag is given, and A otherwise.
-
-A "drill" is a test that breaks a cluster and measures the downtime. The "image store" is a Docker
-volume with the images and binaries of one Kubernetes version. A "figure" is a measured quantity.
-"""
+"""Declare the commands that work on this machine: setup, doctor, build, prune, test and bench."""
 
 from __future__ import annotations
 
@@ -104,7 +94,6 @@ def doctor(
     """
     from kubedrill.config.node_kinds import KINDS
 
-    # A provider's nodes are `elsewhere` if they run as pods of another cluster.
     has_nodes_in_pods = provider in KINDS and KINDS[provider].is_pod
     is_about_other_cluster = any((context, kubeconfig, allow, rbac, user, has_nodes_in_pods))
     if is_about_other_cluster:

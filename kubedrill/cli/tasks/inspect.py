@@ -1,15 +1,4 @@
-"""Declare the commands that examine a cluster or manifests: dashboard, components and checkup.
-
-Each function is one command: its parameters are the flags, and its docstring is the help text. It
-imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
-command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
-`--dry` prints, `klass` selects the positional arguments or the exit status of errors, and `values`
-names the flags' values in the help. `ByFlag(A, flag=B)` means B if that flag is given, and A
-otherwise.
-
-The default value UNNAMED is replaced by the chosen cluster before the function runs. A "finding" of
-`checkup` is a setting that would cause downtime.
-"""
+"""Declare the commands that examine a cluster or manifests: dashboard, components and checkup."""
 
 from __future__ import annotations
 
@@ -220,7 +209,6 @@ def checkup(
     from kubedrill.checkup.gate import CheckupGate
     from kubedrill.errors import InvalidSpec
 
-    # The gate decides which findings are accepted, and which fail the command.
     gate = CheckupGate(accept or (), fail_on, allow or (), only_new)
     if only_new and not from_:
         raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])

@@ -1,14 +1,4 @@
-"""Declare the commands that change an existing cluster.
-
-Each function is one command: its parameters are the flags, and its docstring is the help text. It
-imports its implementation late, to keep start-up fast. In `@task`, `group` and `rank` place the
-command in `--help`, `cluster` is the rule for choosing a cluster without --name, `effect` is what
-`--dry` prints, `klass` selects the positional arguments, and `values` names the flags' values in
-the help. `ByFlag(A, flag=B)` means B if that flag is given, and A otherwise.
-
-Most commands default to the only existing cluster (ONLY_ONE); those that delete data do not
-(NAMED). The default value UNNAMED is replaced by the chosen cluster before the function runs.
-"""
+"""Declare the commands that change an existing cluster."""
 
 from __future__ import annotations
 
