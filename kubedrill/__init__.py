@@ -1,7 +1,6 @@
 """kubedrill: a laboratory for real Kubernetes clusters on one host.
 
-It creates kubeadm clusters, breaks them on purpose in "drills", and measures the downtime. The
-command line starts in `cli/main.py`, and `api.py` lists the stable names for other programs.
+The command line starts in `cli/main.py`, and `api.py` lists the stable names for other programs.
 """
 
 # Imported for its side effect: it keeps the module paths of earlier releases importable.

@@ -1,9 +1,4 @@
-"""Keep modules importable under the names that they had in earlier releases.
-
-Importing this module, as `kubedrill/__init__.py` does, installs an import hook. `MOVED` maps each
-old module name to its successors: the one or more current modules that contain its code. The hook
-handles only these old names. Python itself finds and loads all current modules.
-"""
+"""An import hook that keeps modules importable under the names of earlier releases."""
 
 from __future__ import annotations
 
@@ -31,7 +26,7 @@ class _OldModuleFinder:
 
 
 class _OldModuleLoader(SourceFileLoader):
-    """Fills an old module from its successors, instead of running a source file."""
+    """Fills an old module from its successors, the current modules that contain its code."""
 
     def exec_module(self, module: ModuleType) -> None:
         """Make the old module an alias of its successor, or a merged copy of several."""

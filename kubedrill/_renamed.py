@@ -1,8 +1,6 @@
 """Decorators and descriptors that keep the names and calls of earlier releases working.
 
-Users' own scripts import kubedrill, so a name or signature that was once released must stay usable
-after a refactoring. Each helper here is applied next to the function, class or module that changed;
-importing this module has no effect. docs/contributing.md says which helper fits which change.
+docs/contributing.md says which helper fits which change.
 """
 
 from __future__ import annotations
@@ -123,7 +121,6 @@ def _apply(wrap: Callable[[_Function], _Function], decorated: _Decorated) -> _De
 
 
 def _accepts(function: _Function, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-    """Return whether the arguments fit the function's signature."""
     import inspect  # late, since every command imports this module
 
     try:

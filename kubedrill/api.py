@@ -1,8 +1,4 @@
-"""The public API of kubedrill, for users' own drills and for other programs.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It is a function
-with the decorator `scenario`, and gets a `Lab` object as its argument. This module only re-exports
-names; import them from here, since all other module paths may change.
+"""The public API, for users' own drills and other programs. All other module paths may change.
 
 The names in `__all__` are stable. Some of them are modules. In these modules, only the members that
 a built-in drill uses are stable.

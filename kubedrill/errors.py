@@ -1,9 +1,4 @@
-"""The base class of kubedrill's errors, and the subclasses that many packages raise.
-
-Each error has three parts: what happened, evidence, and suggestions for what to do next. The
-command line prints them instead of a traceback. In the class descriptions, a "bring-up" is the
-creation of a cluster by `invoke up`, and a "wait" is polling for a state with a time limit.
-"""
+"""Errors that many packages raise. The command line prints them instead of a traceback."""
 
 from __future__ import annotations
 

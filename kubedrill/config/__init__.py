@@ -1,4 +1,5 @@
 """Read and validate the settings of a cluster, from kubedrill's files or those of other tools.
 
-Start with `spec.py`, which defines the settings, and `spec_loader.py`, which reads them.
+Start with `spec.py`, which defines the settings, and `spec_loader.py`, which reads them. A node's
+"key" is its name without the cluster's prefix, such as 'worker-1'.
 """

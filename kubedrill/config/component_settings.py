@@ -1,13 +1,4 @@
-"""Two parts of a cluster's settings: extra volumes of components, and imported data.
-
-`Imported` holds what kubedrill derived from the user's files while loading the settings. Those may
-be a kubeadm configuration, or a "twin": settings read from a running "source" cluster, to create a
-test cluster like it. A twin's "hand edits" are settings of single nodes that are not in kubeadm's
-ConfigMaps.
-
-Both are immutable pydantic models. `Truth` and `OneOrMore` make them accept YAML as people write
-it.
-"""
+"""Two parts of a cluster's settings: extra volumes of components, and imported data."""
 
 from __future__ import annotations
 
@@ -52,7 +43,7 @@ class Imported(Frozen):
         like: for a twin, the kubeconfig context of its source.
         kubernetes: the version that the file names, unless the user chose another. The cluster may
             run a different one if that version is not available.
-        edits: a twin's hand edits, by node key such as 'worker-1'.
+        edits: a twin's hand edits, by node key.
         untried: descriptions of the source's hand edits that the twin lacks.
         unread: descriptions of the parts of the source that could not be read.
         corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.

@@ -1,11 +1,7 @@
 """Parse a cluster's configuration file, and remember the line of each key for error messages.
 
-This is the first step of `invoke up --config FILE`; the values are validated later. The parser
-forgives what copying and pasting does to a file: other Unicode encodings, unusual spaces, and
-Markdown fences.
-
-In most files, all scalars stay strings. A kubeadm file is different: it has several documents with
-typed values, which are combined into one mapping {kind: document}.
+The parser forgives what copying and pasting does to a file: other Unicode encodings, unusual
+spaces, and Markdown fences.
 """
 
 from __future__ import annotations
@@ -119,8 +115,7 @@ class ConfigFile:
         self.is_kubeadms = is_kubeadms
         self._root = root
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
-        # True if kubedrill generated the file from a running cluster (a "twin"). The user may never
-        # have seen such a file, so messages do not cite its lines.
+        # The user may never have seen a twin's generated file, so messages do not cite its lines.
         self.is_from_twin = False
 
     def translated(

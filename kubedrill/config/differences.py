@@ -1,8 +1,4 @@
-"""Describe how the requested settings of a cluster differ from its current ones.
-
-`invoke up` shows these lines if a cluster of the same name already exists with other settings. The
-settings are nested dicts, and `path` is the dotted key of the values being compared.
-"""
+"""Describe how the requested settings of a cluster differ from its current ones."""
 
 from __future__ import annotations
 
@@ -13,7 +9,11 @@ import yaml
 
 
 def describe_differences(now: Any, requested: Any, path: str = "") -> Iterator[str]:
-    """Yield a line for each value that differs: 'nodes.worker.memory: 1Gi now, 2Gi requested'."""
+    """Yield a line for each value that differs: 'nodes.worker.memory: 1Gi now, 2Gi requested'.
+
+    Args:
+        path: the dotted key of the two values, which may be nested dicts.
+    """
     if isinstance(now, dict) or isinstance(requested, dict):
         old = now or {}
         new = requested or {}

@@ -1,13 +1,4 @@
-"""The data model of "hand edits": settings of a node that kubeadm's ConfigMaps do not specify.
-
-An example is a flag that somebody added to a static pod manifest. `kubeadm upgrade` drops such
-edits. kubedrill finds them when it reads a running cluster, and applies them to its "twin", a test
-cluster with the same settings. A twin can be saved as files, which the user may edit, so `Edit`
-validates its input.
-
-The value `production.WITHHELD` is a placeholder for a value that was not copied from the real
-cluster, such as a secret.
-"""
+"""The data model of hand edits. It validates its input, since users may edit a saved twin."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Recognize files that are passed to `--config` by mistake, and raise a helpful error for each.
-
-These are unrendered templates, Cluster API files, and ordinary Kubernetes manifests. `name` is the
-file's name for the message, and `text` its content.
-"""
+"""Recognize files that are passed to `--config` by mistake, and raise a helpful error for each."""
 
 from __future__ import annotations
 
@@ -25,7 +21,6 @@ _METADATA_LINE = re.compile(r"^metadata:", re.MULTILINE)
 
 
 def has_placeholder(text: str) -> bool:
-    """Return whether a text has a placeholder of a template."""
     return bool(_PLACEHOLDER.search(text))
 
 
@@ -49,7 +44,6 @@ def require_no_template(name: str, text: str) -> None:
 
 
 def require_no_cluster_api(name: str, text: str) -> None:
-    """Raise InvalidSpec for a file of Cluster API."""
     if _CLUSTER_API_VERSION.search(text):
         raise InvalidSpec(
             f"{name} is a file of Cluster API, whose controllers write kubeadm's configuration",

@@ -1,9 +1,4 @@
-"""The model of the cluster setting `network`, which selects the network plugin (CNI).
-
-The value is 'flannel' (the default), 'none', or a mapping that describes the user's own plugin as a
-Helm chart or as manifests. `invoke up` installs that plugin. When the settings are loaded,
-`make_paths_absolute` makes its paths absolute, and `with_digest` checks its files.
-"""
+"""The model of the cluster setting `network`, which selects the network plugin (CNI)."""
 
 from __future__ import annotations
 

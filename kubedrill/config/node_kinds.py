@@ -1,7 +1,6 @@
 """The capabilities of the three kinds of nodes: containers, VMs and pods.
 
-A cluster's setting `provider` decides what its nodes are. Other modules ask the `NodeKind` for a
-capability, and never compare the provider's name.
+Ask the `NodeKind` for a capability, and never compare the provider's name.
 """
 
 from __future__ import annotations
@@ -17,7 +16,6 @@ VMS = "vagrant"
 PODS = "kubernetes"
 
 
-# `old_parameters` and `OldName` keep the names of earlier releases working.
 @old_parameters(virtual="is_vm", elsewhere="is_pod")
 @dataclass(frozen=True)
 class NodeKind:

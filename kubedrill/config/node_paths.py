@@ -1,9 +1,4 @@
-"""Well-known paths inside a node, and the rules for where a user may mount host directories.
-
-A cluster's settings can mount files and directories of the host into nodes.
-`explain_forbidden_mount` rejects a mount that would hide something the node needs, and
-`find_type_mismatch` rejects a file mounted over a directory, or the reverse.
-"""
+"""Well-known paths inside a node, and the rules for where a user may mount host directories."""
 
 from __future__ import annotations
 

@@ -1,13 +1,4 @@
-"""Models and validation for the `nodes` section of a cluster's settings, and for VMs and pods.
-
-`nodes` maps a key to labels, taints, ports, mounts, sizes and a kubelet version. The key is either
-a role ('worker') or a single node ('worker-2'), whose settings are applied on top of its role's.
-The functions at the end check rules that span several nodes; their argument `keys` lists all nodes
-of the cluster.
-
-The module also has `Frozen`, the base class of all settings models. The field types `Number`,
-`Truth`, `Word` and so on convert the strings of a YAML file.
-"""
+"""Models and validation for the `nodes` section of a cluster's settings, and for VMs and pods."""
 
 from __future__ import annotations
 
@@ -221,7 +212,7 @@ class Mount(Frozen):
 
 
 class NodeSettings(Frozen):
-    """Settings of one node, or of all nodes with the same role.
+    """Settings of one node ('worker-2'), or of all nodes with the same role ('worker').
 
     Args:
         cpus: 0 for the host's cores, or the default of a VM.
@@ -311,7 +302,7 @@ def settings_of(nodes: Mapping[str, NodeSettings], key: str) -> NodeSettings:
 
 
 def port_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]) -> list[Problem]:
-    """Return an error for each port of this machine that is published twice."""
+    """Return an error for each host port that the nodes of `keys` publish twice."""
     problems = []
     publishers: dict[tuple[int, str], str] = {}
     for key in keys:

@@ -1,8 +1,6 @@
 """The bill of materials of a node image: each component with its version and origin.
 
-A "part" is one piece of software in the nodes, such as containerd or etcd. The list of parts is
-stored with the images, with each cluster and with each test result, so that a report can say
-exactly what was measured.
+It is stored with the images, each cluster and each run, so that a report can say what was measured.
 """
 
 from __future__ import annotations
@@ -31,14 +29,14 @@ PROXY = "entrance"  # kubedrill's own proxy program
 ETCD = "etcd"
 COREDNS = "coredns"
 FLANNEL = "flannel"
-OWN = "kubedrill"  # the sample application `hello`, the downtime probe, and the add-on manager
+OWN = "kubedrill"  # hello, the downtime probe, and the add-on manager
 VOLUMES = "local-path-provisioner"
 POLICIES = "network-policies"
 
 
 @dataclass(frozen=True)
 class NodePart:
-    """One component of a node.
+    """One piece of software in a node, such as containerd or etcd.
 
     Args:
         version: upstream's version without 'v'. Empty if unknown, and for kubedrill's own code.

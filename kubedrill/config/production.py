@@ -1,9 +1,7 @@
 """Rules for which settings of a production cluster must not be copied into a test cluster.
 
-kubedrill can create a cluster from a real cluster's kubeadm configuration, or from settings read
-through its API (a "twin"). A setting is left out if it would contact the real servers, holds a
-secret, or cannot work in a container. `why_left_out` judges one flag or field. `prune` removes such
-values from a whole file, such as a webhook configuration or a patch.
+A setting is left out if it would contact the real servers, holds a secret, or cannot work in a
+container.
 """
 
 from __future__ import annotations

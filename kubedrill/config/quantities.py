@@ -1,6 +1,5 @@
 """Parse Kubernetes quantities, such as 500m and 2Gi, and Go durations, such as 1m30s.
 
-kubedrill needs the numbers to compare settings and resource requests that are spelled differently.
 The grammar of quantities is in k8s.io/apimachinery/pkg/api/resource/quantity.go.
 """
 

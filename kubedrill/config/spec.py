@@ -1,11 +1,6 @@
 """`ClusterSpec`, the validated settings of a cluster, which most of kubedrill receives as `spec`.
 
-`spec_loader.py` builds it from a configuration file and command-line flags. It is stored as JSON
-with the cluster, so that later commands can read it. Validation reports all mistakes together.
-
-A node's "key" is its name without the cluster's prefix, such as 'worker-1'. "Hollow" nodes are
-simulated Node objects without a machine, for tests of scale. The field types `Number`, `Truth` and
-`Word` convert strings such as '2', 'yes' and 'IPTABLES'.
+It is stored as JSON with the cluster, so that later commands, even of other releases, can read it.
 """
 
 from __future__ import annotations
@@ -207,6 +202,7 @@ class ClusterSpec(Frozen):
         default=1, alias="controlPlanes"
     )
     workers: Annotated[Number, AfterValidator(_at_most(MAX_WORKERS, "workers"))] = 2
+    # The number of simulated Node objects without a machine, for tests of scale.
     hollow: Annotated[Number, AfterValidator(_at_most(MAX_HOLLOW, "hollow nodes"))] = 0
     kubernetes: Annotated[str, AfterValidator(_parse_kubernetes_version)] = Field(
         default_factory=versions.newest_minor
@@ -393,7 +389,6 @@ class ClusterSpec(Frozen):
 
     @property
     def kind(self) -> NodeKind:
-        """The kind of the nodes (containers, VMs or pods), and its abilities."""
         return KINDS[self.provider]
 
     @property
@@ -403,7 +398,6 @@ class ClusterSpec(Frozen):
 
     @property
     def has_kube_proxy(self) -> bool:
-        """Whether kubeadm installs kube-proxy."""
         return self.proxy_mode != "none"
 
     @property
@@ -425,14 +419,11 @@ class ClusterSpec(Frozen):
         return settings
 
     def node_keys(self) -> tuple[str, ...]:
-        """Return the nodes' names without the cluster's name: control-plane-1, worker-1."""
+        """Return the keys of the control planes and workers."""
         return _list_node_keys(self.control_planes, self.workers)
 
     def etcd_keys(self) -> tuple[str, ...]:
-        """Return the names of machines with external etcd: etcd-1, etcd-2, etcd-3.
-
-        Empty if etcd is stacked.
-        """
+        """Return the keys of the nodes of an external etcd; none if etcd is stacked."""
         if self.etcd != "external":
             return ()
         return tuple(f"etcd-{number + 1}" for number in range(ETCD_MEMBERS))

@@ -1,9 +1,4 @@
-"""Build a cluster's settings (`ClusterSpec`) from the `--config` file and command-line flags.
-
-The file may be kubedrill's own, or one of kubeadm, kind, k3d or minikube, which is translated. It
-may also be the directory of a "twin": settings that kubedrill has saved from a running cluster.
-Flags override the file.
-"""
+"""Build a cluster's `ClusterSpec` from the `--config` file and command-line flags."""
 
 from __future__ import annotations
 
@@ -67,7 +62,6 @@ def _find_directory(config: Path | None, file: ConfigFile | None) -> Path:
 
 
 def _anchor_plugin_paths(settings: dict[str, Any], directory: Path) -> None:
-    """Give a network plugin absolute paths."""
     if "network" in settings:
         settings["network"] = network_plugin.make_paths_absolute(settings["network"], directory)
 

@@ -1,8 +1,7 @@
 """Pydantic field types and converters that accept settings the way people type them.
 
-kubedrill reads every scalar of a configuration file as a string. The types at the end of this
-module convert '2' to a number, 'yes' to True, and so on. Most `as_*` functions return a value that
-they cannot convert unchanged, so that pydantic reports the error.
+Most `as_*` functions return a value that they cannot convert unchanged, so that pydantic reports
+the error.
 """
 
 from __future__ import annotations

@@ -1,13 +1,11 @@
 """Parse, compare and resolve Kubernetes versions, and look up the versions of other components.
 
-kubedrill gets Kubernetes from a "source": it downloads prebuilt binaries, or compiles them from the
-Go modules that the directory images/components pins. The result is a "build". A version is written
-in one of these forms:
+A version is written in one of these forms:
 
 - '1.37': a minor version. In a user's request, it means any patch version. For a cluster or a
   build, it means the patch version that images/components pins.
 - '1.34.3': an exact version.
-- '~1.34.3': that version, or another patch version of 1.34 if no source has it.
+- '~1.34.3': that version, or another patch version of 1.34 if no source of binaries has it.
 - DEFAULT: the user named no version.
 - PREVIOUS: the user wants an older version, from which an upgrade is possible.
 """
@@ -68,11 +66,9 @@ def previous_minors() -> tuple[str, ...]:
 
 
 def newest_minor() -> str:
-    """Return the newest available Kubernetes minor version."""
     return kubernetes_minors()[-1]
 
 
-# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(minor="version")
 def kubernetes_version(version: str) -> str:
     """Return the exact version: '1.37' gives 'v1.37.2', '1.34.3' gives 'v1.34.3'.

@@ -1,9 +1,7 @@
 """Run work in a thread pool that can be cancelled, together with its commands and containers.
 
 Ctrl-C raises KeyboardInterrupt only in the main thread, which would then wait for the workers,
-perhaps for minutes. So code that blocks on a subprocess or container wraps the wait in
-`stoppable(stop)`, where `stop` kills that subprocess or container. If the `with workers(...)` block
-raises, all registered `stop` callbacks are called.
+perhaps for minutes. So code that blocks on a subprocess or container must use `stoppable`.
 """
 
 from __future__ import annotations

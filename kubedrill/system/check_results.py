@@ -1,9 +1,6 @@
-"""Interpret the value that a check returns, and reject values that could never fail.
+"""Interpret the value that a drill's check returns, and reject values that could never fail.
 
-A drill is a failure test, which users may write themselves. Its checks return either a truth value,
-or a pair `(ok, why)` with an explanation. Python treats many mistakes as true: a function that was
-not called, a list of failed checks, the text 'False'. A check with such a value would always pass,
-so this module raises an error instead.
+Python treats many mistakes as true, such as a function that was not called.
 """
 
 from __future__ import annotations

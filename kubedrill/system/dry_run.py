@@ -1,12 +1,6 @@
 """Implement `--dry`, which ends a command right before its first change.
 
-A dry run executes the same code as a real run, so it fails the same checks. Each command calls
-`stop_before_change` where its checks end and its changes begin. In a dry run, that call raises
-`Stopped`, and the command line prints the "plan" that the exception carries: "this would ...",
-followed by details.
-
-As a safety net for a command that forgets the call, functions that change nodes, Docker or a
-kubeconfig have the decorator `forbidden`.
+A dry run executes the same code as a real run, so it fails the same checks.
 """
 
 from __future__ import annotations
@@ -29,7 +23,7 @@ class Stopped(BaseException):
 
     Args:
         change: the end of 'this would ...'; '' for the effect that the command has declared.
-        details: further lines of the plan.
+        details: further lines of the plan, which is what the dry run prints.
     """
 
     def __init__(self, change: str, details: Sequence[str]) -> None:
@@ -64,7 +58,7 @@ def is_on() -> bool:
 
 
 def stop_before_change(change: str = "", details: Sequence[str] = ()) -> None:
-    """Raise `Stopped` in a dry run. In a real run, do nothing."""
+    """Raise `Stopped` in a dry run. Every command calls this between its checks and its changes."""
     if _is_on:
         raise Stopped(change, details)
 
@@ -104,7 +98,11 @@ def require_real_run(action: str) -> None:
 
 
 def forbidden(change: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:
-    """Make a function raise `MissingStop` in a dry run."""
+    """Make a function raise `MissingStop` in a dry run.
+
+    This is the safety net for a command that forgets `stop_before_change`. Put it on functions that
+    change nodes, Docker or a kubeconfig.
+    """
 
     @functools.wraps(change)
     def guarded(*args: _Parameters.args, **kwargs: _Parameters.kwargs) -> _Result:

@@ -1,8 +1,6 @@
-"""Turn Ctrl-C, SIGTERM, a closed terminal and a closed pipe into KeyboardInterrupt.
+"""Turn the "endings" Ctrl-C, SIGTERM, a closed terminal and a closed pipe into KeyboardInterrupt.
 
-These four events are called "endings". Inside `raising_interrupts()`, each of them raises
-KeyboardInterrupt in the main thread. So code that cleans up after Ctrl-C, for example by undoing a
-fault that it injected into a cluster, also cleans up after the others.
+So code that cleans up after Ctrl-C also cleans up after the others.
 """
 
 from __future__ import annotations

@@ -1,10 +1,6 @@
-"""Show a status line with a spinner at the bottom of the terminal while nothing else prints.
+"""The "live line": a spinner with the elapsed time and the current wait, below all other output.
 
-The "live line" shows the elapsed time and what the command is waiting for. `enabled` starts a
-thread that draws it. Any code can set its text, with `showing` or `waiting_for` for an "activity"
-that lasts for a context, or with `note` for a temporary message. All other output must be written
-inside `erased()`. If the output is not a terminal, `breaking_silence` occasionally prints the same
-text as an ordinary line.
+All other output must be written inside `erased()`.
 """
 
 from __future__ import annotations

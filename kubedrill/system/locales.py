@@ -1,7 +1,4 @@
-"""Run other programs in the C locale, so that kubedrill can parse their output.
-
-Otherwise their messages, numbers and dates would follow the user's language.
-"""
+"""Run other programs in the C locale, so that kubedrill can parse their output."""
 
 from __future__ import annotations
 

@@ -1,12 +1,4 @@
-"""Provide file locks between kubedrill processes, and tell whether a process is still running.
-
-`lock_cluster` keeps two commands from changing the same cluster. Next to its lock file, the holder
-writes two small "notes": what it is doing, for the error that others get, and on whose behalf.
-
-The second note exists because drills (failure tests) run in a child process of the command. If the
-command is killed, the child keeps the lock while it cleans up. The next command recognizes this
-case, and waits instead of failing.
-"""
+"""Provide file locks between kubedrill processes, and tell whether a process is still running."""
 
 from __future__ import annotations
 
@@ -34,7 +26,8 @@ _command: Owner | None = None
 def record_parent_command() -> None:
     """Record in later locks that this process runs drills for its parent.
 
-    If the parent has ended, other processes then know that the lock will soon be free.
+    If the parent is killed, this child keeps the lock while it cleans up. Other processes then know
+    that the lock will soon be free.
     """
     global _command
     _command = Owner.of(os.getppid())
@@ -48,7 +41,6 @@ def lock_cluster(name: str, doing: str = "") -> Iterator[None]:
     step is often `down`, which should not fail then.
 
     Args:
-        name: the name of the cluster.
         doing: how other processes' errors describe this one, such as 'the drill drain'.
 
     Raises:
@@ -76,7 +68,7 @@ def lock_cluster(name: str, doing: str = "") -> Iterator[None]:
 
 
 def _keep_note(stack: contextlib.ExitStack, file: Path, text: str) -> None:
-    """Write a note that is removed when `stack` closes. An empty text means no note."""
+    """Write a note about a lock's holder, until `stack` closes. An empty text means no note."""
     _remove_note(file)  # a killed process may have left one
     if not text:
         return

@@ -1,9 +1,4 @@
-"""Communicate with the parent process, from a child that `shell.run_tied_child` has started.
-
-kubedrill runs drills (failure tests) in such a child. The parent sends one request through a pipe,
-and the child sends replies through another pipe. If the request pipe closes, because the parent was
-interrupted or killed, the child cleans up and exits as after Ctrl-C.
-"""
+"""The child's side of `shell.run_tied_child`: receive one request, and send replies."""
 
 from __future__ import annotations
 

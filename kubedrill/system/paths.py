@@ -1,7 +1,4 @@
-"""Directories for caches, state and the files of the repository.
-
-Caches and state follow the XDG Base Directory Specification of freedesktop.org.
-"""
+"""Directories of the checkout, and of caches and state (XDG Base Directory Specification)."""
 
 from __future__ import annotations
 
@@ -63,7 +60,6 @@ def known_home() -> Path | None:
 
 
 def home() -> Path:
-    """Return this user's home directory."""
     directory = known_home()
     if directory is None:
         raise KubedrillError(

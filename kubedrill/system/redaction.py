@@ -1,13 +1,7 @@
 """Recognize secrets, and keep them out of everything that kubedrill prints, saves or copies.
 
-There are three techniques:
-
-- Known secrets are found by their pattern, or by the name of their flag or field (`scrub`,
-  `redact_value`, `redact_tree`).
-- URLs and request bodies that the user gives to a probe (a client that measures downtime) may
-  contain anything. They are shortened to parts that are known to be harmless (`shorten_url`).
-- The `list_*` functions return the possibly secret strings of such a request, which `hide_words`
-  then removes from other programs' logs.
+Known secrets are found by their pattern, or by the name of their flag or field. The URLs and bodies
+of a user's probes may contain anything, so only their parts that are known to be harmless stay.
 """
 
 from __future__ import annotations

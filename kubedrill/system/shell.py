@@ -1,13 +1,6 @@
-"""Run commands on this machine. This is the only module that calls subprocess.
+"""Run commands on this machine.
 
-- `run` and `pipe` capture output for kubedrill to read, and so use the C locale (locales.py).
-- `interactive`, `run_on_terminal` and `attached` hand the terminal to the command, in the user's
-  locale.
-- `run_tied_child` starts a child that exchanges messages with this process, and exits with it.
-- `start_daemon` starts a process that outlives this one.
-
-The "ending signals" are SIGINT, SIGTERM and SIGHUP. The "live line" is kubedrill's status line,
-which is hidden while a child uses the terminal.
+A command whose output kubedrill reads runs in the C locale. One on the terminal keeps the user's.
 """
 
 from __future__ import annotations
@@ -418,10 +411,7 @@ def may_read(number: int) -> bool:
 
 @dataclass(frozen=True)
 class Daemon:
-    """Process that outlives this one.
-
-    Calling this object returns the exit status, or None while the process runs.
-    """
+    """Process that outlives this one."""
 
     pid: int
     poll: Callable[[], int | None]

@@ -1,9 +1,4 @@
-"""Turn errors of the operating system, such as a full disk, into messages with advice.
-
-`explain_error` replaces the traceback of an OSError whose cause the user can fix. The other
-functions check in advance that kubedrill can write to its directories, which hold builds, locks,
-and the results of runs (executions of a failure test).
-"""
+"""Turn errors of the operating system, such as a full disk, into messages with advice."""
 
 from __future__ import annotations
 

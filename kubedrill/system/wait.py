@@ -1,4 +1,4 @@
-"""Poll for a condition with `until()`, the only function in kubedrill that sleeps or retries."""
+"""Poll for a condition, with a time limit."""
 
 from __future__ import annotations
 
@@ -61,7 +61,6 @@ def until(
         because: diagnoses why the check fails, and returns an error or None. It is called every
             5 s and at the timeout, whose error then includes the diagnosis. If it keeps returning
             a `Hopeless` error (waiting will not help) for 10 s, that error is raised early.
-        clock: the source of time.
 
     Raises:
         TimedOut: the check did not pass in time. The evidence is the last reason. If the last

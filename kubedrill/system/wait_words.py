@@ -1,8 +1,7 @@
 """Rephrase the description of a goal as a progress message: 'waiting for ...'.
 
 Code describes a wait or a step by its goal, such as 'all nodes are Ready', because that text is
-printed once the goal is reached. Shown during the wait, it would read as a fact. So these functions
-rewrite it, with simple patterns, to 'waiting for all nodes to be Ready'.
+printed once the goal is reached. Shown during the wait, it would read as a fact.
 """
 
 from __future__ import annotations

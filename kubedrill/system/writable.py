@@ -1,8 +1,4 @@
-"""Find out whether a file or a directory can be written, without writing it.
-
-Commands use this to reject a bad output path before they begin long work. The functions raise the
-OSError that the real write would raise.
-"""
+"""Raise the OSError that a write would raise, without writing, so that long work does not begin."""
 
 from __future__ import annotations
 

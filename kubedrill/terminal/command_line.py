@@ -21,7 +21,6 @@ _current = CommandLine()
 
 
 def remember(line: CommandLine) -> None:
-    """Record the command that this process is running."""
     global _current
     _current = line
 

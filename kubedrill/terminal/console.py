@@ -1,12 +1,4 @@
-"""Print progress messages, tables and errors for the user.
-
-Commands print through a `Console`, which prefixes each progress line with the elapsed time and
-hides registered secrets. Apart from this module, only `live_line` prints. The "live line" is a
-status line with a spinner at the bottom of a terminal; it must be erased around all other output.
-
-Suggested commands pass through `adapt_hints`, which replaces `invoke` with the program that the
-user called, and adds the cluster's --name if necessary.
-"""
+"""Print progress messages, tables and errors. Apart from this module, only `live_line` prints."""
 
 from __future__ import annotations
 
@@ -120,16 +112,13 @@ class _StandardStream:
         return getattr(sys, self._name)  # type: ignore[no-any-return]
 
     def write(self, text: str) -> int:
-        """Write text."""
         self._try(lambda stream: stream.write(text))
         return len(text)
 
     def flush(self) -> None:
-        """Write what is buffered."""
         self._try(lambda stream: stream.flush())
 
     def isatty(self) -> bool:
-        """Return whether the stream is a terminal."""
         return self._stream is not None and self._stream.isatty()
 
     def _try(self, operation: Callable[[TextIO], object]) -> None:

@@ -1,10 +1,6 @@
 """Adapt the commands that kubedrill suggests ("hints"), so that the user can paste them.
 
-Messages in the code always say `invoke TASK`, and often omit the cluster. Everything that shows a
-message (console, pytest, pages, reports) passes it through `adapt_hints`, which makes two changes:
-
-- `invoke` becomes `kubedrill` if the user runs the installed program, not a checkout.
-- `--name CLUSTER` is added for a cluster other than the default, and removed for the default.
+Write `invoke COMMAND` in every message, and pass the text through `adapt_hints` where it is shown.
 """
 
 from __future__ import annotations

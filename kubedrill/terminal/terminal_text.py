@@ -1,8 +1,4 @@
-"""Prepare text for display: wrap it, choose words to color, and escape the user's text.
-
-Wrapping never splits a shell command, or a number from its unit. It also handles Chinese, into
-which kubedrill's course is translated. "Verdicts" are result words such as PASS and FAILED.
-"""
+"""Prepare text for display: wrap it, choose words to color, and escape the user's text."""
 
 from __future__ import annotations
 
@@ -21,7 +17,7 @@ _COMMAND = (
     # with its arguments: quoted strings, and anything else up to the end of the clause.
     r"(?:'[^']*'|\"[^\"]*\"|(?!; (?:or|to|then|in) |\. [A-Z]|[。；]).)*"
 )
-# A Chinese character, with the punctuation that follows it.
+# A Chinese character, as in the translated course, with the punctuation that follows it.
 _CHINESE_CHARACTER = r"[\u2e80-\u9fff][\u3000-\u303f\uff00-\uffef]*"
 # Any character but a space or a Chinese character.
 _WORD_CHARACTER = r"[^\s\u2e80-\u9fff]"
@@ -48,7 +44,7 @@ COLORS = (
     (rf"\b(?:PASS|PASSED)\b|{_GOOD_WORD}|^Ready\b", "bold green"),
     (rf"\b(?:FAIL|FAILED|NOT MET)\b|{_BAD_WORD}|^NotReady\b", "bold red"),
     (rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_DOUBTFUL_WORD}", "bold yellow"),
-    # A line about an effect that a failure test caused deliberately.
+    # A line about an effect that a drill caused deliberately.
     (r"^  on purpose  .*", "dim"),
     # Headings, and the introduction of an exercise in the course, in English and Chinese.
     (r"^-- \w+$|^(?:A colleague reports|同事反映|Your task|你的任务)[\s\S]*", "bold"),

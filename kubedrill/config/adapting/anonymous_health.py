@@ -1,9 +1,7 @@
 """Keep the API server's health endpoints open when the user turns off anonymous requests.
 
-The kubelet's probes and the load balancer's checks have no credentials. With `anonymous-auth:
-false`, the kubelet would kill the API server after about four minutes. So when a cluster's settings
-(`ClusterSpec`) are loaded, `allow_health_checks` replaces that flag with an
-AuthenticationConfiguration that permits anonymous requests to the health paths only.
+The kubelet's probes and the load balancer's checks have no credentials. With
+`anonymous-auth: false`, the kubelet would kill the API server after about four minutes.
 """
 
 from __future__ import annotations
@@ -35,8 +33,7 @@ def allow_health_checks(spec: ClusterSpec) -> ClusterSpec:
     """
     flags = dict(spec.extra_args.get("apiserver", {}))
     volumes = spec.extra_volumes.get("apiserver", ())
-    # Find the AuthenticationConfiguration among the user's files, which `imported.contents` holds
-    # by their path on the node. It is empty if the user has none.
+    # The AuthenticationConfiguration is empty if the user has none.
     config_path = find_on_node(volumes, str(flags.get(_CONFIG_FLAG, _OWN_CONFIG_FILE)))
     config = _parse(spec.imported.contents.get(config_path, ""))
 

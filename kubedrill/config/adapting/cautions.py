@@ -1,8 +1,4 @@
-"""Warn about settings that work in kubedrill's nodes but may fail on the user's real servers.
-
-This runs when a cluster's settings (`ClusterSpec`) are loaded, so that a successful test does not
-mislead the user. The only such setting is a long shutdownGracePeriod of the kubelet.
-"""
+"""Warn about settings that work in kubedrill's nodes but may fail on the user's real servers."""
 
 from __future__ import annotations
 
@@ -23,7 +19,6 @@ _SHUTDOWN_WARNING = (
 def add_warnings(spec: ClusterSpec) -> ClusterSpec:
     """Return the settings with any warning added to `imported.changes`, which the user sees."""
     periods = [spec.extra_args.get("kubeletConfig", {}).get(_GRACE_PERIOD_FIELD)]
-    # In a copy of a real cluster, `imported.edits` has the settings of individual nodes.
     for edits in spec.imported.edits.values():
         periods += [edit.value for edit in edits if edit.name == _GRACE_PERIOD_FIELD]
     is_too_long = any(parse_duration(str(period)) > _LOGIND_SECONDS for period in periods)

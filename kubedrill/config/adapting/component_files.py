@@ -1,10 +1,4 @@
-"""Load the files that a user's cluster configuration refers to, such as an audit policy.
-
-Flags, extraVolumes and kubeadm patches may name files, which the user puts in the directory of the
-configuration file. This module reads them into the `ClusterSpec`, so that `invoke up` can write
-them to the control planes. The configuration may come from a production cluster, so `FileCollector`
-removes everything that could contact the real servers, and notes each change for the user.
-"""
+"""Load the files that a user's cluster configuration refers to, such as an audit policy."""
 
 from __future__ import annotations
 
@@ -34,7 +28,6 @@ def load_referenced_files(spec: ClusterSpec, file: ConfigFile, directory: Path) 
     collector = FileCollector(spec, file, directory)
     collector.add_patches()
     _check_flags(collector)
-    # A twin (a copy of a running cluster) may also have settings of individual nodes.
     imported = twin_edits.select_usable_edits(spec, collector)
     volumes = {}
     for component in spec.extra_volumes:

@@ -1,8 +1,4 @@
-"""Replace the secret keys in an EncryptionConfiguration with dummy keys.
-
-When kubedrill copies a real cluster's files into a test cluster, the keys that encrypt the real
-cluster's Secrets must not be copied along.
-"""
+"""Replace the keys in an EncryptionConfiguration, so that no real key reaches a test cluster."""
 
 from __future__ import annotations
 

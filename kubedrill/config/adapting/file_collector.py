@@ -1,13 +1,4 @@
-"""Collect the files that a cluster configuration refers to, and make them safe for a test cluster.
-
-A user can give `invoke up` the kubeadm configuration of a real cluster, or a "twin": settings that
-kubedrill has read from a running cluster. Its flags, volumes and patches name files such as an
-audit policy, which the user puts in the configuration's directory.
-
-`FileCollector` reads these files, and removes ("prunes") whatever could contact the real servers or
-holds their secrets. The rules for that, and the reasons shown to the user, come from the module
-`production`. "Copying" a file means adding it to `contents`; nodes get it later.
-"""
+"""Collect the files that a configuration refers to, and make them safe for a test cluster."""
 
 from __future__ import annotations
 
@@ -44,6 +35,8 @@ _PATCH_NAME = re.compile(
 
 class FileCollector:
     """Collects the files of one configuration, and adapts its flags and volumes.
+
+    To copy a file means to add it to `contents`. Nodes get it later.
 
     Attributes:
         flags: {component: {flag: value}}, without the flags that were removed.

@@ -1,9 +1,4 @@
-"""Remove the parts of a user's kubeadm patches that are unsafe or cannot work in a test cluster.
-
-The patches may come from a production cluster. Environment variables are removed because they may
-hold credentials, and extra containers because the nodes lack their images. Both merge patches (a
-mapping) and JSON patches (a list of operations) are handled.
-"""
+"""Remove the parts of a user's kubeadm patches that are unsafe or cannot work in a test cluster."""
 
 from __future__ import annotations
 
@@ -27,7 +22,7 @@ _KeyPath = tuple[str, ...]
 
 @dataclass
 class CleanPatch:
-    """A patch that is cleaned on construction; `text` then holds the result.
+    """A merge patch or JSON patch that is cleaned on construction; `text` then holds the result.
 
     Args:
         container: the name of the pod's main container, the only one that may be patched.

@@ -1,12 +1,4 @@
-"""Decide which hand edits of a real cluster its twin gets, and describe them for the user.
-
-A "twin" is a test cluster with the settings of a running cluster (`invoke up --like`). A "hand
-edit" (`Edit`) is a flag, volume, resource or kubelet field that a node has, although kubeadm's
-ConfigMaps do not specify it; `kubeadm upgrade` would drop it. The twin gets these edits, except
-those that are unsafe or cannot work there.
-
-`Imported` is the part of a cluster's settings that holds the edits, by node key such as 'worker-1'.
-"""
+"""Decide which hand edits of a real cluster its twin gets, and describe them for the user."""
 
 from __future__ import annotations
 
@@ -132,7 +124,6 @@ def _list_differing_settings(imported: Imported, nodes: Sequence[str]) -> list[s
 
 
 def _list_lost_in_upgrade(node_edits: Sequence[Edit]) -> list[Edit]:
-    """Return the edits that an upgrade would drop."""
     return [edit for edit in node_edits if not edit.survives]
 
 

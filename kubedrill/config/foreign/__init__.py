@@ -1,7 +1,6 @@
 """Translate configuration files of kubeadm, kind, k3d and minikube into kubedrill's settings.
 
-`invoke up --config FILE` accepts the files of these tools. `translate_file` detects the tool, and
-calls the module of the same name.
+Start with `translation.py`, whose classes the module of each tool uses.
 """
 
 from __future__ import annotations
@@ -65,7 +64,7 @@ def translate_file(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     from kubedrill.config.foreign import k3d, kind, kubeadm, minikube
     from kubedrill.config.foreign.translation import Translation
 
-    if not file.is_from_twin:  # kubedrill generated that file itself, from a running cluster
+    if not file.is_from_twin:
         say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
     translation = Translation(file, say)
     translators = {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}

@@ -1,15 +1,4 @@
-"""Translate a k3d configuration file into kubedrill's settings, for `invoke up --config`.
-
-A `Part` is one mapping of the k3d file. Its methods `take` and `take_*` return a key's value and
-remove the key from `Part.remaining`, so that untranslated keys can be reported at the end.
-
-The `Translation` collects the result. `put(path, value, origin)` sets a kubedrill setting, and
-`leave_out(origin, why)` reports an unsupported one. An origin is a key's path in the
-original file.
-
-k3d's servers and agents become nodes with keys such as 'control-plane-1' and 'worker-1'.
-https://k3d.io/stable/usage/configfile/
-"""
+"""Translate a k3d configuration file: https://k3d.io/stable/usage/configfile/"""
 
 from __future__ import annotations
 
@@ -52,10 +41,8 @@ _PORT_MAPPING = re.compile(
 )
 
 
-# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(to="translation")
 def translate(translation: Translation) -> None:
-    """Translate the whole file."""
     top = translation.top
     for key in ("kind", "apiVersion", "token", "network"):
         top.take(key)  # dropped without a message

@@ -1,15 +1,4 @@
-"""Translate a configuration file of the tool kind into kubedrill's settings, for `--config`.
-
-A `Part` is one mapping of kind's file. Its methods `take` and `take_*` return a key's value and
-remove the key from `Part.remaining`, so that untranslated keys can be reported at the end.
-
-The `Translation` collects the result. `put(path, value, origin)` sets a kubedrill setting, and
-`leave_out(origin, why)` reports an unsupported one. An origin (type `Keys`) is a key's path in the
-original file.
-
-Nodes get keys such as 'control-plane-1' and 'worker-1'.
-https://kind.sigs.k8s.io/docs/user/configuration/
-"""
+"""Translate a configuration file of kind: https://kind.sigs.k8s.io/docs/user/configuration/"""
 
 from __future__ import annotations
 
@@ -85,10 +74,8 @@ _KUBELET_FLAGS = {
 _HOST_SPECIFIC_FIELDS = ("cgroupDriver", "containerRuntimeEndpoint", "failCgroupV1", "failSwapOn")
 
 
-# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(to="translation")
 def translate(translation: Translation) -> None:
-    """Translate the whole file."""
     top = translation.top
     top.take("kind")
     top.take("apiVersion")

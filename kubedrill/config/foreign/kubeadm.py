@@ -1,14 +1,6 @@
-"""Translate a kubeadm configuration file into kubedrill's settings, for `invoke up --config`.
+"""Translate a kubeadm configuration file.
 
-A `Part` is one mapping of the file. Its methods `take` and `take_*` return a key's value and
-remove the key from `Part.remaining`, so that untranslated keys can be reported at the end.
-
-The `Translation` collects the result. `put(path, value, origin)` sets a kubedrill setting, and
-`leave_out(origin, why)` reports an unsupported one. An origin (type `Keys`) is a key's path in the
-original file.
-
-Flags are passed on unfiltered; `file_collector.py` removes the unsafe ones later. The imported
-module `kind` is the translator for the tool kind, whose files embed kubeadm documents.
+Flags are passed on unfiltered; `adapting/file_collector.py` removes the unsafe ones later.
 Reference: https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
 """
 
@@ -48,7 +40,7 @@ _KINDS_BY_GROUP = {
     "kubeproxy.config.k8s.io": ("KubeProxyConfiguration",),
 }
 # {(setting, IP version): usable prefix lengths}. They must pass the validation in spec.py, and
-# leave room for the five nodes that kubedrill's failure tests use.
+# leave room for the five nodes that kubedrill's drills use.
 _USABLE_PREFIXES = {
     ("podSubnet", 4): range(8, 22),
     ("podSubnet", 6): range(48, 62),

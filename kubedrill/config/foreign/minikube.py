@@ -1,14 +1,7 @@
-"""Translate a minikube configuration into kubedrill's settings, for `invoke up --config`.
+"""Translate a minikube configuration.
 
 Two formats are accepted: a profile (~/.minikube/profiles/NAME/config.json, with keys like
 `Memory`), and the file that `minikube config set` writes (with keys like `memory`).
-
-A `Part` is one mapping of the file. Its methods `take` and `take_*` return a key's value and
-remove the key from `Part.remaining`, so that untranslated keys can be reported at the end.
-
-The `Translation` collects the result. `put(path, value, origin)` sets a kubedrill setting, and
-`leave_out(origin, why)` reports an unsupported one. An origin is a key's path in the
-original file.
 """
 
 from __future__ import annotations
@@ -62,10 +55,8 @@ _MINIKUBE_DEFAULTS = {
 }
 
 
-# `old_parameters` keeps the keyword name of earlier releases working.
 @old_parameters(to="translation")
 def translate(translation: Translation) -> None:
-    """Translate the whole file."""
     top = translation.top
     config = top.take_part("KubernetesConfig")
     name_key = "Name" if "Name" in top.remaining else "profile"

@@ -1,12 +1,4 @@
-"""Translate the host mounts in a kind or k3d configuration into mounts of kubedrill's nodes.
-
-Most mounts carry over unchanged. But some paths are special in the other tool's nodes, such as its
-directory for PersistentVolumes, and mean nothing in kubedrill's. Those mounts are redirected, or
-dropped with an explanation.
-
-Throughout, `host` is the path on the user's machine, and `target` the path in the node.
-kubedrill's nodes keep PersistentVolumes in VOLUME_DIRECTORY.
-"""
+"""Translate the host mounts of kind or k3d. Some paths are special only in their nodes."""
 
 from __future__ import annotations
 
@@ -88,9 +80,9 @@ def translate(
     """Add a mount to the translated settings, or report why it is dropped.
 
     Args:
-        translation: collects the settings, and the messages for the user.
-        node: the node's key, such as 'worker-1'.
-        origin: the mount's key path in the other tool's file, for line numbers.
+        node: the node's key.
+        host: the path on the user's machine.
+        target: the path in the node.
         storage: further directories that the file configures for PersistentVolumes.
     """
     if not target.startswith("/"):  # pass it on; the validation of the settings reports it

@@ -1,9 +1,4 @@
-"""Shared machinery for translating files of kind, k3d, minikube and kubeadm into kubedrill's keys.
-
-A translator reads the other tool's file through `Part` objects, which track the keys that it has
-consumed. It writes kubedrill's settings into a `Translation`, which also collects messages for the
-user about everything that is dropped or behaves differently.
-"""
+"""Shared machinery for translating another tool's file, and reporting what is left out."""
 
 from __future__ import annotations
 
@@ -260,7 +255,6 @@ class Translation:
         if not version:
             self.leave_out(origin, "kubedrill builds its own nodes")
             return
-        # The prefix ABOUT allows another patch version if this one is not available.
         self.put(("kubernetes",), f"{ABOUT}{version}", origin)
 
     def leave_out(self, origin: Keys, why: str) -> None:

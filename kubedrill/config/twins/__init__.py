@@ -1,1 +1,1 @@
-"""Read and write a "twin": settings saved from a running cluster, to create one like it."""
+"""Read and write saved twins."""

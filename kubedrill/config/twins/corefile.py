@@ -1,8 +1,6 @@
-"""Sanitize the Corefile (CoreDNS's configuration) of a real cluster for use in its twin.
+"""Sanitize the Corefile of a real cluster for use in its twin.
 
-A "twin" is a test cluster with the settings of a running cluster. It must not contact the user's
-DNS servers or reveal their names. So only the server block for the root zone is kept, with the
-plugins that are known to be harmless, and queries are forwarded to the node's own resolver.
+The twin must not contact the user's DNS servers or reveal their names.
 """
 
 from __future__ import annotations

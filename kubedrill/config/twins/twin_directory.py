@@ -1,9 +1,4 @@
-"""Read and write the directory of a "twin": settings saved from a running cluster.
-
-`invoke up --like CONTEXT --save DIRECTORY` writes it, and `--config DIRECTORY` creates a similar
-test cluster from it. It has up to three files: kubeadm.yaml with kubeadm's ConfigMaps, the
-Corefile, and twin.yaml with the nodes, whose format the class `Twin` defines.
-"""
+"""Read and write the directory of a saved twin."""
 
 from __future__ import annotations
 
@@ -42,10 +37,7 @@ _Texts = Annotated[tuple[str, ...], Field(strict=False)]
 
 
 class TwinNode(Frozen):
-    """A control plane, or one kind of worker.
-
-    `edits` are its hand edits: settings that it has although kubeadm's ConfigMaps lack them.
-    """
+    """A control plane, or one kind of worker."""
 
     zone: Text = ""
     taints: _Texts = ()

@@ -1,12 +1,4 @@
-"""Turn the directory of a twin into kubedrill's cluster settings.
-
-A "twin" is a test cluster that imitates a real one, its "source". Its directory has the source's
-kubeadm configuration, its Corefile, and a `Twin` object that lists its control planes and each kind
-of worker, with zones, taints and hand edits (settings that are not in kubeadm's ConfigMaps).
-
-This module combines them. It also writes the messages that tell the user in what respects the twin
-differs from the source.
-"""
+"""Turn the directory of a twin into cluster settings, and say how it differs from its source."""
 
 from __future__ import annotations
 
@@ -37,7 +29,7 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     if not file.is_kubeadms:
         raise InvalidSpec(f"{file.name} is no file of kubeadm", todo=["save the twin again"])
     file.is_from_twin = True
-    file = foreign.translate_file(file, say=lambda _: None)  # from kubeadm's keys to kubedrill's
+    file = foreign.translate_file(file, say=lambda _: None)
     file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
     file.content["imported"]["addresses"] = twin_directory.read_addresses(directory)
     return file
