@@ -1,15 +1,16 @@
 """Clients and helpers for a running cluster: API server, etcd, load balancer, kubeconfig.
 
 Start with `client.py`, which reads the Kubernetes API, and `checks.py`, which decides whether a
-cluster is ready. Commands on nodes run through the package `kubedrill.providers`.
+cluster is ready.
+
+An `Object` or `Item` is an API object as a JSON dict. A `patience` multiplies timeouts.
 """
 
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
 
-# Public names that earlier releases defined here, each with its current module. The `__getattr__`
-# below keeps the old imports working.
+# Public names that earlier releases defined here, each with its current module.
 _MOVED = {
     "ApiUnavailable": "kubedrill.kube.client",
     "ClusterSnapshot": "kubedrill.kube.client",

@@ -1,10 +1,6 @@
 """Health checks for nodes, pods and workloads, which commands poll while they wait for a cluster.
 
-The checks send no requests. They examine snapshots: immutable copies of API objects, as the client
-`Kube` returns them. A check returns a `CheckResult`, which is a pair of (passed, explanation).
-
-`wanted` always holds the names of the nodes that the cluster should have. A cluster's network
-plugin is either the flannel that kubedrill installs, or a plugin of the user's choice.
+`wanted` always holds the names of the nodes that the cluster should have.
 """
 
 from __future__ import annotations
@@ -104,8 +100,8 @@ def workloads_ready(workloads: Sequence[PluginWorkload]) -> CheckResult:
     """Check that all pods of some workloads of a network plugin are ready."""
     results = []
     for workload in workloads:
-        # An agent is the plugin's DaemonSet. Expect at least one pod of it, because a new DaemonSet
-        # reports 0 desired pods until its controller has processed it.
+        # Expect at least one pod of an agent, because a new DaemonSet reports 0 desired pods until
+        # its controller has processed it.
         desired = max(workload.desired, 1) if workload.is_agent else workload.desired
         summary = f"{workload.name}: {workload.ready} of {desired} pods ready"
         results.append((workload.ready >= desired, summary))

@@ -1,10 +1,4 @@
-"""`Kube`, the lightweight Kubernetes API client that all of kubedrill uses.
-
-It sends plain HTTP requests. Most methods return either the API's JSON as dicts, or "snapshots":
-immutable dataclasses with the few fields of a node, pod or workload that kubedrill needs.
-
-A `patience` argument multiplies the timeout of one request.
-"""
+"""`Kube`, a lightweight client of the Kubernetes API that sends plain HTTP requests."""
 
 from __future__ import annotations
 
@@ -90,8 +84,7 @@ class Kube:
                 flannel = snapshots.daemon_set(item)
             if (namespace, name) == ("kube-system", "kube-proxy"):
                 kube_proxy = snapshots.daemon_set(item)
-        # `is_agent` recognizes the DaemonSets of network plugins other than kubedrill's flannel. If
-        # there is none, save the request for all Deployments.
+        # If kubedrill's flannel is the only network plugin, save the request for all Deployments.
         has_only_our_flannel = flannel is not None and not any(map(plugins.is_agent, daemon_sets))
         plugin = None
         if not has_only_our_flannel:
@@ -131,7 +124,6 @@ class Kube:
         return self._get(f"/api/v1/nodes/{node}/proxy/healthz").decode()
 
     def has_config_map(self, namespace: str, name: str) -> bool:
-        """Return whether a ConfigMap exists."""
         return bool(self._list_named(f"/api/v1/namespaces/{namespace}/configmaps", name))
 
     def config_map(self, namespace: str, name: str) -> dict[str, Any]:
@@ -154,7 +146,6 @@ class Kube:
             raise _refusal_error(path, response)
 
     def has_namespace(self, name: str) -> bool:
-        """Return whether a namespace exists."""
         return bool(self._list_named("/api/v1/namespaces", name))
 
     def make_priority_class(self, made: Mapping[str, Any]) -> None:
@@ -181,7 +172,6 @@ class Kube:
             raise _refusal_error(path, response)
 
     def has_cluster_role(self, name: str) -> bool:
-        """Return whether a ClusterRole exists."""
         return bool(self._list_named("/apis/rbac.authorization.k8s.io/v1/clusterroles", name))
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
@@ -191,7 +181,7 @@ class Kube:
         return tuple(sorted(nodes, key=lambda node: node.name))
 
     def hollow(self) -> Mapping[str, bool]:
-        """Return whether each hollow (simulated) node is Ready, by name."""
+        """Return whether each hollow node is Ready, by name."""
         # Listing thousands of nodes takes longer than the usual timeout.
         items = self.items("/api/v1/nodes", patience=10, labelSelector=HOLLOW)
         return {item["metadata"]["name"]: snapshots.node(item).ready for item in items}
@@ -246,7 +236,6 @@ class Kube:
         """Return the objects at a list path, such as '/api/v1/nodes', as JSON dicts.
 
         Args:
-            patience: multiplies the usual timeout.
             query: URL parameters, such as labelSelector. Empty values are dropped.
         """
         query = {key: value for key, value in query.items() if value}
@@ -331,7 +320,6 @@ class Kube:
         return self.items(path, fieldSelector=f"metadata.name={name}")
 
     def _get(self, path: str, patience: float = 1, query: Mapping[str, str] | None = None) -> bytes:
-        """Return the body of the API's answer to a GET."""
         response = self._request("GET", path, patience, fields=query or None)
         if response.status != 200:
             raise _refusal_error(path, response)
@@ -395,13 +383,7 @@ def is_connection_failure(said: str) -> bool:
 
 
 def create_library_client(kubeconfig: str) -> Any:
-    """Return an `ApiClient` of the kubernetes library.
-
-    The client never retries a request, because kubedrill's callers poll in their own loops.
-
-    Args:
-        kubeconfig: the text, not a path; its current context is used.
-    """
+    """Return a new `ApiClient`, as `Credentials.client` does, for the text of a kubeconfig."""
     return Credentials(kubeconfig).client()
 
 

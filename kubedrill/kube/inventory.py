@@ -1,9 +1,7 @@
 """Take an inventory of a cluster's objects, to tell which changes an etcd restore has undone.
 
-A drill (a failure test) may restore etcd from a snapshot, which also undoes whatever the user
-changed in the meantime. `take_inventory` makes an inventory, and `list_lost_changes` compares
-inventories to report those changes. Changes that Kubernetes made itself are not reported;
-`metadata.managedFields` tells who wrote an object.
+Changes that Kubernetes made itself are not reported; `metadata.managedFields` tells who wrote an
+object.
 
 An inventory holds only digests of the objects, so no Secret's content can reach a report.
 """

@@ -69,8 +69,6 @@ class NamespaceRemover:
 
     Args:
         kubectl: runs kubectl with the given arguments. It raises on failure, unless `check=False`.
-        say: shows a message to the user.
-        patience: factor for all waiting times, for slow nodes.
     """
 
     def __init__(

@@ -1,9 +1,4 @@
-"""Names of the namespaces that belong to Kubernetes, its add-ons or kubedrill, not to the user.
-
-Terms: a "drill" is a failure test that kubedrill runs on a cluster. A "probe" is a pod that sends
-requests to measure downtime. A "check-up" is the command that examines workloads for risks. A "lab"
-is an exercise of kubedrill's course.
-"""
+"""Names of the namespaces that belong to Kubernetes, its add-ons or kubedrill, not to the user."""
 
 from __future__ import annotations
 

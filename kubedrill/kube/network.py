@@ -1,9 +1,4 @@
-"""The network of a cluster: fixed node addresses, ports, and the manifest of flannel.
-
-Each cluster that `invoke up` creates gets a /24 for its nodes, in which `Addresses` assigns the
-IPs. flannel is the default network plugin. The module also has `to_yaml`, which writes all of
-kubedrill's manifests.
-"""
+"""The network of a cluster: fixed node addresses, ports, and the manifest of flannel."""
 
 from __future__ import annotations
 

@@ -60,7 +60,6 @@ def find_ready_condition(item: Object) -> Object:
 
 
 def is_ready(item: Object) -> bool:
-    """Return whether a Node or Pod is Ready."""
     return find_ready_condition(item).get("status") == "True"
 
 
@@ -153,7 +152,6 @@ def _find_container_obstacle(container: Object) -> Obstacle:
 
 
 def count_restarts(pod: Object) -> int:
-    """Return how often the containers of a Pod were restarted."""
     return sum(int(container.get("restartCount", 0)) for container in list_container_statuses(pod))
 
 

@@ -1,10 +1,8 @@
 """Recognize which network plugin (CNI) the user has installed, from a cluster's workloads.
 
-kubedrill needs this to wait for the plugin's pods and to report its name and version. An "agent" is
-a DaemonSet that mounts the node's /etc/cni. Recognizing plugins by that mount also finds those that
-were installed by hand. kubedrill's default flannel has no such mount, and is not reported.
-
-The functions take the API's JSON dicts (`Object`), and send no requests.
+An "agent" is a DaemonSet that mounts the node's /etc/cni. Recognizing plugins by that mount also
+finds those that were installed by hand. kubedrill's default flannel has no such mount, and is not
+reported.
 """
 
 from __future__ import annotations
@@ -67,7 +65,6 @@ class Plugin:
 
     @property
     def namespaces(self) -> list[str]:
-        """The namespaces of its workloads, each once."""
         return sorted({workload.namespace for workload in self.workloads})
 
 

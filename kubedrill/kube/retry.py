@@ -1,8 +1,4 @@
-"""Repeat a kubectl call while the API server is unreachable.
-
-The API can be briefly down while a cluster starts or fails over. Only such connection errors are
-retried; a request that the API refuses fails immediately.
-"""
+"""Repeat a kubectl call while the API server is unreachable."""
 
 from __future__ import annotations
 
@@ -24,7 +20,6 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
 
     Args:
         give: a function that runs kubectl once, and raises CommandFailed if it fails.
-        patience: factor for all waiting times, for slow nodes.
 
     Raises:
         CommandFailed: the call failed for another reason than a missing answer.

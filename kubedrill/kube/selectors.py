@@ -1,6 +1,5 @@
 """Evaluate Kubernetes label selectors locally, without asking the API.
 
-A selector (type `Object`) is the JSON dict from an API object.
 https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors
 """
 

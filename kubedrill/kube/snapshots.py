@@ -1,7 +1,6 @@
 """Immutable summaries ("snapshots") of API objects, with only the fields that kubedrill uses.
 
-The API client `Kube` builds them from JSON with the functions at the end of this module. Health
-checks and reports then read the snapshots. They are unrelated to etcd or volume snapshots.
+They are unrelated to etcd or volume snapshots.
 """
 
 from __future__ import annotations
@@ -111,7 +110,6 @@ class ClusterSnapshot:
 
 
 def node(item: Object) -> NodeSnapshot:
-    """Return the snapshot of a Node, given as the API writes it."""
     spec = item["spec"]
     addresses = item.get("status", {}).get("addresses") or []
     internal_ips = [entry["address"] for entry in addresses if entry["type"] == "InternalIP"]
@@ -131,7 +129,6 @@ def node(item: Object) -> NodeSnapshot:
 
 
 def pod(item: Object) -> PodSnapshot:
-    """Return the snapshot of a Pod, given as the API writes it."""
     metadata = item["metadata"]
     status = item.get("status", {})
     owners = metadata.get("ownerReferences", [])
@@ -166,7 +163,6 @@ def _first_start(item: Object) -> float:
 
 
 def event(item: Object) -> EventSnapshot:
-    """Return the snapshot of an Event, given as the API writes it."""
     subject = item["involvedObject"]
     return EventSnapshot(
         at=objects.last_seen(item),
@@ -177,13 +173,11 @@ def event(item: Object) -> EventSnapshot:
 
 
 def deployment(item: Object) -> WorkloadSnapshot:
-    """Return the snapshot of a Deployment, given as the API writes it."""
     available = item.get("status", {}).get("availableReplicas", 0)
     return WorkloadSnapshot(item["metadata"]["name"], item["spec"].get("replicas", 0), available)
 
 
 def daemon_set(item: Object) -> WorkloadSnapshot:
-    """Return the snapshot of a DaemonSet, given as the API writes it."""
     status = item.get("status", {})
     desired = status.get("desiredNumberScheduled", 0)
     available = status.get("numberReady", 0)

@@ -1,9 +1,7 @@
 """Choose subnets for a new cluster's nodes, pods and Services that do not clash with the host's.
 
-`invoke up` does this before it creates anything. If a cluster's subnet overlapped a route or a DNS
-server of the host, the cluster's pods could not reach those addresses. `find_clashes` finds such
-clashes for pods and Services, and `apply_replacements` applies the replacements. `free_subnet`
-picks the nodes' /24.
+If a cluster's subnet overlapped a route or a DNS server of the host, the cluster's pods could not
+reach those addresses.
 """
 
 from __future__ import annotations

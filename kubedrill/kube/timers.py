@@ -1,8 +1,6 @@
 """Read the timers that decide how fast a cluster gets over a failure.
 
-Examples are leader election timeouts and the grace period before a node is NotReady. Drills
-(kubedrill's failure tests) derive from them how long a recovery should take, also in a cluster with
-customized flags.
+Drills derive from them how long a recovery should take, also in a cluster with customized flags.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Find out on which node, and in which directory, a PersistentVolume keeps its data.
-
-kubedrill needs this to tell which data is lost when a node is removed or its disk is wiped. The
-functions examine the API's JSON dicts (`Item`), and send no requests.
-"""
+"""Find out on which node, and in which directory, a PersistentVolume keeps its data."""
 
 from __future__ import annotations
 
@@ -33,7 +29,6 @@ class Volume:
 
     @property
     def name(self) -> str:
-        """Name of the PersistentVolume."""
         return str(self.item["metadata"]["name"])
 
     @property
@@ -43,7 +38,6 @@ class Volume:
 
     @property
     def policy(self) -> str:
-        """The reclaim policy."""
         return str(self.item["spec"].get("persistentVolumeReclaimPolicy", "Retain"))
 
     @property

@@ -1,11 +1,8 @@
 """Watch a cluster's nodes, pods, leases and events, and report each change until stopped.
 
-The dashboard and the monitor of a running drill (a failure test) use this module, so the watches
-must survive outages of the API. They pass what they see to a `Sink`, which the caller implements.
-
-A list gives all objects and a resourceVersion, from which the watch continues. A stream that
-ends or breaks is resumed from the last version seen, so no change is missed. If the API no longer
-knows that version (410 Gone), the objects are listed again.
+The watches must survive outages of the API. A stream that ends or breaks is resumed from the last
+version seen, so no change is missed. If the API no longer knows that version (410 Gone), the
+objects are listed again.
 https://kubernetes.io/docs/reference/using-api/api-concepts/#efficient-detection-of-changes
 
 The connections come from the kubernetes library, but its class `Watch` is not used. That class
@@ -66,8 +63,7 @@ class Gone(Exception):
 class Watches:
     """Watches of nodes, pods, leases and events, each in a thread of its own.
 
-    Args:
-        kubeconfig: the text, not a path; its current context is used.
+    `kubeconfig` is the text, not a path.
     """
 
     def __init__(self, kubeconfig: str, sink: Sink) -> None:
@@ -83,7 +79,6 @@ class Watches:
         ]
 
     def start(self) -> None:
-        """Start all watches."""
         for thread in self._threads:
             thread.start()
 
@@ -106,8 +101,6 @@ class Watches:
 
 
 class _Watch:
-    """The watch of one kind of object."""
-
     def __init__(
         self, kind: str, path: str, connection: Any, sink: Sink, stop: threading.Event
     ) -> None:

@@ -1,9 +1,4 @@
-"""Change the data in a YAML text while keeping its comments, quotes and indentation.
-
-kubedrill uses this for static pod manifests, which users may have edited by hand. `edit` walks the
-parsed YAML nodes together with the old and the new data. Each difference yields a replacement of a
-span of the text; everything else stays untouched.
-"""
+"""Change the data in a YAML text while keeping its comments, quotes and indentation."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """Log in to a Kubernetes API with a client certificate, without the `kubernetes` library.
 
-This is the fast path of the API client `Kube`, and it fits every cluster that kubedrill creates.
-The class `Credentials` handles all kinds of kubeconfig, but importing its library would take a
-fifth of the CPU time of `invoke status`.
+This is the fast path, and it fits every cluster that kubedrill creates. Importing the library would
+take a fifth of the CPU time of `invoke status`.
 """
 
 from __future__ import annotations
@@ -45,8 +44,8 @@ class CertificateLogin:
     def from_kubeconfig(cls, kubeconfig: str) -> CertificateLogin | None:
         """Return the login of a kubeconfig that has only one cluster and one client certificate.
 
-        Return None for any other kubeconfig, also for a broken one. The caller then uses
-        `Credentials`, which reports what is wrong.
+        Return None for any other kubeconfig, also for a broken one. `Credentials` reports what is
+        wrong.
         """
         try:
             config = yaml.load(kubeconfig, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
@@ -81,7 +80,6 @@ class CertificateLogin:
         return False
 
     def pools(self) -> Any:
-        """Return a new urllib3 connection pool for the API."""
         import urllib3
 
         return urllib3.PoolManager(

@@ -1,8 +1,7 @@
 """Log in to a Kubernetes API with any authentication method that a kubeconfig supports.
 
-The API clients use this module for the kubeconfigs of users. It is the only module that imports the
-library `kubernetes`. The library reads certificates, tokens and passwords, and runs login plugins
-(the `exec` section of a kubeconfig's user). This module adds the renewal of logins that expire,
+This is the only module that imports the library `kubernetes`. The library reads certificates,
+tokens and passwords, and runs login plugins. This module adds the renewal of logins that expire,
 which a long measurement needs.
 """
 

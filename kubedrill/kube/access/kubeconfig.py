@@ -1,12 +1,7 @@
 """Add and remove kubedrill's entries in the user's kubeconfig.
 
-When kubedrill creates the cluster NAME, it adds a cluster, a user and a context, all called
-`kubedrill-NAME`, and makes that context current. When it deletes the cluster, it removes these
-entries and switches back to the previous context. For this, each context stores its "history": the
-contexts that were current before it.
-
-The kubeconfig is edited as a tree of PyYAML nodes (`root`), so that the user's other entries keep
-their spelling. The last two functions create and read kubeconfigs for programs inside a cluster.
+kubedrill adds a cluster, a user and a context, all called `kubedrill-NAME`. The context stores its
+"history", the contexts that were current before it, so that deleting the cluster can switch back.
 """
 
 from __future__ import annotations
@@ -97,7 +92,6 @@ def remove_entries(existing: str, cluster: str, current: str | None = None) -> s
         has_changed = True
         next_context = _find_previous_context([root], name) if current is None else current
         _set_text(root, "current-context", next_context)
-    # Visit the lists `clusters`, `contexts` and `users`.
     for key in kubeconfig_yaml.LISTS:
         items = kubeconfig_yaml.items(root, key)
         other_items = [item for item in items if kubeconfig_yaml.name_of(item) != name]
@@ -132,10 +126,7 @@ def merge_into(
 ) -> None:
     """Add a cluster to a kubeconfig file. A missing file is created. The mode becomes 0600.
 
-    Raises:
-        BrokenKubeconfig: the file is no kubeconfig; it was left as it is.
-        Busy: another program kept the file locked.
-        KubedrillError: the file cannot be written, or `admin` is no kubeconfig.
+    The errors are those of `merge` and of `kubeconfig_files.rewrite`.
     """
     kubeconfig_files.rewrite(path, lambda text: merge(text, cluster, admin, server, current, proxy))
 
@@ -143,10 +134,7 @@ def merge_into(
 def remove_from(path: Path, cluster: str, current: str | None = None) -> bool:
     """Remove a cluster from a kubeconfig file. Return whether the file had any of its entries.
 
-    Raises:
-        BrokenKubeconfig: the file is no kubeconfig; it was left as it is.
-        Busy: another program kept the file locked.
-        KubedrillError: the file cannot be written.
+    The errors are those of `kubeconfig_files.rewrite`.
     """
     root = kubeconfig_files.load(path)
     has_entries = cluster in _list_our_clusters(root)

@@ -1,9 +1,4 @@
-"""Find, read and safely rewrite the user's kubeconfig files, following kubectl's rules.
-
-kubedrill edits these files when it creates or deletes a cluster. This module handles the file
-system: $KUBECONFIG, permissions, locking and atomic replacement. `kubeconfig.py` decides on the
-content.
-"""
+"""Find, read and safely rewrite the user's kubeconfig files, following kubectl's rules."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Lock a kubeconfig as kubectl does, by creating the file `<kubeconfig>.lock`.
-
-kubedrill holds this lock while it adds or removes a cluster's entries, so that it never overwrites
-a change of a concurrent kubectl or kubedrill.
-"""
+"""Lock a kubeconfig as kubectl does, by creating the file `<kubeconfig>.lock`."""
 
 from __future__ import annotations
 

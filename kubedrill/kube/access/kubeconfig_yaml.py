@@ -1,9 +1,7 @@
 """Parse, edit and write a kubeconfig as a tree of YAML nodes.
 
-kubedrill uses these helpers to add and remove its own entries in the user's kubeconfig. They work
-on PyYAML nodes, not Python values, so that the other entries keep their spelling: `on`, `1.10`,
-dates, quotes, tags, anchors. Comments and blank lines are lost, as they are when kubectl writes the
-file.
+Unlike Python values, nodes let the user's entries keep their spelling: `on`, `1.10`, dates, quotes,
+tags, anchors. Comments and blank lines are lost, as they are when kubectl writes the file.
 """
 
 from __future__ import annotations
@@ -97,7 +95,6 @@ def _compose(text: str) -> Node | None:
 
 
 def write(root: MappingNode) -> str:
-    """Return the YAML text of a kubeconfig."""
     return str(
         yaml.serialize(root, Dumper=yaml.SafeDumper, width=_UNLIMITED_WIDTH, allow_unicode=True)
     )
@@ -161,7 +158,6 @@ def mapping(**pairs: Node) -> MappingNode:
 
 
 def sequence(entries: list[Node]) -> SequenceNode:
-    """Return a list node."""
     return SequenceNode("tag:yaml.org,2002:seq", entries)
 
 

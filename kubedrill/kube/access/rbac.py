@@ -1,7 +1,4 @@
-"""Build RBAC objects as dicts: ServiceAccounts, roles and their bindings.
-
-The manifests of the components that kubedrill installs, such as flannel, use these helpers.
-"""
+"""Build RBAC objects as dicts: ServiceAccounts, roles and their bindings."""
 
 from __future__ import annotations
 

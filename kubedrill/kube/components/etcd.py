@@ -1,10 +1,6 @@
 """Inspect and change a cluster's etcd, by running etcdctl on the nodes.
 
-kubedrill uses this module when it adds or removes control planes, recovers from a lost quorum, and
-looks for the leader in a drill (a failure test). etcd runs as a static pod, either on the control
-planes or on dedicated etcd nodes.
-
-Most constants are shell commands (strings) or argument lists (tuples) for callers to run on a node.
+Most constants are shell commands (strings) or argument lists (tuples) to run on a node.
 """
 
 from __future__ import annotations
@@ -209,9 +205,6 @@ def form_new_cluster(node: Node, patience: float = 1.0) -> None:
 
     Writes from the last tenth of a second before the failure may be lost: another member may have
     acknowledged them before this member learned that they were committed.
-
-    Args:
-        patience: factor for all timeouts, for slow nodes.
     """
     limit = round(_RESTART_SECONDS * patience)
     manifest = static_manifest.read(node, "etcd")
@@ -283,7 +276,7 @@ def move_leader(cluster: ClusterNodes, leader: str, to: str) -> None:
     member_id = next((member["ID"] for member in members if member["name"] == to), None)
     if member_id is None:
         raise NotFound(f"etcd has no member {to}")
-    # Only the leader can hand over leadership, so the command runs on the leader's node.
+    # Only the leader can hand over leadership.
     node.run(["sh", "-c", f"{ETCDCTL} move-leader {member_id:x}"], timeout=20)
 
 

@@ -1,8 +1,4 @@
-"""Read the Prometheus metrics of an etcd member.
-
-The disk check uses them to see how a slow disk affects etcd. A "sync" is an fsync of etcd's
-write-ahead log, which every write has to wait for.
-"""
+"""Read the Prometheus metrics of an etcd member."""
 
 from __future__ import annotations
 
@@ -13,7 +9,7 @@ from kubedrill.errors import NotFound
 from kubedrill.kube.components import static_manifest
 from kubedrill.providers.base import Node
 
-# Name of the histogram of sync durations.
+# The histogram of syncs: fsyncs of etcd's write-ahead log, for which every write has to wait.
 SYNC_HISTOGRAM = "etcd_disk_wal_fsync_duration_seconds"
 _CLOCK_DRIFT_SECONDS = 2
 # {field of EtcdMetrics: name of its metric}

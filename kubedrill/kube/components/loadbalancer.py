@@ -1,12 +1,6 @@
 """Build the configuration and the runtime commands of HAProxy, the API's load balancer.
 
-A cluster with several control planes has one extra node on which HAProxy spreads connections over
-the API servers. The functions here only return text and commands; callers run the commands on that
-node. `name` is always the name of a control plane node.
-
-A "self-hosted" control plane runs its API server as a pod that the cluster itself manages, not as a
-static pod. Such a node also reports a weight to HAProxy (an agent check), and weight 0 means "send
-me no new connections".
+`name` is always the name of a control plane node.
 """
 
 from __future__ import annotations
@@ -21,7 +15,8 @@ CONFIG_PATH = "/etc/haproxy/haproxy.cfg"
 SOCKET = "/run/haproxy.sock"
 State = Literal["drain", "ready"]
 # The port at which a self-hosted control plane tells HAProxy its weight
-# (images/files/usr/local/sbin/kubedrill-weight).
+# (images/files/usr/local/sbin/kubedrill-weight). Such a node runs its API server as a pod that the
+# cluster itself manages. Weight 0 means "send me no new connections".
 WEIGHT_PORT = 6444
 # Suffix of a control plane's backup server entry, which HAProxy uses if all weights are 0.
 ANYWAY = ":anyway"

@@ -1,8 +1,7 @@
 """Build the manifests of MetalLB, and find out which node announces a Service's address.
 
-MetalLB is the add-on that gives Services of type LoadBalancer an IP address in the nodes' subnet.
-kubedrill runs it in layer 2 mode: a "speaker" pod runs on every node, and one of them "announces"
-each address, which means that it answers ARP requests for it.
+MetalLB runs in layer 2 mode: one of its speaker pods announces each address, by answering ARP
+requests for it.
 """
 
 from __future__ import annotations
@@ -43,7 +42,6 @@ class Announced(NamedTuple):
 
 
 def announced(api: Kube, namespace: str, service: str) -> Announced:
-    """Return the address of a Service, and the node that announces it."""
     services = api.items(
         f"/api/v1/namespaces/{namespace}/services", fieldSelector=f"metadata.name={service}"
     )

@@ -1,8 +1,6 @@
 """Build the manifest of the add-on that enforces NetworkPolicies.
 
-flannel does not enforce them. So kubedrill can install a DaemonSet of its own, whose pod on each
-node allows or drops the first packet of each connection. The program's source is in
-images/components/network-policies.
+flannel does not enforce them. The add-on's source is in images/components/network-policies.
 """
 
 from __future__ import annotations

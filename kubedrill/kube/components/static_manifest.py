@@ -1,12 +1,7 @@
 """Read and change the static pod manifests of a control plane: etcd, API server and so on.
 
-Drills (kubedrill's failure tests) use this module to look up a component's flags, ports and
-directories, and to restart it with other flags. People and tools edit these files, so nothing here
-assumes kubeadm's formatting or default values. If a customization makes an operation impossible,
-SettingsClash is raised.
-
-A `node` (type `NodeCommandRunner`) is any object that can run commands on a node. A `CheckResult`
-is a pair of (passed, explanation).
+People and tools edit these files, so nothing here assumes kubeadm's formatting or default values.
+If a customization makes an operation impossible, SettingsClash is raised.
 """
 
 from __future__ import annotations
@@ -67,12 +62,10 @@ class Manifest:
 
     @property
     def path(self) -> str:
-        """Path at which the kubelet reads this manifest."""
         return path_of(self.component)
 
     @cached_property
     def pod(self) -> dict[str, Any]:
-        """The manifest's data."""
         pod = _load_pod(self.text)
         if pod is None:
             raise SettingsClash(f"{self.path} on {self.node} is not a valid manifest of a pod")
@@ -188,7 +181,6 @@ class Manifest:
 
 
 def path_of(component: str) -> str:
-    """Return the path at which the kubelet reads a component's manifest."""
     return f"{MANIFESTS}/{component}.yaml"
 
 
@@ -276,7 +268,6 @@ def _read_pod_name(text: str) -> tuple[str, str] | None:
 
 
 def list_words(container: Mapping[str, Any]) -> list[str]:
-    """Return the command line of a container."""
     words = [*(container.get("command") or []), *(container.get("args") or [])]
     return [str(word) for word in words]
 

@@ -1,7 +1,6 @@
 """Build shell commands that restart the static pods of a control plane node.
 
-The commands stop containers with crictl, and the kubelet starts them again. Callers run them on the
-node.
+The commands run on the node. They stop containers with crictl, and the kubelet starts them again.
 """
 
 from __future__ import annotations
@@ -11,10 +10,7 @@ STATIC_PODS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-schedu
 
 
 def build_restart_command() -> str:
-    """Return the command that stops the containers of a control plane's static pods.
-
-    The kubelet starts them again.
-    """
+    """Return the command that stops the containers of a control plane's static pods."""
     # Shell variables: $c is the name of a component, and $i the ID of its container.
     stop_container = build_stop_command("$i")
     stop_component = f'for i in $(crictl ps --quiet --name "^$c\\$"); do {stop_container}; done'

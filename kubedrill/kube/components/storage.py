@@ -1,8 +1,7 @@
 """Build the manifest of local-path-provisioner, which provides a cluster's PersistentVolumes.
 
-For each PersistentVolumeClaim, the provisioner starts a short-lived "helper pod" that creates a
-directory on a node. kubedrill installs either upstream's image, whose helper pod runs shell
-scripts, or its own build, whose helper pod runs the binary /volume.
+kubedrill installs either upstream's image, whose helper pod runs shell scripts, or its own build,
+whose helper pod runs the binary /volume.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""Explain why the user's own network plugin, such as Cilium or Calico, does not become ready.
-
-`invoke up` calls `FailingPlugin.find_reason` repeatedly while it waits for the plugin. The
-explanation is an error object that is returned, not raised. If it is of the class `Hopeless`,
-waiting cannot help, and `up` gives up early. Any other error is shown only if the wait times out.
-"""
+"""Explain why the user's own network plugin, such as Cilium or Calico, does not become ready."""
 
 from __future__ import annotations
 
@@ -40,7 +35,7 @@ class FailingPlugin:
     wait_started_at: float = field(default_factory=time.monotonic)
 
     def find_reason(self) -> KubedrillError | None:
-        """Return the reason: Hopeless if waiting does not help, None if no pod gives one."""
+        """Return why the plugin is not ready; None if no pod gives a reason."""
         reasons: list[KubedrillError] = []
         with contextlib.suppress(ApiUnavailable):  # the caller's wait reports an API outage itself
             for pod in self._pods_of_unready_workloads():

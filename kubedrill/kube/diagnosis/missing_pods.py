@@ -1,12 +1,4 @@
-"""Explain why the pods that kubedrill waits for are missing or do not start.
-
-Polling loops (`until`) call `MissingPods.why` when a wait drags on. It looks at Events and pod
-statuses for three causes: the API refuses to create the pod, the scheduler finds no node, or the
-kubelet cannot start a container.
-
-The explanation is an error object that is returned, not raised. If it is of the class `Hopeless`,
-waiting cannot help, and the loop gives up early. Any other error is shown only on a timeout.
-"""
+"""Explain why the pods that kubedrill waits for are missing or do not start."""
 
 from __future__ import annotations
 

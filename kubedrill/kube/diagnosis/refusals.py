@@ -1,7 +1,6 @@
 """Turn an admission error of the API server into advice for the user.
 
-When a webhook, a quota, a policy, Pod Security or a LimitRange rejects an object, kubedrill shows
-this advice below the error. Each piece of advice ("hint") is a sentence that ends in a command.
+Each hint is a sentence that ends in a command.
 https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/
 """
 

@@ -1,9 +1,6 @@
 """Explain why a client pod gets no response from a Service, and suggest NetworkPolicies.
 
-kubedrill measures downtime with "probes": pods that keep sending requests to a Service. If a probe
-cannot connect from the start, these functions find the cause: no endpoints, a wrong port, or a
-NetworkPolicy. They only examine API objects (JSON dicts, type `Object`), and send no requests. In
-the returned sentences, "it" is the Service.
+In the returned sentences, "it" is the Service.
 
 https://kubernetes.io/docs/tasks/debug/debug-application/debug-service/
 https://kubernetes.io/docs/concepts/services-networking/network-policies/

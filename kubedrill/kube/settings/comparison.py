@@ -1,12 +1,9 @@
 """Find the settings of a node's components that differ from the defaults or from kubeadm's config.
 
-This detects hand edits, such as a flag added to a static pod manifest. They matter because `kubeadm
-upgrade` regenerates these files from its ConfigMaps, and so discards the edits.
+`kubeadm upgrade` regenerates the components' files from its ConfigMaps, and so discards hand edits.
 
-`Settings` is a dict from `SettingKey(component, type, name)` to a value. The type is "flag",
-"volume" or "resource" for a static pod, and "field" for the kubelet's configuration. `live` holds
-the settings that a component runs with, and `configured` those in kubeadm's ConfigMaps. An `Edit`
-is one differing setting with its live value, which is None if the setting was removed.
+`live` holds the settings that a component runs with, and `configured` those in kubeadm's
+ConfigMaps.
 """
 
 from __future__ import annotations

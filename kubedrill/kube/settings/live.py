@@ -1,10 +1,4 @@
-"""Read the settings that a cluster's components actually run with, using only the API.
-
-kubedrill uses them to detect hand edits and to copy an existing cluster's configuration. Control
-plane components are read from their mirror pods, and kubelets from their /configz endpoint.
-`Settings` maps each flag, volume, resource or field to its value; a `NodeState` is {component:
-Settings} for one node.
-"""
+"""Read the settings that a cluster's components actually run with, using only the API."""
 
 from __future__ import annotations
 
@@ -23,7 +17,7 @@ MirrorPods = dict[str, dict[str, Mapping[str, Any]]]
 
 
 def read_mirror_pods(api: Kube, *, patience: float = 1) -> MirrorPods:
-    """Return the mirror pods of the control plane. `patience` multiplies the request timeout."""
+    """Return the mirror pods of the control plane."""
     selector = f"component in ({','.join(static_pods.COMPONENTS)})"
     mirror_pods: MirrorPods = {}
     for pod in api.items(SYSTEM_PODS_PATH, patience=patience, labelSelector=selector):

@@ -1,8 +1,7 @@
 """Default configuration of the kubelet and kube-proxy, with helpers to compare fields against it.
 
-kubedrill uses this to tell which settings of an existing cluster somebody has customized. The
-defaults are those of Kubernetes 1.32 to 1.38 (pkg/kubelet/apis/config/v1beta1/defaults.go), with
-kubeadm's overrides applied. A field that is not listed defaults to its Go zero value.
+The defaults are those of Kubernetes 1.32 to 1.38 (pkg/kubelet/apis/config/v1beta1/defaults.go),
+with kubeadm's overrides applied. A field that is not listed defaults to its Go zero value.
 """
 
 from __future__ import annotations

@@ -1,9 +1,5 @@
 """Extract the flags, volumes and resources of static pods, and list kubeadm's defaults for them.
 
-kubedrill compares the two to find what somebody has customized in a control plane. Both have the
-form `Settings`: a dict from `SettingKey(component, type, name)` to a value, where the type is
-"flag", "volume" or "resource".
-
 The defaults are those of kubeadm 1.32 to 1.38: cmd/kubeadm/app/phases/controlplane and etcd.
 """
 
@@ -18,6 +14,7 @@ from kubedrill.config.edits import SettingKey
 from kubedrill.config.value_types import as_arguments, as_text
 from kubedrill.kube.components.static_manifest import list_words, parse_flags
 
+# The flags, volumes and resources of a static pod, or the fields of a kubelet, with their values.
 Settings = dict[SettingKey, Any]
 
 _CONTROLLER_FLAGS = {"bind-address": "127.0.0.1", "leader-elect": "true"}
