@@ -1,10 +1,4 @@
-"""Represent a foreign cluster with the same interface as a cluster that kubedrill created.
-
-A *foreign* cluster is one that the user selects with `--context`, and that is reachable only
-through its API. `attach` returns a `Cluster` for it, so that drills (planned failures) can run
-there. `remember` and `recall` store which kubeconfig context it was, so that the command `heal` can
-later undo the faults of an interrupted drill.
-"""
+"""Represent a foreign cluster with the same interface as a cluster that kubedrill created."""
 
 from __future__ import annotations
 
@@ -43,8 +37,7 @@ class ForeignCluster(Cluster):
     """A cluster for which kubedrill has only a kubeconfig.
 
     Args:
-        image: the image with kubedrill's sample application `hello` and its test client `probe`,
-            under the name by which the nodes pull it.
+        image: the image with `hello` and `probe`, under the name by which the nodes pull it.
         chooses_users: whether the cluster assigns the user IDs of pods, as OpenShift does.
         on_nodes: whether the user allows faults on nodes.
     """
@@ -67,7 +60,10 @@ class ForeignCluster(Cluster):
 
 @dataclass(frozen=True)
 class ForeignNode:
-    """A node that only the API knows. Nothing can be run in it."""
+    """A node that only the API knows. Nothing can be run in it.
+
+    Every operation that a subclass does not override raises `refusal()`.
+    """
 
     name: str
     role: Role

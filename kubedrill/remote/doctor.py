@@ -1,10 +1,4 @@
-"""Report which drills can run on an existing cluster: the command `doctor --context`.
-
-A drill is a planned failure with measurements. On a cluster that kubedrill did not create, it
-depends on the platform and on the user's permissions which drills are possible. Each *row* of the
-report is a `DoctorFinding` with a title, a result, a verdict ('ok', 'warn' or 'fail') and a hint. A
-`Right` is a single RBAC permission, and a `Rule` is a set of them.
-"""
+"""Report which drills can run on an existing cluster: the command `doctor --context`."""
 
 from __future__ import annotations
 
@@ -25,8 +19,7 @@ from kubedrill.terminal.console import several
 # A row names up to this many nodes, and gives the number of the others.
 _MAX_NODE_NAMES = 3
 _LIST_NODES = Right("list", "", "nodes")
-# Rows that are the same for every cluster. 'lanes' is the stored name for probes, the test requests
-# that a drill repeats.
+# Rows that are the same for every cluster.
 _OTHER_FAULTS = DoctorFinding(
     "other faults", "not possible: kill, pause, power off", "warn", "they need the provider's API"
 )
@@ -56,7 +49,6 @@ def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[DoctorFindi
 
 
 def list_nodes(kubectl: Kubectl) -> list[Object]:
-    """Return all Node objects."""
     nodes: list[Object] = json.loads(kubectl("get", "nodes", "-o", "json").stdout)["items"]
     return nodes
 
@@ -132,7 +124,6 @@ def _describe_platform(nodes: Sequence[Object]) -> DoctorFinding:
         size = f"{several(len(nodes), 'node')}, and a control plane out of sight"
     versions = sorted({objects.kubelet_version(node) for node in nodes})
     summary = f"{', '.join(names)}; {size}; Kubernetes {', '.join(versions)}"
-    # `besides` is a platform's caveat, such as that it replaces nodes which stay NotReady.
     notes = dict.fromkeys(platform.besides for platform in node_platforms if platform.besides)
     return DoctorFinding("platform", summary, "ok", "; ".join(notes))
 
@@ -168,7 +159,6 @@ def _check_api_faults(lacking: Sequence[Right]) -> DoctorFinding:
 
 def _check_node_faults(nodes: Sequence[Object]) -> DoctorFinding:
     """Return the row that names the nodes on which a fault is possible, or why there are none."""
-    # By node name, why no fault may be injected there; '' if one may.
     reasons = explain_refusals(nodes)
     candidates = [name for name, reason in reasons.items() if not reason]
     if not candidates:

@@ -1,9 +1,6 @@
-"""Adapt the faults of drills to a shared cluster that kubedrill did not create.
+"""Adapt the faults of drills to a shared cluster.
 
-A *drill* injects *faults*, such as a node failure, and undoes them afterwards. On a cluster that is
-reachable only through its API, a fault must not disturb other users' pods, and must be reversible
-without access to the machines. Commands reach a node through a privileged pod (`hand.py`), and each
-node has a timer that undoes the fault if kubedrill does not.
+A fault must not disturb other users' pods, and must be reversible without access to the machines.
 """
 
 from __future__ import annotations
@@ -82,7 +79,6 @@ class SilenceNode(OnNode):
         # The command's output travels through the kubelet, so delay the stop by one second.
         stop = (*_RUN_AFTER_ONE_SECOND, "systemctl", "stop", self.unit)
         start = ("systemctl", "start", self.unit)
-        # `before` checks the precondition, and `healed` checks that the undo has worked.
         plan = Plan(
             before=(is_active,),
             inject=(Command(node, stop),),
@@ -95,9 +91,9 @@ class SilenceNode(OnNode):
 def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
     """Return a variant of a fault that does no harm to other users of the cluster.
 
-    A drain evicts only the pods of kubedrill's sample application `hello`, and a static pod uses
-    the image that the user has provided. A node is not killed, because nothing could start it
-    again; its kubelet is stopped instead.
+    A drain evicts only the pods of `hello`, and a static pod uses the image that the user has
+    provided. A node is not killed, because nothing could start it again; its kubelet is stopped
+    instead.
     """
     if isinstance(fault, Drain):
         return replace(fault, only=build_pod_selector("hello"))

@@ -1,11 +1,6 @@
 """Run commands on a node through a privileged pod, as if they were typed on the node itself.
 
-On a cluster that kubedrill did not create, this is the only way for a drill (a planned failure) to
-inject a fault into a node. The pod is named `hand`, and lives in the namespace
-`rights.NODE_SHELL_NAMESPACE`.
-
-Before each fault, its undo is *armed* as a systemd timer on the node (`switch.py`). Deleting the
-pod runs all armed undos immediately, even if the node's kubelet is stopped.
+Deleting the pod runs all undos that `switch.py` has armed, even if the node's kubelet is stopped.
 """
 
 from __future__ import annotations
@@ -185,7 +180,7 @@ class NodeShell:
 def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> None:
     """Delete the privileged pod if this host created it, and then its namespace if that is ours.
 
-    The pod undoes any remaining faults on its node as it terminates. `say` prints progress.
+    The pod undoes any remaining faults on its node as it terminates.
     """
     flags = ("--namespace", rights.NODE_SHELL_NAMESPACE, "--ignore-not-found")
     output = kubectl("get", "pod", POD, *flags, "-o", "json", check=False).stdout

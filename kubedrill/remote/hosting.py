@@ -1,9 +1,4 @@
-"""Check whether an existing cluster can host a kubedrill cluster whose nodes are pods.
-
-This is the command `invoke doctor --provider kubernetes --context CTX`. Each *row* of its report is
-a `DoctorFinding` with a title, a result, a verdict and a hint. A `Right` is a single RBAC
-permission, and a `Rule` is a set of them. *Hosts* are the existing cluster's nodes.
-"""
+"""Check whether an existing cluster can host a kubedrill cluster whose nodes are pods."""
 
 from __future__ import annotations
 

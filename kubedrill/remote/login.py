@@ -1,7 +1,5 @@
 """Resolve a context of the user's kubeconfig into access to an existing cluster.
 
-With `--context`, kubedrill works on a cluster that it did not create. A `Login` runs kubectl
-against that cluster, and also holds a self-contained kubeconfig for kubedrill's own API clients.
 Files are merged by kubectl's rules (client-go, tools/clientcmd). They are handled as YAML nodes,
 not as Python values, so that a name like `123` or `no` keeps its exact text.
 """

@@ -1,10 +1,4 @@
-"""Give faults access to the nodes of a cluster that kubedrill did not create.
-
-A drill injects *faults* by running commands on objects that implement the protocol `Node`. For an
-existing cluster (`--context`) there are three implementations: `RemoteNode` runs commands through a
-privileged pod, `SparedNode` refuses all commands, and `LocalKubectl` runs kubectl on this host.
-Their base class `ForeignNode` raises `refusal()` for every operation that is not overridden.
-"""
+"""Give faults access to the nodes of a foreign cluster."""
 
 from __future__ import annotations
 
@@ -51,7 +45,6 @@ class RemoteNode(ForeignNode):
         self._write_bytes(path, source.read_bytes(), 0o644)
 
     def journal(self) -> str:
-        """Return the journal of the node's services."""
         return self.run(["journalctl", "--no-pager"], show=False).stdout
 
     def read_tree(self, path: str) -> bytes:
@@ -166,11 +159,7 @@ class RemoteNodes:
         return cls((this_machine, *workers))
 
     def node(self, name: str) -> Node:
-        """Return a node by its name.
-
-        Raises:
-            NotFound: the cluster has no such node.
-        """
+        """Return the node of this name, or raise NotFound."""
         for node in self.nodes:
             if node.name == name:
                 return node

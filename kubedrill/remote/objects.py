@@ -1,8 +1,7 @@
 """Adapt a drill's Kubernetes objects to a shared cluster, and remove them afterwards.
 
-A drill (a planned failure) deploys a few test pods. On a cluster that kubedrill did not create,
-they must stay in kubedrill's namespace, pass strict admission, and use an image that the user has
-provided. The labels OWNER mark every object that kubedrill creates.
+They must stay in kubedrill's namespace, pass strict admission, and use an image that the user has
+provided.
 """
 
 from __future__ import annotations

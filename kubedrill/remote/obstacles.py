@@ -1,9 +1,6 @@
 """Find out whether anything in an existing cluster prevents a drill from running.
 
-A drill is a planned failure with measurements; 'hello', 'drain', 'dns', 'node-failure' and
-'static-pods' are the drills that can run on a cluster that kubedrill did not create. Both the
-command `doctor` and the drill itself run these read-only checks. *Hosts* are the nodes that can run
-the drill's pods.
+The checks only read.
 """
 
 from __future__ import annotations
@@ -80,7 +77,6 @@ def _find_node_obstacle(drill: str, nodes: Sequence[Object], host_names: Sequenc
     Args:
         host_names: the nodes that take the drill's pods.
     """
-    # By node name, why no fault may be injected there; '' if one may.
     reasons = explain_refusals(nodes)
     workers = [name_of(node) for node in nodes if not is_control_plane(node)]
     if not workers:

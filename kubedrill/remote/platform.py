@@ -1,8 +1,6 @@
 """Recognize a node's platform (GKE, EKS, k3s, ...) from its Node object.
 
-On a cluster that kubedrill did not create, a drill injects faults such as a stopped kubelet through
-a privileged pod, and relies on the node's systemd to undo them. The platform tells whether that is
-possible and safe.
+The platform tells whether a privileged pod can safely inject a fault, and systemd can undo it.
 """
 
 from __future__ import annotations

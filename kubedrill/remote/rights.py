@@ -1,10 +1,4 @@
-"""The RBAC permissions that drills need on a cluster that kubedrill did not create.
-
-A drill is a planned failure with measurements. The tables below list the permissions of each drill.
-They are used both to check what the user lacks (`list_missing`), and to print RBAC objects that an
-administrator can apply (`rbac`). A `Right` is a single permission. `manifest.NAMESPACE` is the
-namespace of kubedrill's test pods.
-"""
+"""The RBAC permissions that drills need on a foreign cluster."""
 
 from __future__ import annotations
 
@@ -73,7 +67,6 @@ class Rule:
     names: tuple[str, ...] = ()
 
     def rights(self) -> Iterator[Right]:
-        """Yield each single permission that the rule grants."""
         for resource in self.resources:
             for name in self.names or ("",):
                 for verb in self.verbs:

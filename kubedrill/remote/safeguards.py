@@ -1,8 +1,6 @@
 """Decide on which nodes of an existing cluster a drill may inject a fault, or run its pods.
 
-A drill is a planned failure. On a cluster that kubedrill did not create, it must break a node only
-if the cluster is healthy and can spare that node. The functions take Node objects as parsed JSON,
-or as a `NodeSnapshot`, whose `machine` is a platform such as linux/amd64.
+A drill may break a node only if the cluster is healthy and can spare that node.
 """
 
 from __future__ import annotations
@@ -85,17 +83,14 @@ def runs_image(machine: str) -> bool:
 
 
 def list_unready(nodes: Sequence[NodeSnapshot]) -> list[str]:
-    """Return the names of the nodes that are not Ready."""
     return [node.name for node in nodes if not node.ready]
 
 
 def is_control_plane(node: Object) -> bool:
-    """Return whether a node is labelled as a control plane."""
     return CONTROL_PLANE in (node["metadata"].get("labels") or {})
 
 
 def name_of(node: Object) -> str:
-    """Return the name of a node."""
     return str(node["metadata"]["name"])
 
 

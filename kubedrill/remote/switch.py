@@ -1,11 +1,7 @@
 """A dead man's switch: make a node undo a fault by itself after a time limit.
 
-On a cluster that kubedrill did not create, a node must recover even if kubedrill, the network or
-the API fails. So before each fault, its undo is *armed* as a transient systemd timer on the node,
-which needs neither the kubelet nor a pod. After a normal undo, the timer is *disarmed*.
-
-The *journal* is kubedrill's on-disk record of active faults. Each entry has the commands that undo
-a fault, and a unique ID called its *mark*.
+A node must recover even if kubedrill, the network or the API fails. So before each fault, its undo
+is armed as a transient systemd timer on the node, which needs neither the kubelet nor a pod.
 """
 
 from __future__ import annotations

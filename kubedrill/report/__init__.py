@@ -1,8 +1,11 @@
 """Write the reports of drills: an HTML page and JUnit XML per run, an index, and trends.
 
-A drill is a planned failure with measurements. The package `results` stores the data of each run
-(report.json and samples), and all reports can be regenerated from that data at any time. Start
-reading with `page.py`.
+Every report can be generated again from the data that the package `results` stores. Start reading
+with `page.py`.
+
+A "figure" is one measured quantity of a run, except in Plotly's sense of a chart. In charts, a
+colour such as '$failed' is a name that assets/timeline.js looks up in the style sheet, so that
+light and dark colours are defined in one place.
 """
 
 from __future__ import annotations
@@ -25,8 +28,7 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
     """Write junit.xml and index.html of a finished run, and return the path of index.html.
 
     Args:
-        samples: the results of each probe (a repeated test request), by the probe's name. A probe
-            may be missing.
+        samples: the samples by probe. A probe may be missing.
         folder: the run's own directory; created if it is missing.
     """
     folder.mkdir(parents=True, exist_ok=True)

@@ -1,13 +1,4 @@
-"""Format the result table of a rehearsal for the terminal, the HTML page and Markdown.
-
-A *rehearsal* installs the user's application and plays *events* against it, such as a node drain or
-a node crash. The table has a column for each event, and a *row* for each Service and each pass/fail
-*check*. A `Cell` is the result of one row during one event; `cell.missed` lists the kinds of limits
-that it exceeded. A row is *shallow* if it sends no real request, and only tests health, a TCP
-connection, or pod readiness.
-
-`Run.with_fixes` is a second table, measured after kubedrill's suggested fixes were applied.
-"""
+"""Format the result table of a rehearsal for the terminal, the HTML page and Markdown."""
 
 from __future__ import annotations
 
@@ -31,7 +22,7 @@ CRASH_EXPLANATION = (
 )
 # The word that a table shows for a cell's state. Other states are shown as they are.
 _STATE_WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
-# A shallow row gets these words instead of PASS, by the kind of row.
+# A row that sends no real request gets these words instead of PASS, by the kind of row.
 _SHALLOW_WORDS = {"health": "ok (health)", "connection": "ok (TCP)", "pods": "ok (pods)"}
 _MEANINGS = {
     "not hit": "no fault reached its pods",
@@ -90,7 +81,10 @@ def _state_word(cell: Cell) -> str:
 
 
 def is_shallow_pass(cell: Cell) -> bool:
-    """Return whether a cell has kept its limits, but without any real request."""
+    """Return whether a cell has kept its limits, but without any real request.
+
+    Such a row only tests health, a TCP connection, or pod readiness.
+    """
     return cell.state == "ok" and cell.kind in _SHALLOW_WORDS
 
 
@@ -221,7 +215,6 @@ def _describe_recovery(cell: Cell) -> list[str]:
 def describe_fix_effect(run: Run) -> str:
     """Return a sentence on how many failed cells pass once the fixes are applied."""
     states_with_fixes = {(cell.service, cell.event): cell.state for cell in run.with_fixes}
-    # 'known' is a failure that the user's baseline accepts.
     failed_before = [
         (cell.service, cell.event) for cell in run.cells if cell.state in ("failed", "known")
     ]

@@ -1,18 +1,11 @@
 """Find the figures that have changed over many runs by more than their usual noise.
 
-kubedrill keeps a history with one `Record` for each drill (a planned failure) and each cluster
-creation. The page of trends reports the changes that this module finds. A *series* holds the values
-of one figure on one kind of machine, one kind of cluster and one Kubernetes minor version.
-
 A figure has changed if its two newest values are both above, or both below, all of up to 30 earlier
 values, and if the newest value differs from their median by more than 10 % and by more than half a
 second. At least 10 earlier values are needed.
 
-Inconclusive runs never count. Neither do *disturbed* runs, during which the hypervisor stole more
-than 5 % of the CPU time. Of the earlier runs, only those that passed count.
-
-A series has *ended*, and is not judged, if the last run of its kind did not measure the figure, or
-if that run is more than a week older than the newest run on that kind of machine.
+Inconclusive runs never count, and neither do disturbed ones. Of the earlier runs, only those that
+passed count.
 """
 
 from __future__ import annotations
@@ -31,7 +24,7 @@ from kubedrill.results.history import Record
 # The maximum and the minimum number of earlier values for a comparison.
 MAX_EARLIER_VALUES = 30
 MIN_EARLIER_VALUES = 10
-# A series has ended if it has no value within this time before its machine's newest run.
+# The age, counted back from its machine's newest run, beyond which a series has ended.
 MAX_SERIES_AGE = timedelta(days=7)
 # A change must exceed both this share of the median, and this number of seconds.
 MIN_CHANGE_SHARE = 0.10
@@ -73,7 +66,10 @@ class Point:
 
 @dataclass
 class Series:
-    """Values of one figure over time, the oldest first."""
+    """Values of one figure over time, the oldest first.
+
+    All come from one kind of machine, one kind of cluster and one Kubernetes minor version.
+    """
 
     key: Key
     points: list[Point] = field(default_factory=list)
@@ -177,7 +173,11 @@ def change_of(trend: Series) -> Change | None:
 
 
 def select_active(found: Sequence[Series]) -> list[Series]:
-    """Return the series that have not ended: a recent run, the last of its kind, measured them."""
+    """Return the series that have not ended.
+
+    A series has ended if the last run of its kind did not measure the figure, or if that run is
+    more than MAX_SERIES_AGE older than the newest run on that kind of machine.
+    """
     # Times are ISO 8601 strings, which sort chronologically.
     last_run_of_kind: dict[Key, str] = {}
     last_run_on_machine: dict[str, str] = {}

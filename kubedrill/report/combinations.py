@@ -1,9 +1,4 @@
-"""Write the HTML page that shows when each drill last ran on each cluster of the test matrix.
-
-A drill is a planned failure with measurements. The nightly *matrix* runs drills on many cluster
-configurations, which vary along *axes* such as the Kubernetes version. This page shows which
-combinations have been covered, and with which verdict.
-"""
+"""Write the HTML page that shows when each drill last ran on each cluster of the test matrix."""
 
 from __future__ import annotations
 
@@ -24,7 +19,7 @@ class Combination:
     """A drill on one cluster of the matrix.
 
     Args:
-        cluster: the cluster's value on each axis.
+        cluster: the cluster's value on each axis of the matrix.
         last: the newest run; None if the history has none.
     """
 

@@ -1,10 +1,4 @@
-"""Build the table of per-probe figures on the HTML page of a run.
-
-A run is one execution of a drill (a planned failure). A *probe* is a test request that the drill
-repeats, and a *sample* is one such request with its result. The stored data calls a probe a 'lane'.
-A *recovery* is the time from a fault (F1, F2, ...), or from its undo, until requests stopped
-failing.
-"""
+"""Build the table of per-probe figures on the HTML page of a run."""
 
 from __future__ import annotations
 
@@ -80,7 +74,6 @@ def pair_probes_with_figures(
 
 
 def titles(run: Run) -> dict[str, str]:
-    """Return each probe's title by its name."""
     return {probe.name: probe.title for probe in run.lanes}
 
 

@@ -1,4 +1,4 @@
-"""Format numbers and times for the HTML and JUnit reports of drills (planned failures)."""
+"""Format numbers and times for the HTML and JUnit reports."""
 
 from __future__ import annotations
 

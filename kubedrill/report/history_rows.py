@@ -1,9 +1,6 @@
 """Choose the nodes and pods that the report's timeline shows, and their states over time.
 
-During a drill (a planned failure), kubedrill records which nodes, etcd members and pods were up.
-The timeline draws a row for each one that a fault affected, below the rows of the *probes*
-(repeated test requests), so that a reader sees why requests failed. A `Window` is a (start, end)
-pair in seconds since the start of the run.
+They are drawn below the probes, so that a reader sees why requests failed.
 """
 
 from __future__ import annotations
@@ -28,7 +25,10 @@ _MIN_ETCD_DOWN_SECONDS = 0.3
 
 @dataclass(frozen=True)
 class HistoryRow:
-    """A node or pod, with the periods of each of its conditions. Unknown periods are absent."""
+    """A node or pod, with the periods of each of its conditions. Unknown periods are absent.
+
+    Times are seconds since the start of the run.
+    """
 
     title: str
     times: Mapping[Condition, Sequence[Window]]

@@ -1,8 +1,4 @@
-"""Write index.html, the page that lists all saved runs of drills (planned failures).
-
-Each run has its own directory with a report.json. The command `report --list` writes this index
-above those directories.
-"""
+"""Write index.html, the page that lists all saved runs."""
 
 from __future__ import annotations
 

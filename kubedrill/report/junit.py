@@ -1,9 +1,6 @@
-"""Convert the results of drills (planned failures) to JUnit XML, for CI servers.
+"""Convert the results of runs to JUnit XML, for CI servers.
 
-A run becomes one test suite, with a test case for the drill as a whole. A rehearsal, which tests
-the user's application, adds a test case for each *cell*: one Service during one event, such as a
-node drain. Each tested controller also gets a case. The figures of each *probe* (a repeated test
-request, stored as 'lane') become properties of the suite.
+A run becomes one test suite, with a test case for the drill as a whole.
 """
 
 from __future__ import annotations

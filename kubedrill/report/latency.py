@@ -1,10 +1,4 @@
-"""Build the latency chart of a run's HTML report, as a Plotly figure.
-
-The chart has a line for each *probe*: a test request that a drill (a planned failure) repeats. A
-*sample* is one such request with its result. The chart shares its time axis and the shading of
-faults with the timeline above it. Colours such as '$grid' are names that assets/timeline.js looks
-up in the style sheet. A `Part` is a dictionary in Plotly's format.
-"""
+"""Build the latency chart of a run's HTML report, as a Plotly figure."""
 
 from __future__ import annotations
 
@@ -29,7 +23,10 @@ _DASHES = ("solid", "dot", "dash")
 def draw_latency_chart(
     run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timeline
 ) -> Part | None:
-    """Return the Plotly figure, or None if no request succeeded."""
+    """Return the Plotly figure, or None if no request succeeded.
+
+    The chart shares its time axis and the shading of faults with `timeline`.
+    """
     timeline_layout = timeline.figure["layout"]
     _start, end = timeline_layout["xaxis"]["range"]
     # A watch sends no requests, so it has no latency.

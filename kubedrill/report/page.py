@@ -1,13 +1,4 @@
-"""Render one run of a drill (a planned failure) as a self-contained HTML page.
-
-`render` collects the summary, the tables and the Plotly timeline, and fills the Jinja template
-assets/page.html. The module also has the helpers that other pages use for templates and for the
-content security policy.
-
-A *probe* is a repeated test request (stored as 'lane'), and a *sample* is one such request with its
-result. A *rehearsal* is a drill on the user's application; its *cells* are the results of each
-Service during each event, such as a node drain.
-"""
+"""Render one run as a self-contained HTML page."""
 
 from __future__ import annotations
 
@@ -165,7 +156,6 @@ def template(name: str) -> Template:
 
 @cache
 def asset(name: str) -> str:
-    """Return the text of a file in assets/."""
     return resources.files("kubedrill.report").joinpath("assets", name).read_text(encoding="utf-8")
 
 
@@ -231,7 +221,7 @@ def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
 
 
 def _list_properties(run: Run) -> list[tuple[str, str]]:
-    # `parts` are the software components of the nodes. Trends identify them by a fingerprint.
+    # Trends identify the software components of the nodes by a fingerprint.
     parts = stored_words.modernize(", ".join(part.describe() for part in run.parts))
     parts_text = f"{parts}; in trends: parts={fingerprint(run.parts)}"
     properties = [

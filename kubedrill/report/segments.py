@@ -1,9 +1,6 @@
 """Merge thousands of samples into the few bars that the report's timeline draws.
 
-A *probe* is a test request that a drill repeats, and a *sample* is one such request with its
-result. At ten requests a second, a probe has 2400 samples in four minutes, but often only three
-*segments*: consecutive samples with the same outcome. A `_Stretch` is a segment that is still being
-built.
+At ten requests a second, a probe has 2400 samples in four minutes, but often only three segments.
 """
 
 from __future__ import annotations

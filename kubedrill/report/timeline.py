@@ -1,14 +1,6 @@
 """Build the timeline of a run's HTML report, as a Plotly figure.
 
-A run is one execution of a drill (a planned failure). The timeline is a stack of horizontal *rows*
-over a common time axis. First comes a row for each *probe* (a repeated test request), whose bars
-are *stretches* of requests with the same outcome. Below are rows for the affected pods and nodes,
-and for the faults F1, F2 and so on. A *rehearsal* (a drill on the user's application) adds a row
-for its events, and a *runbook* (the user's playbook) one for its tasks.
-
-A parameter `row` is usually the index of a row, from the top. Colours are names such as '$failed',
-which assets/timeline.js looks up in the style sheet, so that light and dark colours are defined in
-one place.
+A parameter `row` is usually the index of a row, from the top. A "stretch" is a `Segment`.
 """
 
 from __future__ import annotations

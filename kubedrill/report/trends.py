@@ -1,10 +1,4 @@
-"""Write trends.html, the page that charts each figure over many runs.
-
-kubedrill keeps a history with one `Record` for each drill (a planned failure) and each *bring-up*
-(the creation of a cluster). The page has a small SVG chart for each figure, with one line for each
-Kubernetes minor version. The module `changes`, imported as `noise`, groups the values into series,
-and decides which have changed by more than their usual noise.
-"""
+"""Write trends.html, the page that charts each figure over many runs."""
 
 from __future__ import annotations
 
@@ -97,7 +91,6 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
         height=HEIGHT,
         count=noise.count_series(records),
         fewest=noise.MIN_EARLIER_VALUES,
-        # A run counts as disturbed if the hypervisor stole more than this percentage of CPU time.
         most=round(100 * DISTURBED_SHARE),
     )
     return changes

@@ -1,4 +1,4 @@
-"""The summary of a run of a drill (a planned failure): verdict, limits, causes and next steps.
+"""The summary of a run: verdict, limits, causes and next steps.
 
 The terminal and the HTML report both show it. Start reading with `compose.py`.
 """

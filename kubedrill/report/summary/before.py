@@ -1,9 +1,4 @@
-"""Add the figures of the previous run to the summary of a run, for comparison.
-
-When the user repeats a command, for example after a fix, the summary shows what has changed. The
-table of limits (a list of `LimitGroup`) gets the earlier value in each row. Every other table is a
-`Grid` of plain text, whose rows begin with their name, and gets extra rows.
-"""
+"""Add the figures of the previous run to the summary of a run, for comparison."""
 
 from __future__ import annotations
 

@@ -1,10 +1,6 @@
 """Explain in a run's summary why a limit was missed, and suggest the next step.
 
-A *drill* (a planned failure) repeats test requests, called *probes*, and sets limits on their
-downtime. A limit is stored as a `Requirement`, whose `rule` has the probe ('lane') and the period
-that was judged ('between'). This module compares the times of the failed requests with the recorded
-*history* of nodes and pods. It can blame pods on a dead node, pods that were stopped too early, or
-a slow load balancer.
+The times of the failed requests are compared with the recorded history of nodes and pods.
 """
 
 from __future__ import annotations

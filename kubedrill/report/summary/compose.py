@@ -1,12 +1,4 @@
-"""Build the summary of a run, which the terminal and the HTML report both show first.
-
-A run is one execution of a *drill* (a planned failure) or of a *rehearsal* (a drill on the user's
-application). The summary has the verdict, its causes, the next steps, a table of limits grouped by
-fault, and further tables called *grids*.
-
-A *probe* is a repeated test request. Its figures have its name in the field `lane`.
-`RunContext` holds the data beside report.json: samples, cluster history and the previous run.
-"""
+"""Build the summary of a run, which the terminal and the HTML report both show first."""
 
 from __future__ import annotations
 
@@ -66,7 +58,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
 def _explain_verdict(run: Run, context: RunContext) -> tuple[str, CauseAndCure]:
     """Return the sentence of the verdict, and its cause with the next step."""
     sentence = sentences.describe_verdict(run)
-    # Look for a cause, the most specific first. "Agents" are the network plugin's pods.
+    # Look for a cause, the most specific first.
     agents_requirement = lost_agents.find_missed(run)
     if agents_requirement:
         cure = lost_agents.advise(agents_requirement.found)
@@ -178,7 +170,6 @@ def _describe_origin(run: Run) -> str:
     cluster = run.cluster.get("name") or run.cluster.get("context")
     place = f" on {cluster}" if cluster else ""
     imported = run.cluster.get("imported") or {}
-    # A twin is a cluster that was created to imitate another cluster.
     source = imported.get("like")
     if source:
         place = f" on a twin of {source}"

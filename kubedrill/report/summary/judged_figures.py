@@ -1,7 +1,6 @@
 """List the figures on which a run was judged, so that the page of trends can follow them.
 
-A drill (a planned failure) has a row in its table of limits for each such figure. A rehearsal of
-the user's application has a *cell* for each Service and event instead.
+A drill has a row in its table of limits for each such figure. A rehearsal has a cell instead.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from kubedrill.results.run import Run
 
 def list_figures(run: Run) -> dict[str, float]:
     """Return seconds, keyed by labels that are stable across runs. Duplicates keep the worst."""
-    # Take only results with a definite verdict. 'known' is a failure that a baseline accepts.
+    # Take only results with a definite verdict.
     figures = [
         (f"{cell.service}: longest outage, {cell.event}", cell.downtime)
         for cell in run.cells

@@ -1,10 +1,4 @@
-"""Build the rows of the table of limits, which is the core of a run's summary.
-
-Each `LimitRow` has a mark (PASS, FAIL, ...), a name, the measured value and the allowed value. A
-row comes from a *requirement* that a drill (a planned failure) checked, from a *probe* (a repeated
-test request, stored as 'lane') that had no limit, or from an outage that the drill caused on
-purpose. `limit_table.py` selects and orders the rows.
-"""
+"""Build the rows of the table of limits, which is the core of a run's summary."""
 
 from __future__ import annotations
 
@@ -58,7 +52,6 @@ def build_unlimited_rows(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     Its recovery gets a row, too, if it took longer than that outage.
     """
     start, end = find_longest_window(figures.windows)
-    # An outage is unfinished if it was still going on when sampling ended.
     is_unfinished = end > start and figures.is_unfinished(end)
     shortest = max((gap.shortest for gap in figures.gaps), default=figures.longest)
     figure = None if is_unfinished else Measurement(end - start, shortest, figures.at_most)
@@ -73,7 +66,6 @@ def build_unlimited_rows(run: Run, figures: ProbeFigures) -> list[LimitRow]:
 
 
 def build_intended_row(run: Run, outage: IntendedOutage) -> LimitRow:
-    """Return the row of an outage on purpose."""
     length = words.format_seconds(outage.end - outage.start)
     return _make_row(run, outage.probe, "on purpose", _OUTAGE, length, "no limit")
 

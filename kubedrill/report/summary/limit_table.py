@@ -1,12 +1,4 @@
-"""Arrange the limits of a run in the summary's table, grouped by fault.
-
-A *drill* (a planned failure) injects faults, numbered F1, F2 and so on, and checks *requirements*.
-Most are limits on a *probe*, a repeated test request. A requirement's `rule` has the probe
-('lane'), the period that was judged ('between'), and that period's name ('when').
-
-Each row belongs to a `_Period` of the run, usually that of one fault, whose title heads the group.
-To keep the table short, duplicates and comfortably met limits are dropped.
-"""
+"""Arrange the limits of a run in the summary's table, grouped by fault."""
 
 from __future__ import annotations
 
@@ -119,7 +111,7 @@ def _list_entries(run: Run) -> list[_Entry]:
 
 def _list_judged(run: Run) -> Iterator[_Entry]:
     for requirement in run.requirements:
-        # This is a cell of a rehearsal (a test of the user's application), which has its own table.
+        # This is a cell of a rehearsal, which has its own table.
         if "event" in requirement.rule:
             continue
         row = limit_rows.build_requirement_row(run, requirement)

@@ -1,8 +1,4 @@
-"""The data classes of a run's summary, which the terminal and the HTML report both show.
-
-A run is one execution of a drill (a planned failure with measurements). `compose.py` builds a
-`RunSummary`, in which nearly everything is already formatted as text.
-"""
+"""The data classes of a run's summary, which the terminal and the HTML report both show."""
 
 from __future__ import annotations
 
@@ -21,8 +17,8 @@ class LimitRow:
     """One row of the table of limits: a measured value, and the value that was allowed.
 
     Args:
-        probe: the name of the repeated test request that was measured; '' if there is none.
-        is_user_service: whether that request goes to one of the user's Services.
+        probe: the name of the probe that was measured; '' if there is none.
+        is_user_service: whether that probe goes to one of the user's Services.
         label: a name for the figure that is stable across runs, without node numbers and times.
         figure: the measured seconds with their bounds; None for a count, or if they are unknown.
         share_used: the measured value as a share of the allowed one.
@@ -114,7 +110,6 @@ class RunSummary:
 
     @property
     def rows(self) -> list[LimitRow]:
-        """The rows of all groups, in order."""
         return [row for group in self.groups for row in group.rows]
 
     @property

@@ -1,11 +1,7 @@
 """Find the outages that a drill causes on purpose, so that reports do not flag them.
 
-A drill is a planned failure of a cluster. Some of its faults must cause downtime, such as killing
-two of three etcd members. The drill does not declare this, so it is inferred: the drill limits the
-downtime of a *probe* (a repeated test request) in other periods, but not during that fault.
-
-A requirement's `rule` has the probe ('lane'), the limit ('at_most') and the period ('between'). A
-*gap* is an outage. The names of probes that call the user's Services begin with USER_PROBE_PREFIX.
+Some faults must cause downtime, such as killing two of three etcd members. The drill does not
+declare this, so it is inferred from the drill's limits.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""Build the parts of a summary that are specific to a rehearsal: its table, causes and warnings.
-
-A *rehearsal* installs the user's application and plays *events* against it, such as a node drain.
-Its table has a column for each event, and a *row* for each Service and each pass/fail check. A
-`Cell` is the result of one row during one event. `run.with_fixes` is a second table, measured after
-kubedrill's suggested fixes were applied. An ordinary drill has no cells.
-"""
+"""Build the parts of a summary that are specific to a rehearsal: its table, causes and warnings."""
 
 from __future__ import annotations
 

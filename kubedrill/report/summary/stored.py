@@ -1,10 +1,4 @@
-"""Load the files that a run's summary needs in addition to report.json.
-
-Each run of a drill (a planned failure) has its own directory, whose name begins with a timestamp
-and ends with the drill's name. The directory also holds the observed history of the cluster, and
-the samples of each *probe* (a repeated test request). The previous run of the same command is in a
-sibling directory.
-"""
+"""Load the files that a run's summary needs in addition to report.json."""
 
 from __future__ import annotations
 
@@ -37,7 +31,6 @@ def read(run: Run, directory: Path) -> RunContext:
     """Return what the directory of a run holds. A part that is missing or broken is left out."""
     samples = {}
     missed = [requirement for requirement in run.requirements if not requirement.ok]
-    # 'lane' is the stored name of a requirement's probe.
     probes = {requirement.rule.get("lane") for requirement in missed} - {None}
     for probe in probes:
         with contextlib.suppress(*_UNREADABLE):
@@ -62,8 +55,7 @@ def find_previous(run: Run, directory: Path) -> str:
 def _has_same_services(first: Run, second: Run) -> bool:
     """Return whether two runs are comparable: both are drills, or rehearsals that share a Service.
 
-    A rehearsal tests the user's application. The same `rehearse` command tests
-    a different application when it is run in another directory.
+    The same `rehearse` command tests a different application when it is run in another directory.
     """
     if first.is_rehearsal and second.is_rehearsal:
         return bool(_list_services(first) & _list_services(second))
