@@ -1,11 +1,13 @@
 """The course behind `invoke course`: lessons to read, labs to solve, and mock CKA exams.
 
-A "lab" is an exercise in which a learner repairs a cluster that was broken on purpose. Each lab is
-a file in `labs` that says what a colleague reports, which faults cause the problem, and how to
-check that the cluster works again. To add a lab, see docs/writing-a-lab.md.
+Each lab is a file in `labs`; to add one, see docs/writing-a-lab.md. Start reading with
+`practice.py`.
 
-The module `syllabus` reads the lessons, and `catalogue` reads the labs. `practice` breaks a cluster
-and checks the repair, `questions` runs a single check, and `exam` combines several labs.
+- The "shop" is a sample application that runs during every lab. Its "customer" sends requests to
+  it, to measure the downtime.
+- A lab is "open" from its preparation until its undo.
+- A "domain" is a part of the CKA curriculum, such as storage. A "task" is a lab in an exam.
+- A parameter `language` is 'en' or 'zh'.
 """
 
 from typing import TYPE_CHECKING

@@ -1,12 +1,8 @@
 """Reserve the objects and files that a lab creates, so that its undo can safely delete them.
 
-A "lab" is a course exercise in which a learner repairs a cluster. Its undo deletes the namespace
-`shop`; anything that it creates elsewhere is declared with the classes here. They are "faults" in
-the sense of `kubedrill.faults`: changes that are recorded in a journal together with their undo.
-
-A fault returns a `Plan` of commands: `before` must succeed first, `inject` makes the change, `undo`
-reverts it, and `healed` confirms the undo. Here, `before` checks that the objects or files do not
-exist yet. So a lab refuses to begin if it would later delete something of the user's.
+A lab's undo deletes the namespace `shop`; anything that it creates elsewhere is declared with the
+classes here. Their plans first check that the objects or files do not exist yet. So a lab refuses
+to begin if it would later delete something of the user's.
 """
 
 from __future__ import annotations
@@ -50,7 +46,6 @@ class ReservedObjects(Described):
         return cls(("--filename=-",), to_yaml(references), manifest)
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return the only plan of this fault. It needs neither `cluster` nor `mark`."""
         selection = f"--ignore-not-found {shlex.join(self.names)}"
         # Print the objects that exist, and succeed only if there are none.
         absence_script = (

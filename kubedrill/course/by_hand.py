@@ -1,12 +1,6 @@
 """Check a cluster that a learner has installed by hand, and adopt it as an ordinary cluster.
 
-`up --bare` creates only nodes, on which the learner runs kubeadm. `course --check` then calls
-`check`, which tests the API, the nodes, the pod network and high availability. If everything works,
-`adopt_cluster` adds what `up` would have added.
-
-A `LabCheck` is a shell command with a description in English and Chinese. It runs on a control
-plane, on the node `at`, or in new pods on the nodes in `pods`. The "shop" is the course's sample
-application, which is deployed for the network checks.
+`up --bare` creates only nodes, on which the learner runs kubeadm.
 """
 
 from __future__ import annotations
@@ -184,7 +178,6 @@ def adopt_cluster(platform: Platform, cluster: Cluster, console: Reporter) -> Cl
     cluster_record = record.load(platform.provider, spec.name)
     record.save(platform.provider, cluster_record, cluster_record.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)
-    # Install the volume provisioner, and the enforcement of network policies.
     applications.install_essentials(cluster, platform.docker, cluster.nodes, console)
     return attach(platform.provider, spec.name)
 

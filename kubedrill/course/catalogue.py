@@ -1,8 +1,6 @@
 """Read and validate the labs of the course: one TOML file for each, in the directory `labs`.
 
-A "lab" is an exercise: kubedrill injects faults into a cluster, and the learner repairs it. Every
-lab runs the "shop", a sample application whose downtime is measured. Labs prepare for the CKA exam,
-and can be combined into a mock exam. The fields of the classes here are the keys of a lab's file.
+The fields of the classes here are the keys of a lab's file.
 """
 
 from __future__ import annotations
@@ -123,7 +121,7 @@ class CourseLab(_Strict):
         checkpoint: whether the undo restores a checkpoint of the whole cluster.
         unnoticed: whether any downtime of the shop fails the lab.
         settles: seconds that a correct fix may need to take effect.
-        drill: a failure test of `invoke scenario` to suggest afterwards.
+        drill: the drill to suggest afterwards.
         report: the text that the learner gets.
         teaches: the explanation that follows the solution.
         customer: the node that sends requests to the shop.
@@ -214,12 +212,10 @@ def load_labs() -> tuple[CourseLab, ...]:
 
 
 def parse_lab(name: str, text: str) -> CourseLab:
-    """Parse the TOML text of the lab `name`."""
     return CourseLab.model_validate({**tomllib.loads(text), "name": name})
 
 
 def find_lab(name: str) -> CourseLab:
-    """Return a lab by its name."""
     names = [path.stem for path in LABS_DIRECTORY.glob("*.toml")]
     if name not in names:
         similar_names = difflib.get_close_matches(name, names, n=1)

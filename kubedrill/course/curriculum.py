@@ -1,8 +1,4 @@
-"""The domains and topics of the CKA curriculum, read from curriculum.toml.
-
-A "domain", such as storage or troubleshooting, consists of several topics. The course lists its
-labs (exercises) by domain, and weights the score of its mock exam by domain.
-"""
+"""The domains and topics of the CKA curriculum, read from curriculum.toml."""
 
 from __future__ import annotations
 

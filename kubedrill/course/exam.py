@@ -1,18 +1,15 @@
 """A mock CKA exam: choose its labs, prepare them in one cluster, and grade them.
 
-A "lab" is an exercise in which the learner repairs or changes a cluster. In an exam, each lab is
-one "task". An exam has a time limit, a score, and one of two "forms":
+An exam has one of two forms:
 - `tasks` sets up all its labs at once, weighted like the domains of the curriculum.
 - `repairs` has labs that break a node or the control plane. They would disturb each other, so they
   come in turn.
 
 An exam goes through these states:
 1. Preparation: the cluster is being broken, and the clock is stopped.
-2. Work: the clock runs, and the downtime of the "shop", a sample application, is measured.
+2. Work: the clock runs, and the shop's downtime is measured.
 3. Between tasks, only in the form `repairs`: the clock is stopped until the next task is prepared.
 4. Ended: all tasks are graded, and the exam has a result.
-
-`Exam` holds the tasks and their grades. `LabProgress` holds the clock, as it does for a single lab.
 """
 
 from __future__ import annotations
@@ -74,7 +71,7 @@ TaskResults = Sequence[tuple[LabCheck, CheckResult]]
 
 @dataclass(frozen=True)
 class Exam:
-    """The exam that is open in a cluster.
+    """The exam that is open in a cluster. `LabProgress` holds its clock, as for a single lab.
 
     Args:
         seed: the word from which the labs were chosen.

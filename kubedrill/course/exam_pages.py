@@ -1,11 +1,6 @@
 """Format the pages of a mock CKA exam for the terminal, in English and Chinese.
 
-Each task of an exam is a "lab": an exercise in which the learner repairs or changes a cluster. In
-the form `tasks`, all tasks are open at once; in the form `repairs`, they come in turn. The "shop"
-is a sample application whose downtime is measured meanwhile.
-
-`result` is the JSON result of a finished exam, and a "grade" is its entry for one task. The
-parameter `cluster` is the cluster's name.
+`result` is the JSON result of a finished exam, and a "grade" is its entry for one task.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Set up `ssh NODE` between the nodes of a cluster for the course, as in the real CKA exam.
 
-This runs before each lab (a course exercise). The keys are created in a node, and exist only on the
-disks of the cluster's nodes. The SSH server has its own configuration and systemd units, so the
-sshd that Vagrant needs in a VM is not affected.
+The keys are created in a node, and exist only on the disks of the cluster's nodes. The SSH server
+has its own configuration and systemd units, so the sshd that Vagrant needs in a VM is not affected.
 """
 
 from __future__ import annotations
@@ -102,7 +101,7 @@ def _set_up(cluster: Cluster, console: Reporter) -> None:
     for node in cluster.nodes:
         node.write(_list_files(cluster, node, keys))
         node.run(["sh", "-c", _START_SCRIPT], show=False)
-    # Test one login. `cluster.limit` stretches a time limit for slow nodes.
+    # Test one login.
     login = ["ssh", "-n", "-o", "BatchMode=yes", cluster.nodes[-1].name, "true"]
     first_control_plane.run(login, timeout=cluster.limit(_LOGIN_TIMEOUT), show=False)
 

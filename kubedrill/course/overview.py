@@ -1,8 +1,6 @@
 """Format the course's start page, and its lists of labs, in English and Chinese.
 
-A "lab" is an exercise in which the learner repairs a cluster. Labs are grouped by
-the "domains" of the CKA curriculum. In all functions, `solved` maps the name of each solved lab to
-the learner's best time in seconds, and `language` is 'en' or 'zh'.
+`solved` maps the name of each solved lab to the learner's best time in seconds.
 """
 
 from __future__ import annotations

@@ -1,12 +1,4 @@
-"""Format what the command `course` prints about a lab, in English and Chinese.
-
-A "lab" is an exercise in which the learner repairs a cluster. Its "report" is the problem as a
-colleague would describe it. The result of each of its checks is a pair (passed, detail). The "shop"
-is a sample application whose downtime is measured during the lab; a `Gap` is one of its outages.
-
-The parameter `cluster` is the cluster's name. `adapt_hints` rewrites a suggested command the way
-the user must type it.
-"""
+"""Format what the command `course` prints about a lab, in English and Chinese."""
 
 from __future__ import annotations
 
@@ -264,7 +256,6 @@ def format_solved(
 
 
 def format_unsolved(language: str, results: Sequence[tuple[LabCheck, CheckResult]] = ()) -> str:
-    """Return the verdict on a lab that is not solved."""
     failed_count = sum(not has_passed for _, (has_passed, _) in results)
     template = _TEXTS[language]["unsolved" if len(results) > 1 else "unsolved one"]
     return template.format(failed_count, len(results))

@@ -1,14 +1,4 @@
-"""Run a lab of the course: break a cluster, check the learner's repair, and undo the lab.
-
-Terms:
-- A "lab" is an exercise. It is "open" from its preparation until its undo. The result of each of
-  its checks is a pair (passed, detail).
-- The "shop" is a sample application that runs during every lab. Its "customer" is a process that
-  sends requests, to measure the downtime. A `Gap` is one outage.
-- A "fault" is a change to the cluster. Its undo is written to the cluster's `Journal` on disk
-  before the fault is injected, and `heal` later performs all undos in the journal.
-- A "checkpoint" is a saved copy of all nodes, for labs that no other undo can revert.
-"""
+"""Run a lab of the course: break a cluster, check the learner's repair, and undo the lab."""
 
 from __future__ import annotations
 
@@ -145,12 +135,11 @@ def load_progress(cluster: str) -> LabProgress | None:
 
 @old_parameters(practice="progress")
 def save_progress(cluster: str, progress: LabProgress) -> None:
-    """Save the state of a cluster's open lab to its file."""
     paths.write_atomically(fault_journals.lab_file(cluster), json.dumps(asdict(progress)))
 
 
 def _build_empty_drill(lab: CourseLab) -> Scenario:
-    """Return an empty drill (a failure test) with the lab's requirements for the cluster.
+    """Return an empty drill with the lab's requirements for the cluster.
 
     This reuses the code with which drills create a cluster, or check that one fits.
     """
@@ -187,13 +176,12 @@ def describe_user_pods(cluster: Cluster, *, after_lab: bool = False) -> list[str
     Args:
         after_lab: ignore pods without an owner, which are then the learner's experiments.
     """
-    # `limit` stretches the 5 seconds if the nodes are slow.
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     namespaces = set()
     for pod in api.items("/api/v1/pods"):
         if after_lab and not pod["metadata"].get("ownerReferences"):
             continue
-        # Ignore pods that run only the sample image `hello`: learners leave such pods behind.
+        # Learners leave pods behind that run only `hello`, so ignore those.
         if any(container["image"] != HELLO for container in pod["spec"]["containers"]):
             namespaces.add(pod["metadata"]["namespace"])
     users_namespaces = sorted(namespaces - set(EXPECTED_IN_LABS))
@@ -244,7 +232,6 @@ class LabSetup:
                     journal.remove(entry)
 
     def install_tools(self, tool_names: Sequence[str]) -> None:
-        """Install the tools of a lab, such as helm."""
         self.inject(*tools.provide(self.cluster, tool_names, self.console))
 
     def set_up(self, lab: CourseLab, step: str) -> None:

@@ -1,10 +1,5 @@
 """Run one check of a lab against a cluster, and describe what it saw if it fails.
 
-A "lab" is a course exercise in which the learner repairs a cluster. Each of its checks is a
-`LabCheck` with a shell script, `run`. The script runs on a control plane, on the node `at`, or in a
-new pod on each of the nodes in `pods`. With `stays`, it must keep succeeding for that many seconds.
-The "prelude" is a file of shell functions that the scripts may call.
-
 A failed check reports what a user would see: the script's last line of output, or the state of its
 pod. Most helpers here return such a description, and '' for success.
 """

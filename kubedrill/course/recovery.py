@@ -1,8 +1,4 @@
-"""Wait until a cluster has recovered after a lab was undone, so that the next lab can begin.
-
-A "lab" is a course exercise that breaks a cluster on purpose. The tests here reuse its kind of
-check, `LabCheck`, which runs a script on a control plane, or starts a test pod on some nodes.
-"""
+"""Wait until a cluster has recovered after a lab was undone, so that the next lab can begin."""
 
 from __future__ import annotations
 
@@ -21,7 +17,6 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter, Waiting
 
 # In seconds. After an outage of the API, kubelets and the scheduler back off for up to two minutes.
-# `cluster.limit` stretches this for slow nodes.
 _RECOVERY_TIMEOUT = 180
 # Tests the controller manager by deleting a ConfigMap that it must recreate immediately. That is
 # harmless, since no pod runs in this namespace.

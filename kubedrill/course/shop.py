@@ -1,12 +1,4 @@
-"""The sample web shop that runs during every lab, and the process that measures its downtime.
-
-A "lab" is a course exercise in which the learner repairs a cluster. The shop is a Deployment with a
-Service in the namespace `shop`. The "customer" is a systemd service on a node that keeps sending
-requests to the shop, and logs each as a `Sample`. A `Gap` is an outage found in these samples.
-
-Both are returned as "faults" (`Objects`, `Script`): changes that the caller injects, and whose undo
-removes them when the lab ends.
-"""
+"""The sample web shop that runs during every lab, and the process that measures its downtime."""
 
 from __future__ import annotations
 
@@ -90,6 +82,8 @@ def build_shop_fault() -> Objects:
     """Return the shop: two web servers behind a Service.
 
     The undo removes everything in its namespace.
+
+    It is a fault, so that it is removed when the lab ends.
     """
     objects: list[dict[str, Any]] = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}

@@ -1,8 +1,7 @@
 """Run the shell commands ("steps") that are written in a lab's file.
 
-A "lab" is a course exercise in which the learner repairs a cluster. Some steps prepare the lab.
-Others are its solution, written as a learner would type it, which tests run. A step may begin with
-the prompt of a node, and may end with a diff that stands for an edit in vim.
+Some steps prepare the lab. Others are its solution, written as a learner would type it, which tests
+run.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The order in which a learner should take the labs of the course.
-
-A "lab" is an exercise in which the learner repairs a cluster. Labs are ordered by
-their level of difficulty, and within a level by the list of names below.
-"""
+"""The order in which a learner should take the labs of the course."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""Read the lessons of the course from lessons.toml, and format them in English or Chinese.
-
-A lesson, which `invoke course NAME` prints, poses a question about Kubernetes, lists commands to
-run and what to observe in their output, and gives the answer. It may also refer to "labs":
-exercises in which the learner repairs a broken cluster.
-"""
+"""Read the lessons of the course from lessons.toml, and format them in English or Chinese."""
 
 from __future__ import annotations
 
@@ -105,7 +100,6 @@ def load_lessons(text: str | None = None) -> tuple[Lesson, ...]:
 
 
 def find_lesson(name: str) -> Lesson:
-    """Return a lesson by its name."""
     all_lessons = load_lessons()
     for lesson in all_lessons:
         if lesson.name == name:
@@ -200,7 +194,6 @@ def format_contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
 
 
 def format_lesson(lesson: Lesson, language: str) -> Iterator[str]:
-    """Yield the lines of one lesson."""
     texts = _TEXTS[language]
     minutes = texts["minutes"].format(f"{lesson.minutes:g}")
     yield f"{lesson.part[language]}: {lesson.title[language]} ({minutes})"

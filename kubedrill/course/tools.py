@@ -1,11 +1,7 @@
 """Install the tools that a lab needs, such as helm or metrics-server, when the lab begins.
 
-A "lab" is a course exercise in which the learner repairs a cluster. Binaries and images are copied
-to the nodes immediately, and stay there. Tools that run in the cluster must disappear with the lab,
-so they are returned as "faults": changes with an undo, which the caller injects.
-
-The fault `ReservedObjects` deletes objects at the undo, and first creates them if it has a
-manifest. `Directory` puts files below /root on a node, and `Script` runs a command there.
+Binaries and images are copied to the nodes immediately, and stay there. Tools that run in the
+cluster must disappear with the lab, so they are installed as faults.
 """
 
 from __future__ import annotations
@@ -129,7 +125,6 @@ def _provide_packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """
     platform = clusters.local_platform(console)
     next_minor = versions.next_minor(versions.minor_of(cluster.spec.version()))
-    # A bundle holds the binaries and images of one Kubernetes version.
     _, bundle = build.upgrade_bundle(
         platform.docker, next_minor, platform.missing, console.say, prefer=cluster.source
     )

@@ -1,14 +1,8 @@
 """Predict how long a load balancer needs to fail over, and name the settings that slow it down.
 
-With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
-HAProxy, nginx or keepalived configuration, called a "set-up". This module works only on the parsed
-set-up (a `Layout`), and has no side effects. A failover has two independent parts: keepalived moves
-the floating address away from its "holder", the node that has it; and the proxy stops using a
-broken API server.
-
-A "cause" is a sentence for the user, of the form "FILE:LINE: problem; fix". `place` and
-`locate(SETTING)` give that FILE:LINE. An `Instance` is keepalived's VRRP instance on one node, and
-`layout.control_planes` are the control planes behind the set-up.
+A failover has two independent parts: keepalived moves the floating address away from its holder,
+and the proxy stops using a broken API server. A "cause" is a sentence for the user, of the form
+"FILE:LINE: problem; fix".
 
 A slow etcd fails the health checks of all nodes at the same time. So any advice for a quicker or
 deeper check comes with a safeguard: for keepalived a weight, so that some node keeps the address;
@@ -31,7 +25,7 @@ from kubedrill.endpoints.vrrp import Instance, TrackedScript
 UNKNOWN_CAUSE = "kubedrill knows no setting that explains this"
 # A setting counts as the cause of an outage if it predicts at least this share of its duration.
 _MIN_EXPLAINED_SHARE = 0.6
-# Seconds after which kubedrill's test clients give up a request.
+# Seconds after which a probe gives up a request.
 _PROBE_TIMEOUT = 1
 # The VRRP priority of an address's owner. No weight lowers it.
 _OWNER_PRIORITY = 255

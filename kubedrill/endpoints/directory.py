@@ -1,10 +1,4 @@
-"""Read the user's load balancer configuration from a directory.
-
-With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
-HAProxy, nginx or keepalived configuration, called a "set-up". The option also accepts the name of a
-set-up that ships with kubedrill. This module reads the files, and groups them by node: each
-keepalived.conf stands for one node. `Files` maps the name that a file gets on a node to its source.
-"""
+"""Read the user's load balancer configuration from a directory."""
 
 from __future__ import annotations
 

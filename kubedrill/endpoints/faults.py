@@ -1,10 +1,4 @@
-"""Two faults for testing a load balancer: stop an API server, and cut a node's links.
-
-A fault is a change that a failure test makes to a cluster on purpose, and undoes afterwards. A
-fault class returns a `Plan`, whose `inject` lists the commands that make the change. Both classes
-here refine a general fault. `name` and `sentence` describe a fault in reports, and `mark` is a
-random ID of one injection.
-"""
+"""Two faults for testing a load balancer: stop an API server, and cut a node's links."""
 
 from __future__ import annotations
 

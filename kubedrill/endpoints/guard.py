@@ -1,13 +1,10 @@
 """Render the nftables firewall that keeps a user's configuration or script inside the cluster.
 
-kubedrill runs two kinds of user files on its nodes: a load balancer configuration (`--endpoint`),
-and a maintenance playbook or script (`--runbook`). Both may name real production addresses, which a
-test must never contact.
+A load balancer's configuration or a runbook may name real production addresses, which a test must
+never contact.
 
 The rules do not depend on those files. They allow the cluster's own addresses and block everything
-else, including the host, its networks, and Docker's resolver. The firewall for a load balancer
-covers only the node's own processes. The one for a runbook also covers pods, whose packets are
-forwarded.
+else, including the host, its networks, and Docker's resolver.
 """
 
 from __future__ import annotations
@@ -28,7 +25,7 @@ _VRRP_PROTOCOLS = "2, 51, 112"
 def render_endpoint_rules(nodes: Sequence[str], subnet: str, pods: str) -> str:
     """Return the firewall for a load balancer configuration, as input for `nft -f`.
 
-    Loading it again replaces the table.
+    It covers only the node's own processes. Loading it again replaces the table.
 
     Args:
         nodes: the IP addresses of all nodes, and the floating addresses.

@@ -1,13 +1,7 @@
 """Install the user's load balancer configuration on a cluster's nodes, and remove it again.
 
-With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
-HAProxy, nginx or keepalived configuration, called a "set-up". A `Layout` is a set-up adapted to one
-cluster, and a `Host` is a node that runs a part of it.
-
-The installation, `SwapEndpoint`, is implemented as a fault, because a fault's undo is stored on
-disk and runs even after a crash. Its `Plan` has preconditions (`before`), the installation
-(`inject`), the removal (`undo`), and checks after the removal (`healed`). On a node, all files are
-below the directory HOME, and the user's own are in FILES.
+The installation is implemented as a fault, because a fault's undo is stored on disk and runs even
+after a crash.
 """
 
 from __future__ import annotations
@@ -144,7 +138,6 @@ class SwapEndpoint:
         start_script = node_files.start_script()
         start_balancer = Command.shell(balancer, start_script)
         start_others = [Command.shell(node, start_script) for node in hosts if node != balancer]
-        # `Together` runs its steps in parallel.
         return Together(tuple(prepare_all)), start_balancer, Together(tuple(start_others))
 
     def _list_undo_steps(self, hosts: dict[str, Host], balancer: str) -> tuple[Command, ...]:

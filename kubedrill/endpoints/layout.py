@@ -1,13 +1,7 @@
 """Adapt the user's load balancer configuration to a test cluster, without side effects.
 
-With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
-HAProxy, nginx or keepalived configuration, called a "set-up". Its files name the user's real
-machines. `arrange` chooses a cluster node for each machine, and "maps" the files: it rewrites their
-addresses, ports and network interfaces to the cluster's. The result is a `Layout`.
-
-`Files` are the files of one machine, a `Proxy` is their parsed HAProxy or nginx part, and an
-`Instance` their keepalived VRRP instance. A "place" is a position in the user's files, as
-FILE:LINE.
+A set-up's files name the user's real machines. "Mapping" rewrites the addresses, ports and network
+interfaces in the files to the cluster's.
 
 Safety does not depend on this module: the firewall of guard.py blocks any address that it misses.
 """
@@ -69,12 +63,10 @@ class Host:
 
     @property
     def programs(self) -> list[str]:
-        """The programs that run on the node."""
         return [program for program, name in MAIN_FILES.items() if name in self.files]
 
     @property
     def scripts(self) -> tuple[TrackedScript, ...]:
-        """The scripts that the node's keepalived tracks."""
         return self.instance.scripts if self.instance else ()
 
     def main_path(self, program: str) -> str:

@@ -1,14 +1,7 @@
 """Render the files and scripts that run the user's load balancer on a node, or remove it.
 
-With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
-HAProxy, nginx or keepalived configuration, called a "set-up". A `Layout` is a set-up adapted to one
-cluster, and a `Host` is a node that runs a part of it. Nothing here has side effects; install.py
-copies the results to the nodes.
-
-On each node, a main systemd unit runs prepare.sh (the firewall, and the users and paths that the
-configuration expects) and network.sh (the redirect of API traffic), and logs address changes. Each
-program has a unit with its usual name, because users' check scripts call `systemctl`. Its output
-goes to a file instead of journald, because reports include the journal.
+Each program has a unit with its usual name, because users' check scripts call `systemctl`. Its
+output goes to a file instead of journald, because reports include the journal.
 """
 
 from __future__ import annotations
@@ -78,7 +71,6 @@ _LOG_ADDRESSES = f"""\
 
 
 def log_path(program: str) -> str:
-    """Return the path of a program's output."""
     return f"{HOME}/{program}.log"
 
 
@@ -145,7 +137,10 @@ def _list_unit_commands(layout: Layout, host: Host) -> dict[str, list[str]]:
 
 
 def _render_main_unit(program_units: list[str]) -> str:
-    """Return the systemd unit that prepares the node, and starts the programs' units."""
+    """Return the systemd unit that prepares the node, and starts the programs' units.
+
+    It runs prepare.sh and network.sh, and logs address changes.
+    """
     wanted_units = " ".join(f"{name}.service" for name in program_units)
     return f"""\
 [Unit]

@@ -1,8 +1,6 @@
 """Work out which files in a directory configure a load balancer, and for which node.
 
-With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
-HAProxy, nginx or keepalived configuration, called a "set-up". Users name and arrange copies of
-their files in many ways, so a file is recognized by its content. Nothing here reads the disk.
+Users name and arrange copies of their files in many ways, so a file is recognized by its content.
 
 A "main file" is the file with which a program is started, such as haproxy.cfg; it may include or
 name other files. Each main file of keepalived stands for one node.

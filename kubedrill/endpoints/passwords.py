@@ -1,7 +1,6 @@
 """Hide passwords and private keys in the user's load balancer files, before they are shown.
 
-With `--endpoint`, kubedrill runs the user's own HAProxy, nginx or keepalived configuration. Its
-files and the programs' output appear in reports and error messages, which users share.
+These files and the programs' output appear in reports and error messages, which users share.
 """
 
 from __future__ import annotations

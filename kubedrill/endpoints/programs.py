@@ -1,8 +1,7 @@
 """Download keepalived and nginx for a cluster's nodes, as a cached tar archive.
 
-With `--endpoint`, kubedrill runs the user's own load balancer configuration on the nodes, whose
-image has only HAProxy. The other programs are downloaded in a temporary container of the same
-image, so that they match the nodes' distribution.
+The nodes' image has only HAProxy. The other programs are downloaded in a temporary container of the
+same image, so that they match the nodes' distribution.
 """
 
 from __future__ import annotations
@@ -41,10 +40,7 @@ tar --create --file programs.tar --directory out .
 
 
 def fetch_keepalived_and_nginx(node: Node, say: Callable[[str], None]) -> Path:
-    """Return the path of a tar with the binaries, and the libraries that the node's image lacks.
-
-    `say` receives progress messages.
-    """
+    """Return the path of a tar with the binaries, and the libraries that the node's image lacks."""
     return fetch_in_node_image(node, say, "endpoint", _FETCH_SCRIPT, "keepalived and nginx")
 
 
@@ -64,7 +60,6 @@ def fetch_in_image(
     The script runs only if the cache has no result for this image and script.
 
     Args:
-        say: receives progress messages.
         name: prefix of the file's name in the cache.
         script: a shell script that writes /build/programs.tar.
         description: what is fetched, for messages.
@@ -74,7 +69,6 @@ def fetch_in_image(
 
     def build_tar(file: Path) -> None:
         argv = ["sh", "-c", script]
-        # Run the script in a temporary container, and copy the tar out of it to `file`.
         workshop.run(argv, {}, say, fetch="/build/programs.tar", into=file, base=image)
 
     try:

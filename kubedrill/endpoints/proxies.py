@@ -1,13 +1,4 @@
-"""Extract the API servers, the listener and the health check from HAProxy's or nginx's files.
-
-With `--endpoint DIRECTORY`, a failure test replaces the cluster's own load balancer with the user's
-HAProxy, nginx or keepalived configuration, called a "set-up". The files may configure many
-backends; `find_api_proxy` picks the one for the Kubernetes API. Nothing here has side effects.
-
-A `Directive` is one parsed line, with its keyword (`name`), its arguments (`words`), its position
-as FILE:LINE (`place`), and the lines nested in it (`block`). `Files` maps the names of one node's
-files to their content.
-"""
+"""Extract the API servers, the listener and the health check from HAProxy's or nginx's files."""
 
 from __future__ import annotations
 

@@ -1,11 +1,4 @@
-"""Observe the load balancer in front of the API servers while a failure test runs.
-
-That "endpoint" is either the cluster's own HAProxy, or the user's HAProxy, nginx or keepalived
-configuration (a "set-up") from `--endpoint`. A `Layout` is a set-up adapted to one cluster, and a
-`Host` is a node that runs a part of it. With keepalived, the API has a floating address, and its
-"holder" is the node that currently has it. A "place" is a position in the user's files, as
-FILE:LINE.
-"""
+"""Observe the load balancer in front of the API servers while a drill runs."""
 
 from __future__ import annotations
 
@@ -68,7 +61,6 @@ class ApiEndpoint:
 
     @cached_property
     def addresses(self) -> Addresses:
-        """The addresses of the cluster."""
         return Addresses(IPv4Network(f"{self._cluster.node(BALANCER).address}/24", strict=False))
 
     @cached_property

@@ -1,8 +1,6 @@
 """Parse the configuration files of HAProxy, keepalived and nginx into trees of directives.
 
-With `--endpoint`, kubedrill tests the user's own load balancer configuration, and needs to find the
-servers, addresses and timers in it. These parsers never reject a file: the programs themselves
-validate the syntax later. Nothing here reads the disk.
+These parsers never reject a file: the programs themselves validate the syntax later.
 """
 
 from __future__ import annotations
@@ -49,7 +47,6 @@ class Directive:
     Args:
         name: the keyword; '' for the root of a file.
         words: the arguments.
-        place: its position, as FILE:LINE.
         block: the directives nested in it.
     """
 

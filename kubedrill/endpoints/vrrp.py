@@ -1,12 +1,6 @@
 """Extract the floating address, the peers and the check scripts from keepalived's files.
 
-With `--endpoint`, kubedrill tests the user's own load balancer configuration, and uses these values
-to predict failover times. The defaults are those of keepalived.conf(5). Nothing here has side
-effects.
-
-A `Directive` is one parsed line, with its keyword (`name`), its arguments (`words`), its position
-as FILE:LINE (`place`), and the lines between its braces (`block`). `Files` maps the names of one
-node's files to their content.
+The defaults are those of keepalived.conf(5).
 """
 
 from __future__ import annotations
