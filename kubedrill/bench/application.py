@@ -1,11 +1,7 @@
 """Benchmark how long it takes until an application with a volume responds in a new cluster.
 
-This is the group `app` of `invoke bench`. Users wait for their application, not for Ready nodes. A
-`Reading` is one measured value, and a `Figure` is the readings of one quantity from all runs.
-
-The application is a Deployment of the sample server `hello`, with a PersistentVolumeClaim of the
-default StorageClass, and a NodePort Service. Its pod cannot start before its volume is mounted.
-kubectl applies it as soon as the command that creates the cluster returns.
+Users wait for their application, not for Ready nodes. The application's pod cannot start before its
+volume is mounted. kubectl applies it as soon as the command that creates the cluster returns.
 """
 
 from __future__ import annotations
@@ -21,7 +17,6 @@ from kubedrill.scenario import workload
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 
-# The name of this group of figures, for `bench --only`.
 GROUP = "app"
 # The names of figures must not change, because saved results are compared by name.
 TOTAL_FIGURE_NAME = "until an application with a volume answers"
@@ -37,7 +32,6 @@ _FIRST_NODE_ADDRESS_JSONPATH = (
 
 
 def build_manifest() -> str:
-    """Return the application's manifest."""
     application = workload.deployment("hello", 1, spread=False)
     pod = application["spec"]["template"]["spec"]
     pod["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
@@ -93,11 +87,10 @@ def build_figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading])
     """Return two figures: the total time, and the part after the cluster was created.
 
     Args:
-        label: the cluster's size as control planes + workers: '1+2'.
         ups: for each run, the duration of the command that created the cluster.
         starts: for each run, the time from then until the first response.
     """
-    # Each reading also records the CPU load; a sum gets the higher load of its two parts.
+    # A sum gets the higher CPU load of its two parts.
     totals = [
         Reading(up.value + startup.value, find_highest_load([up, startup]))
         for up, startup in zip(ups, starts, strict=True)

@@ -1,8 +1,7 @@
 """Save the results of `invoke bench` as JSON, and compare two sets of results.
 
-A `Figure` is one quantity, such as the time to create a cluster, with a value from each run. Its
-"spread" is the range from its lowest to its highest value. Two figures differ if their spreads do
-not overlap, and each has at least three values.
+A figure's "spread" is the range from its lowest to its highest value. Two figures differ if their
+spreads do not overlap, and each has at least three values.
 
 Spreads can also fail to overlap by chance: with three values on each side, once in ten times, and
 with five, once in 126 times. That risk adds up over all compared figures. If the total exceeds 5 %,
@@ -97,7 +96,6 @@ def save(bench: Bench, file: Path) -> None:
 
 
 def build_unwritable_error(file: Path, why: str) -> KubedrillError:
-    """Return the error for a file of figures that cannot be written."""
     return KubedrillError(
         f"figures cannot be written to {file}",
         evidence=[why],

@@ -1,9 +1,4 @@
-"""The data types of `invoke bench`, and helpers that take and combine measurements.
-
-A `Reading` is one measured value. A `Figure` is one quantity, such as the time to create a cluster,
-with a value from each run of the benchmark. Every value comes with the CPU load during its
-measurement (`CpuLoad`), which shows whether a busy machine has distorted it.
-"""
+"""The data types of `invoke bench`, and helpers that take and combine measurements."""
 
 from __future__ import annotations
 
@@ -30,7 +25,10 @@ class CpuLoad:
 
 @dataclass(frozen=True)
 class Reading:
-    """One measured value, and the CPU load during its measurement (None if unknown)."""
+    """One measured value, and the CPU load during its measurement (None if unknown).
+
+    The load shows whether a busy machine has distorted the value.
+    """
 
     value: float
     cores: CpuLoad | None = None
@@ -46,7 +44,7 @@ class ResourceUsage:
 
 @dataclass(frozen=True)
 class Figure:
-    """Quantity that was measured several times.
+    """One quantity, such as the time to create a cluster, with a value from each run.
 
     Args:
         what: the name of the figure.
@@ -63,17 +61,14 @@ class Figure:
 
     @property
     def median(self) -> float:
-        """Return the median of the values."""
         return statistics.median(self.values)
 
     @property
     def low(self) -> float:
-        """Return the smallest value."""
         return min(self.values)
 
     @property
     def high(self) -> float:
-        """Return the largest value."""
         return max(self.values)
 
     @property
@@ -89,7 +84,6 @@ class Figure:
 
 
 def build_figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:
-    """Create a figure from readings."""
     values = tuple(reading.value for reading in readings)
     cores = tuple(reading.cores for reading in readings)
     return Figure(what, unit, values, goal, cores)
@@ -147,7 +141,6 @@ def build_cluster_figures(
     """Return the figures of one cluster size: creation, memory, disk, removal, and idle CPU.
 
     Args:
-        label: the size as control planes + workers: '1+2'.
         ups: the duration of each creation.
         downs: the duration of each removal.
         held: the memory and disk that the nodes used after each creation.

@@ -1,9 +1,6 @@
 """Benchmark the overhead of a drill, by running a drill that breaks nothing.
 
-A drill is a test that breaks a cluster and measures the downtime. Even without a fault, it takes
-time to start its probes, to clean up, and to write its report. This module, the group `drill` of
-`invoke bench`, measures that time. A `Reading` is one measured value with the CPU load meanwhile,
-and a `Figure` is the readings of one quantity from all runs.
+Even without a fault, a drill takes time to start its probes, to clean up, and to write its report.
 """
 
 from __future__ import annotations
@@ -42,7 +39,6 @@ def measure_overhead(
     """Run the idle drill `runs` times, and return its total overhead, preparation and clean-up.
 
     Args:
-        commands: runs kubedrill's commands; it creates and removes the benchmark's cluster.
         left_out: is called with the reason for each run that does not count.
     """
     overheads = []
@@ -97,8 +93,8 @@ def _run_idle_drill(
 def _build_drill_body(watch_ends: list[float]) -> Callable[[Lab], None]:
     """Return the function of the idle drill.
 
-    The function deploys the sample application `hello`, and watches it. It appends the time at
-    which the watching ended to `watch_ends`. Its `Lab` is the object through which drills act.
+    The function deploys `hello`, and watches it. It appends the time at which the watching ended to
+    `watch_ends`.
     """
 
     def body(lab: Lab) -> None:

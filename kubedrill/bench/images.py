@@ -1,10 +1,7 @@
 """Benchmark how long it takes to load four images into a cluster, and to start their pods.
 
-This is the group `images` of `invoke bench`. The images have the sizes and file counts of a small
-web shop: an ingress controller, a database, a Python application and a cache. Each contains the
-sample web server `hello`, and random files as ballast.
-
-A `Reading` is one measured value with the CPU load meanwhile, and a `Figure` is a named quantity.
+The images have the sizes and file counts of a small web shop: an ingress controller, a database, a
+Python application and a cache. Each contains `hello`, and random files as ballast.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Describe the machine, Docker daemon and kubedrill revision on which `invoke bench` runs.
-
-The description is saved with the results, so that a later comparison can warn of differences.
-"""
+"""Describe the machine, Docker daemon and kubedrill revision on which `invoke bench` runs."""
 
 from __future__ import annotations
 
@@ -23,6 +20,8 @@ def describe(
     docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC
 ) -> dict[str, str]:
     """Return the properties of the machine as text, by name.
+
+    They are saved with the results, so that a later comparison can warn of differences.
 
     Args:
         docker: the output of `docker info`.

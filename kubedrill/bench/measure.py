@@ -1,13 +1,4 @@
-"""Take the measurements of `invoke bench`, one group at a time.
-
-A `Reading` is one measured value with the CPU load meanwhile. A `Figure` is one quantity, such as
-the time to create a cluster, with a reading from each run. A "group" is a named set of figures that
-are measured together; `bench --only` selects one.
-
-`UserCommands` runs kubedrill's commands as a user would. Its `cluster(control_planes, workers)`
-creates a cluster, yields how long that took, and removes the cluster afterwards. "1+2" means one
-control plane and two workers. "Hollow" nodes are simulated by kwok.
-"""
+"""Take the measurements of `invoke bench`, one group at a time."""
 
 from __future__ import annotations
 
@@ -68,7 +59,6 @@ SIZES = {
 }
 # These groups take long, and are measured only if --only names them.
 SLOW_GROUPS = ("many", "hollow", "idle", images.GROUP)
-# The groups that are measured by default.
 DEFAULT_GROUPS = (
     "tasks",
     *(size for size in SIZES if size not in SLOW_GROUPS),

@@ -1,9 +1,6 @@
 """Benchmark kubedrill against another tool, the "peer": `invoke bench --peer kind`.
 
-The two tools are measured alternately, so that disturbances of the machine affect both alike. A
-`Figure` is one quantity, such as the time to create a cluster, with a value from each run; `what`
-is its name. A "group" is a named set of figures with a cluster size, such as `small`. "1+2" means
-one control plane and two workers.
+The two tools are measured alternately, so that disturbances of the machine affect both alike.
 """
 
 from __future__ import annotations
@@ -31,7 +28,6 @@ from kubedrill.images import build
 from kubedrill.terminal.console import Console
 
 PEERS = ("kind",)
-# The groups that are measured by default.
 DEFAULT_GROUPS = ("small", "large")
 # The target for kubedrill's time to create a 1+2 or 3+2 cluster, as a share of kind's time.
 BRING_UP_GOAL = "at most 0.45"
@@ -85,7 +81,6 @@ class KubedrillSide:
 
     @property
     def kubeconfig(self) -> Path:
-        """The kubeconfig that `kubedrill up` writes."""
         return self.commands.kubeconfig
 
     def create(self, control_planes: int, workers: int) -> None:
@@ -93,7 +88,6 @@ class KubedrillSide:
         self.up(control_planes, workers)
 
     def up(self, control_planes: int, workers: int) -> None:
-        """Create a cluster with `kubedrill up`."""
         self.commands.up(control_planes, workers, "--source", build.CONDA_FORGE)
 
     def create_with_application(self, control_planes: int, workers: int) -> None:
@@ -106,11 +100,9 @@ class KubedrillSide:
         application.start(self.kubeconfig, applied=True)
 
     def load(self, names: Sequence[str]) -> None:
-        """Load images with `kubedrill load`."""
         self.commands.load(names)
 
     def used(self) -> ResourceUsage:
-        """Return the memory and disk that the nodes use."""
         return measure.measure_usage(self.commands.nodes())
 
     def down(self) -> None:

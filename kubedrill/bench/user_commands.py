@@ -46,7 +46,6 @@ class UserCommands:
     kubeconfig: Path
 
     def run(self, *words: str) -> None:
-        """Run a command to its end."""
         env = {"KUBECONFIG": str(self.kubeconfig)}
         # In a checkout, `python -m` finds the package in the current directory.
         result = shell.run(
@@ -84,7 +83,6 @@ class UserCommands:
             self.run("load", image, "--name", NAME)
 
     def down(self) -> None:
-        """Remove the cluster with `kubedrill down`."""
         self.run("down", "--name", NAME)
 
     def remove(self) -> None:
@@ -92,7 +90,6 @@ class UserCommands:
         down.down(self.platform.provider, NAME, self.console)
 
     def nodes(self) -> list[Node]:
-        """Return the cluster's nodes."""
         return list(self.platform.provider.nodes(NAME))
 
     @contextlib.contextmanager

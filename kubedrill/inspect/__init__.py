@@ -1,8 +1,12 @@
 """Inspect the components of a running cluster: how each starts, and its files, flags and health.
 
-This package implements `invoke components`. A *component* is a system program such as the kubelet,
-etcd or CoreDNS. `gather.py` collects raw facts with shell scripts, `find.py` locates the components
-in them, `describe.py` builds a `Component` for each, and `table.py` formats the result.
+This package implements `invoke components`. Start reading with `components_of`.
+
+- A "component" is a system program such as the kubelet, etcd or CoreDNS.
+- A "section" is a named part of the output of node.sh or api.sh, such as '1234 healthz' (a PID and
+  a topic).
+- A "page" is one of a component's HTTP endpoints, such as /configz.
+- A "gate" is a feature gate.
 """
 
 from __future__ import annotations
@@ -58,7 +62,6 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     inspected_nodes, api = gather.gather(
         nodes_to_inspect, filter_by_role(cluster.nodes, "control-plane")
     )
-    # A cluster has nodes with the role 'etcd' only if its etcd is external.
     component_kinds = kinds(external=bool(filter_by_role(cluster.nodes, "etcd")))
     components = []
     for inspected_node in inspected_nodes:

@@ -1,11 +1,4 @@
-"""Build the full description of one component, for the command `components`. No I/O.
-
-A *component* is a system program such as the kubelet or etcd. The scripts node.sh and api.sh have
-already collected the raw facts, as named *sections* of text such as '1234 healthz' (a PID and a
-topic). A *page* is one of a component's HTTP endpoints, such as /configz, and its section holds
-curl's output, which `parse.parse_response` reads. A `Source` is any place that shows the
-component's effective configuration. A *gate* is a feature gate.
-"""
+"""Build the full description of one component from facts that were already gathered."""
 
 from __future__ import annotations
 
@@ -101,7 +94,6 @@ class _ComponentReader:
         return (*pages, *self._read_special_sources())
 
     def read_checks(self) -> tuple[Check, ...]:
-        """Return the results of the component's own health checks."""
         if not self._is_running:
             return ()
         checks = []

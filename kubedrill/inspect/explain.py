@@ -1,7 +1,6 @@
 """Look up explanations of the flags and configuration fields of Kubernetes components.
 
-The command `components` can print them next to the values that it has read from a cluster. The
-texts are in explanations.toml, by component, then 'flags' or 'fields', then name.
+The texts are in explanations.toml, by component, then 'flags' or 'fields', then name.
 """
 
 from __future__ import annotations

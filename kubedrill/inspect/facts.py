@@ -1,9 +1,4 @@
-"""The raw facts that the command `components` gathers from the nodes and the API.
-
-The script node.sh runs on each node, and api.sh on one control-plane node. Each prints named
-*sections* of text. The classes here hold those sections, and parse them on demand. A *component* is
-a system program such as the kubelet or etcd.
-"""
+"""The raw facts from the nodes and the API, parsed on demand."""
 
 from __future__ import annotations
 
@@ -154,7 +149,6 @@ class ApiFacts:
 
 
 def _to_pod(item: Mapping[str, Any]) -> Pod:
-    """Convert a pod as api.sh prints it."""
     if item["mirror"]:
         uid = item["hash"]
         owner = ""

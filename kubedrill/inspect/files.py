@@ -1,9 +1,6 @@
-"""List the files that a component uses, for the command `components`. No I/O.
+"""List the files that a component uses, from facts that were already gathered.
 
-A *component* is a system program such as the kubelet or etcd, and a `ComponentInstance` runs it on
-a node. Candidate paths come from its unit or manifest, its flags, its configuration, and a fixed
-table. The scripts node.sh and api.sh have already recorded which files exist, in named *sections*
-of their output.
+Candidate paths come from its unit or manifest, its flags, its configuration, and a fixed table.
 """
 
 from __future__ import annotations

@@ -1,12 +1,4 @@
-"""Find the instances of a component on a node, for the command `components`. No I/O.
-
-A *component* is a system program such as the kubelet or etcd. The facts were gathered beforehand:
-`InspectedNode` has the node's processes, containers and static manifests, and `ApiFacts` what the
-API lists. Each has an `error` if it could not be read.
-
-An instance is 'running', 'down' (it should run), 'absent' (it need not run on this node) or
-'unknown'. Its `Start` says what starts it, and `told_by` where that was read.
-"""
+"""Find the instances of a component on a node, in facts that were already gathered."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Gather raw facts about a cluster's components, for the command `components`.
+"""Gather raw facts about a cluster's components.
 
-The script node.sh runs on each node, and api.sh on one control-plane node, all in parallel. Each
-prints named *sections* of text, which other modules of this package parse.
+The script node.sh runs on each node, and api.sh on one control-plane node, all in parallel.
 """
 
 from __future__ import annotations

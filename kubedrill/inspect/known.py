@@ -1,7 +1,4 @@
-"""The system components that `invoke components` looks for on each node of a cluster.
-
-A *page* is an HTTP endpoint that a component serves, such as /healthz or /configz.
-"""
+"""The system components that `invoke components` looks for on each node of a cluster."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """The result of inspecting a cluster's components, as `invoke components --json` prints it.
 
-A `Component` is one system program, such as the kubelet or etcd, on one node. The other classes are
-its parts. Fields that end in `_from` say where a value was read.
+Fields that end in `_from` say where a value was read.
 """
 
 from __future__ import annotations

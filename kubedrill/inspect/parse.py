@@ -1,9 +1,4 @@
-"""Parse the output of node.sh and api.sh, the scripts behind the command `components`.
-
-The scripts run on a cluster's nodes, and collect facts about system components such as the kubelet.
-Their output consists of named *sections*. `sections` splits it, and most other functions parse one
-kind of section. A *gate* is a feature gate.
-"""
+"""Parse the output of node.sh and api.sh."""
 
 from __future__ import annotations
 
@@ -58,7 +53,6 @@ class UrlResponse:
 
     @property
     def ok(self) -> bool:
-        """Whether the status is 200."""
         return self.status == 200
 
     @property

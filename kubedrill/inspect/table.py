@@ -1,10 +1,4 @@
-"""Format inspected components as tables or JSON, for the command `components`.
-
-A `Component` is a system program, such as the kubelet or etcd, on one node. The output is either an
-overview with a table for each node, or the details of each component. Both are a series of `Block`
-objects, which the caller prints. A *gate* is a feature gate, and a `Source` is a place that shows a
-component's effective configuration, such as /configz.
-"""
+"""Format inspected components as tables or JSON."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""Create, measure and remove kind clusters, to benchmark kubedrill against kind.
-
-`invoke bench --peer kind` uses this module. For a fair comparison, kind gets a node image with the
-same Kubernetes binaries as kubedrill's nodes, and flannel as its network plugin. `provide_kind`
-builds kind and that image, applies the workarounds that this machine needs, and yields a `Kind`.
-"""
+"""Create, measure and remove kind clusters, to benchmark kubedrill against kind."""
 
 from __future__ import annotations
 
@@ -248,7 +243,6 @@ def provide_kind(
     docker = platform.docker
     suite = rootfs.choose()  # the Linux distribution of the nodes
     compiler = components.go_version()
-    # The bundle holds the binaries and images of this version, and the store describes them.
     built, bundle = build.upgrade_bundle(docker, kubernetes, platform.missing, console.say, SOURCE)
     store = built.store
     program = components.build(image.COMPONENT, compiler, console.say) / "kind"

@@ -1,8 +1,6 @@
 """Generate the configuration with which `invoke bench` runs kind, to compare it with kubedrill.
 
-That is kind's cluster configuration, the names of its nodes, and a wrapper for `docker` on machines
-that refuse --privileged. A `ClusterSpec` holds kubedrill's settings of a cluster, from which kind's
-are derived. `cgroup` is the host's cgroup version, 1 or 2. All functions are pure.
+`cgroup` is the host's cgroup version, 1 or 2.
 """
 
 from __future__ import annotations

@@ -1,15 +1,4 @@
-"""Build the Docker images with which `invoke bench` runs kind, to compare it with kubedrill.
-
-kind's node image gets the same binaries and container images as kubedrill's own nodes. A second
-image, with HAProxy, replaces kind's load balancer Envoy if that cannot be pulled. Each image's tag
-is a "content address": a hash of all its inputs.
-
-Terms:
-- The "image store" is the Docker volume with the images and binaries of one Kubernetes version.
-- A `Bundle` provides the same images and binaries as files.
-- A `Suite` is the Linux distribution of the nodes' root file system.
-- `compiler` is the version of Go, and a "component" is a program that kubedrill compiles with it.
-"""
+"""Build the Docker images with which `invoke bench` runs kind, to compare it with kubedrill."""
 
 from __future__ import annotations
 
@@ -41,8 +30,8 @@ MODULE = "sigs.k8s.io/kind"
 REPLACEMENT_LABEL = "kubedrill.stand-in"
 # The label of the intermediate image that the build of the node image leaves behind.
 _STAGE_LABEL = "kubedrill.stage=kind-images"
-# kind's node image gets only one of kubedrill's own images: the sample application `hello`, which
-# the benchmark runs. More would be unfair, since each of kind's nodes copies all images.
+# kind's node image gets only one of kubedrill's own images: `hello`, which the benchmark runs. More
+# would be unfair, since each of kind's nodes copies all images.
 _OWN_IMAGE_PREFIX = "kubedrill.local/"
 _APPLICATIONS = (store.HELLO,)
 # Files that are copied from kubedrill's nodes: the program and units that write the CNI
@@ -61,7 +50,6 @@ _EXECUTABLE_DIRECTORIES = ("usr/local/bin/", "kind/bin/")
 
 
 def read_kind_version() -> str:
-    """Return the version of kind."""
     return versions.component_version(COMPONENT, MODULE)
 
 
@@ -72,7 +60,7 @@ def _starts_with_version(arguments: Sequence[str]) -> bool:
 
 @old_signature("kubedrill._compat.old_forms:name_kind_image", is_old_call=_starts_with_version)
 def compute_node_image_name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
-    """Return the name of the node image for these inputs. Its tag is their content address.
+    """Return the name of the node image for these inputs. Its tag is a hash of them.
 
     Args:
         volume: the name of the image store with the same programs.
@@ -104,10 +92,11 @@ def ensure(
 ) -> str:
     """Return the name of kind's node image, and build the image first if it is missing.
 
+    `compiler` is the version of Go.
+
     Args:
         planned: the image store of kubedrill's nodes.
         bundle: the binaries and images of that store.
-        say: prints progress.
     """
     tag = compute_node_image_name(planned.volume, suite, compiler)
     if docker.has_image(tag):
@@ -152,10 +141,7 @@ def list_image_names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) 
 
 
 def compute_balancer_name(suite: rootfs.Suite) -> str:
-    """Return the name of the image that stands in for Envoy.
-
-    Its tag is the content address of its inputs.
-    """
+    """Return the name of the image that stands in for Envoy. Its tag is a hash of its inputs."""
     tag = digest.content_address(
         rootfs.key(suite), digest.hash_tree(_locate_recipes() / "balancer")
     )

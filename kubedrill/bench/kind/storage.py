@@ -1,8 +1,7 @@
 """Extract kind's storage driver from kind's source code, and describe the images that it needs.
 
-`invoke bench` builds its own node image for kind, to compare kind with kubedrill. That image must
-contain kind's default storage driver, local-path-provisioner. Its manifest is a constant in kind's
-Go code. Its two images are assembled from local binaries, so that nothing is pulled.
+The driver's manifest is a constant in kind's Go code. Its two images are assembled from local
+binaries, so that nothing is pulled.
 """
 
 from __future__ import annotations
