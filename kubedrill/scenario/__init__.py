@@ -1,12 +1,11 @@
 """Declare, run and judge drills.
 
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It is a function
-with the decorator `scenario`, which this module defines together with its result, `Scenario`. A
-drill's "needs" are the cluster settings that it requires. `runner.py` runs a drill, and the
-built-in drills are in scenarios/ at the top of the repository.
+Begin with the decorator `scenario` below, then `lab.py`, then `runner.py`. The built-in drills are
+in scenarios/ at the top of the repository. Each has a negative control in the tests.
 
-Each built-in drill has a negative control in the tests: a variant without the drill's remedy (such
-as the undo of its fault), which must fail.
+A drill's "needs" are the cluster settings that it requires. The "probe pod" runs the probes that
+send their requests from inside the cluster. A probe is "silent" while none of its requests
+succeeds. Moments are in seconds since the start of the run, unless noted otherwise.
 """
 
 from __future__ import annotations
@@ -44,12 +43,11 @@ class Scenario:
         title: the start of the function's docstring, in one line.
         text: the rest of that docstring.
         needs: keys of a cluster configuration. Node counts are minima.
-        controllers: whether the drill tests controllers. `invoke rehearse` then leaves the
-            controllers on workers, and does not change Kubernetes' timing.
+        controllers: with True, `invoke rehearse` leaves the controllers on workers, and does not
+            change Kubernetes' timing.
         kernel: what the drill needs of its nodes' kernel: keys of `KERNEL_FEATURES_BY_NEED` in
             faults/needs.py.
-        runbook: whether the drill runs the user's playbook or script (`--runbook`), and so changes
-            its cluster permanently.
+        runbook: a runbook changes the drill's cluster permanently.
     """
 
     name: str
@@ -169,8 +167,8 @@ def scenario(
         slow: whether the drill takes so long that it runs only if the user asks for it.
         builds: directories of images/components whose programs the drill uses. They are built
             before the drill begins, so the build takes none of its time.
-        shared: whether the drill can run on a shared cluster, which other people use, too. It must
-            then leave their pods alone.
+        shared: whether the drill can run on a shared cluster. It must then leave the pods of others
+            alone.
         prefers: keys of `settings` that a new cluster gets, but that the drill can do without on
             the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.
@@ -179,8 +177,8 @@ def scenario(
             can lose writes, or changes the control plane's settings, as drills of controllers do.
         endpoint: whether the drill can run behind the API load balancer that `--endpoint` names.
             Drills of controllers always can.
-        runbook: whether the function has a parameter `runbook`, for the user's playbook or script.
-            Such a drill runs only if the user names it.
+        runbook: whether the function has a parameter `runbook`. Such a drill runs only if the user
+            names it.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
     # Imported late: it is slow to import, and pytest always loads this module.

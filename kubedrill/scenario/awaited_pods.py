@@ -1,9 +1,4 @@
-"""Explain why the pods that a drill is waiting for have not started.
-
-A drill is a test scenario that runs against a cluster. While it waits for its pods, it calls
-`explain` repeatedly. The result tells the user the cause, such as a missing image or an
-unschedulable pod. A result of the class `Hopeless` ends the wait early.
-"""
+"""Explain why the pods that a drill is waiting for have not started."""
 
 from __future__ import annotations
 
@@ -33,9 +28,10 @@ def explain(
 ) -> KubedrillError | None:
     """Return an error that says why pods of some workloads are missing; None if unknown.
 
+    An error of the class `Hopeless` ends the wait early.
+
     Args:
         waited: seconds for which the drill has waited so far.
-        is_shared: whether the cluster is one that kubedrill did not create, and that others use.
     """
     if not workloads:
         return None

@@ -1,12 +1,6 @@
 """Clean up a cluster before and after a drill, check its health, and save its logs.
 
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It uses two
-namespaces: `workload.NAMESPACE` for its sample application, and `manifest.NAMESPACE` for the probe
-pods, which send test requests from inside the cluster. kubedrill deletes these namespaces only if
-it created them itself.
-
-The runner calls `Caretaker.prepare` before the drill, and `unhealthy`, `keep_logs`, `record` and
-`clear` after it. `lab` is the drill's handle on the cluster.
+kubedrill deletes the drill's namespace and that of the probe pods only if it created them itself.
 """
 
 from __future__ import annotations
@@ -42,8 +36,6 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.terminal.console import Console
 
-# `spec.imported` describes where the settings came from, such as a file or a production cluster.
-# The report shows these fields of it.
 _REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits", "missing_plugin"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 

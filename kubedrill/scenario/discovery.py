@@ -1,10 +1,4 @@
-"""Find and import the Python files that declare drills, without pytest.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It is a `Scenario`
-object, whose `body` is the drill's function. The built-in drills are in kubedrill's own directory
-`scenarios`. Users can add drills, or replace built-in ones, in a directory `scenarios` below their
-working directory.
-"""
+"""Find and import the Python files that declare drills, without pytest."""
 
 from __future__ import annotations
 
@@ -24,12 +18,13 @@ T = TypeVar("T")
 
 
 def built_in_directory() -> Path:
-    """Return the directory of the built-in drills."""
     return paths.repository() / "scenarios"
 
 
 def folders(here: Path | None = None) -> list[Path]:
     """Return the directories of drills: kubedrill's own, and `scenarios` in the current one.
+
+    The user's drills add to the built-in ones, or replace those of the same name.
 
     Args:
         here: replaces the current directory.
@@ -69,10 +64,7 @@ def needs(drill: Scenario) -> str:
 
 
 def _describe_setting(key: str, value: object) -> list[str]:
-    """Describe a setting.
-
-    Of nested settings, name only the innermost: 'node-monitor-grace-period 20s'.
-    """
+    """Name only the innermost of nested settings: 'node-monitor-grace-period 20s'."""
     if not isinstance(value, Mapping):
         return [f"{key} {value}"]
     parts = []

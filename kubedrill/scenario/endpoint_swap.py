@@ -1,11 +1,7 @@
 """Run a drill behind the user's own API load balancer, as named by `--endpoint`.
 
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A "set-up" is a
-directory with the configuration of a load balancer, such as HAProxy with keepalived. Its "layout"
-assigns these programs to the cluster's nodes. Before the drill, the set-up is "swapped" in for
-kubedrill's own load balancer, behind a firewall (the "guard"). The swap is undone afterwards.
-
-`lab` is the drill's handle on the cluster. `Inconclusive` ends a run without a pass or a failure.
+The set-up takes the place of kubedrill's own load balancer, behind a firewall, until the drill
+ends.
 """
 
 from __future__ import annotations

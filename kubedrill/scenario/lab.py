@@ -1,17 +1,8 @@
 """`Lab`, the object through which a drill does everything with its cluster.
 
-A drill is a function that breaks a cluster on purpose, and measures the downtime. It typically
-deploys an application (`apply`), starts measuring (`baseline`), injects a fault (`fault`), waits
-for the recovery (`expect`), stops measuring (`verify`), and states its conditions (`require_*`).
-
-A probe is a named stream of test requests, such as `api-read`, and a sample is the result of one
-request. The `monitor` runs the probes, and the `narrator` keeps the event log. The `journal`
-records each fault on disk, so that `invoke heal` can undo it after a crash.
-
-A requirement is met, not met, or undecided. It is undecided if there is an "excuse": a reason, such
-as an overloaded host, why the cluster may not be to blame. The exception `Unmet` fails a run, and
-`Inconclusive` ends it without a pass or a failure. Times are in seconds since the start of the run.
-On slow nodes (`cluster.slowdown` > 1), `cluster.limit(seconds)` lengthens a timeout.
+A drill typically deploys an application (`apply`), starts measuring (`baseline`), injects a fault
+(`fault`), waits for the recovery (`expect`), stops measuring (`verify`), and states its
+requirements (`require_*`).
 """
 
 from __future__ import annotations
@@ -84,10 +75,10 @@ class Lab:
 
     Attributes:
         now: returns seconds since the start of the run.
-        shared: whether this is a shared cluster, which other people use, too. A drill must then
-            leave their pods alone.
-        patience: how many times less often slow nodes are polled. For time limits, use
-            `cluster.limit`.
+        api: a client of the Kubernetes API, with the administrator's permissions.
+        shared: whether this is a shared cluster. A drill must then leave the pods of others alone.
+        patience: how many times less often slow nodes are polled; 1 if they are not slow. For time
+            limits, use `cluster.limit`.
         summary: what the drill has found out, as a sentence. It begins the verdict of a passed run.
         background: the entries of `notes` that merely explain. They are printed only with
             `--verbose`.
@@ -97,7 +88,7 @@ class Lab:
         slow: whether the user has asked for slow drills.
         readings: further figures for the result's table.
         spans: when each fault was in place.
-        tasks: the tasks of the user's playbook or script, for the report's timeline.
+        tasks: the tasks of the user's runbook, for the report's timeline.
     """
 
     namespace = workload.NAMESPACE
@@ -161,7 +152,6 @@ class Lab:
     # The cluster
 
     def node(self, name: str) -> Node:
-        """Return a node by its name."""
         return self.cluster.node(name)
 
     def workers(self) -> list[Node]:
@@ -235,14 +225,14 @@ class Lab:
         )
 
     def pods(self, name: str) -> tuple[client.PodSnapshot, ...]:
-        """Return the pods of one of the drill's workloads."""
+        """Return the pods with the label `app=NAME` in the drill's namespace."""
         self._awaited_workloads.add(name)
         return self.api.pods(self.namespace, f"app={name}")
 
     # The event log and the report
 
     def say(self, text: str) -> None:
-        """Add a line to the event log."""
+        """Print a line, and keep it in the event log for the report."""
         self._narrator.step(text)
 
     def command(self, line: str) -> None:
@@ -261,7 +251,7 @@ class Lab:
 
     @old_parameters(found="chosen")
     def target(self, chosen: Target) -> Target:
-        """Record which node was chosen as a target, and why."""
+        """Log which node was chosen as a target and why, add that to the report, and return it."""
         source = f" ({chosen.why})" if chosen.why else ""
         self.targets[chosen.node] = f"{chosen.role}{source}"
         sentence = describe_target(chosen.node, chosen.role)
@@ -326,7 +316,7 @@ class Lab:
         every: float = SHORTEST_INTERVAL,
         dense: bool = False,
     ) -> None:
-        """Sample the healthy cluster for a while, before any fault.
+        """Start the probes, and sample the healthy cluster for some seconds, before any fault.
 
         Args:
             inside: the node of the pod that samples from inside the cluster; '' for the last node,
@@ -355,7 +345,6 @@ class Lab:
         baseline.require_working_probes(
             self, self.monitor, lambda: self.excuse([(began_at, self.now())])
         )
-        # In repeated runs, this waits for a random time, to vary the moment of the first fault.
         self.moments.pause(HEARTBEAT_SECONDS)
 
     def _choose_pod_node(self, wanted: str | None) -> str:
@@ -389,9 +378,12 @@ class Lab:
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults for the duration of the block, and always undo them at its end.
+        """Inject faults for the duration of a `with` block, and always undo them at its end.
 
-        `role` describes the faults in the report.
+        The next expectations are timed from the injection, and after the block from the undo. Only
+        a fault that is wrapped in `NotUndone` stays in place after the block.
+
+        `role` labels the faults in the report with why their target was chosen: 'leads etcd'.
         """
         self._narrator.enter("fault")
         injections: list[_Injection] = []
@@ -461,7 +453,7 @@ class Lab:
     # Waiting
 
     def change(self, text: str) -> None:
-        """Announce a change that the drill makes now.
+        """Log a change that the drill makes now. This runs nothing.
 
         The next expectations are timed from this moment.
         """
@@ -477,9 +469,9 @@ class Lab:
         return self._timed_from
 
     def hold(self, seconds: float) -> None:
-        """Let time pass while sampling goes on.
+        """Let time pass while the probes go on.
 
-        Slow nodes are sampled less often, so they get more time.
+        `seconds` is multiplied by `cluster.slowdown`, since slow nodes are sampled less often.
         """
         seconds *= self.cluster.slowdown
         began_at = self.now()
@@ -502,15 +494,18 @@ class Lab:
         predicted: float | None = None,
         every: float = 0.2,
     ) -> T:
-        """Wait until a check holds, and report how long that took since the last fault or undo.
+        """Poll `read` until `check` accepts its result, and return that result.
+
+        The event log gets the seconds since the last fault, undo, `change` or `from_now`.
 
         Args:
             what: the expected state, as the beginning of a sentence: 'the API responds'.
             read: returns the present state. An API that does not answer counts as "not yet".
             check: returns (True, why), or only a true value, once the state is as expected.
-            within: seconds from now; more on slow nodes. `every` is the seconds between two reads.
-            predicted: seconds after the fault or undo at which the check should hold, calculated
-                from settings.
+            within: the timeout, in seconds from now; more on slow nodes.
+            predicted: the seconds that the wait should take in theory, timed like the measured
+                ones. It is only shown beside them, and is no limit.
+            every: seconds between two reads; more on slow nodes.
 
         Raises:
             Unmet: the check did not hold in time.
@@ -589,9 +584,9 @@ class Lab:
     def assume(
         self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60
     ) -> T:
-        """Wait for a precondition of the drill.
+        """Wait for a precondition of the drill, with the arguments of `expect`.
 
-        If it does not hold in time, the run is inconclusive.
+        If it does not hold in time, the run is inconclusive instead of failed.
         """
         try:
             return self.expect(what, read, check, within=within)
@@ -599,9 +594,9 @@ class Lab:
             raise Inconclusive(str(error)) from error
 
     def assume_true(self, what: str, ok: object, measured: object = "") -> None:
-        """Report a precondition that is already known.
+        """Report a precondition that is already known, with the arguments of `require`.
 
-        If it does not hold, the run is inconclusive.
+        If it does not hold, the run ends as inconclusive.
         """
         holds, detail = check_results.describe(ok, measured)
         self._narrator.detail(f"{what}: {detail}", "say" if holds else "fail")
@@ -617,9 +612,9 @@ class Lab:
         what: str = "a settled cluster",
         every: float = 0.5,
     ) -> T:
-        """Wait until a check holds, without a line in the event log.
+        """Wait as `expect` does, but without a line in the event log.
 
-        Raise TimedOut if it does not.
+        Raise TimedOut if the check does not hold in time.
         """
         limit = self.cluster.limit(within)
         pause = every * self.patience
@@ -639,7 +634,6 @@ class Lab:
         self.monitor.await_proven_recoveries()
         self._narrator.enter("verify")
         self.monitor.stop()
-        # Fetch the samples from the probe pods, and read back the test writes.
         self.monitor.complete()
         self.has_verified = True
         # Check the user's pods now, since the drill may restore a checkpoint next.
@@ -648,7 +642,8 @@ class Lab:
     def require(self, text: str, ok: object, measured: object = "") -> None:
         """Require something of the run, such as 'no write is lost'.
 
-        `ok` is a truth value, or (ok, why).
+        `ok` is a truth value, or (ok, why). `measured` is what was seen, for the report. As with
+        every `require_*`, a miss counts for the verdict, but the drill goes on.
         """
         holds, detail = check_results.describe(ok, measured)
         self.add_requirement(Requirement(text, detail, holds))
@@ -672,11 +667,14 @@ class Lab:
         return recoveries.list_periods(self.spans, self._narrator.steps, self._narrator.phases)
 
     def span(self) -> tuple[float, float]:
-        """Return when the newest fault began to be injected, and when it was undone."""
+        """Return the (start, end) of the newest fault, as in `windows`."""
         return self.windows()[-1]
 
     def windows(self) -> list[tuple[float, float]]:
-        """Return the (start, end) of each fault, in seconds of the run."""
+        """Return the (start, end) of each fault so far, in seconds of the run.
+
+        A window starts when the injection began, and ends with the undo, or now if that has failed.
+        """
         return [
             (span.injected, span.healed if span.healed is not None else self.now())
             for span in self.spans
@@ -696,7 +694,8 @@ class Lab:
 
         Args:
             at_most: the limit in seconds; with 0, every request of the probe must have succeeded.
-            between: count only outages that began, or may have begun, in this part of the run.
+            between: count only outages that began, or may have begun, in this (start, end) of the
+                run, such as `span()`; None for the whole run.
             when: describes that part, for the report; '' names its start and end.
             by_chance: single requests fail by chance, as long as some of them still go to a dead
                 pod. On a busy host requests are rare, and many in a row may fail without an outage.
@@ -781,9 +780,9 @@ class Lab:
     def require_seen(
         self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float
     ) -> bool:
-        """Require that a check holds in time, and return whether it did.
+        """Wait as `expect` does, record the result as a requirement, and return whether it is met.
 
-        The drill goes on in any case.
+        Unlike after `expect`, the drill goes on in any case.
         """
         began_at = self.now()
         try:
@@ -856,7 +855,6 @@ class Lab:
 
     def _excuse_if_untested(self, requirement: Requirement) -> Requirement:
         """Add an excuse to a requirement if its probe could not test it, or sent no requests."""
-        # 'lane' is the stored key for the name of a probe.
         probe = requirement.rule.get("lane", "")
         untested_reason = self.services.untested_reasons.get(probe)
         if untested_reason:

@@ -1,11 +1,7 @@
 """Implement `invoke measure`: sample a cluster while the user changes it by other means.
 
-The change may be an upgrade, a drain or a reboot. The measurement is built as a drill (`Scenario`)
-that injects no fault, so it gets the same probes and the same report. A probe is a named stream of
-test requests, such as `api-read`, and a sample is the result of one request.
-
-`lab` is the drill's handle on the cluster. `hello` is the small sample application that drills
-deploy.
+The measurement is built as a drill that injects no fault, so it gets the same probes and the same
+report.
 """
 
 from __future__ import annotations
@@ -72,7 +68,6 @@ def _measure(lab: Lab, seconds: float) -> None:
         _wait_and_report(lab, seconds)
     except KeyboardInterrupt:
         lab.say("Ctrl-C has ended the measurement")
-    # `verify` stops the sampling.
     lab.verify()
     _report_outages(lab)
     excuse = lab.excuse()

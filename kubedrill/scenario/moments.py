@@ -1,4 +1,4 @@
-"""Add a random pause before each fault, if a drill (a failure test) is run repeatedly.
+"""Add a random pause before each fault, if a drill is run repeatedly.
 
 A failover takes longer if the fault comes just after a health check than just before one. Without
 the pause, each repetition could hit the same point of the check interval, and show a misleadingly

@@ -1,7 +1,6 @@
 """A protocol for the members of `Lab` that helpers need to read a cluster and wait for it.
 
-`Lab` is the object through which a drill (a failure test) uses its cluster. `Lab` imports its
-helper modules, so they use this protocol instead of importing `Lab` in turn.
+`Lab` imports its helper modules, so they cannot import `Lab` in turn.
 """
 
 from __future__ import annotations
@@ -17,25 +16,20 @@ T = TypeVar("T")
 
 
 class Observer(Protocol):
-    """Reads the cluster of a drill, and waits for it.
-
-    Attributes:
-        namespace: the namespace of the drill's own objects.
-        shared: whether other people use the cluster, too.
-    """
+    """Reads the cluster of a drill, and waits for it."""
 
     api: Kube
     namespace: str
     shared: bool
 
     def kubectl(self, *arguments: str, check: bool = ...) -> Result:
-        """Run kubectl. With `check`, raise if it fails."""
+        """As `Lab.kubectl`."""
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
-        """Return the pods of one of the drill's workloads."""
+        """As `Lab.pods`."""
 
     def read(self, read: Callable[[], T]) -> T:
-        """Call `read`, and retry it while the API does not respond."""
+        """As `Lab.read`."""
 
     def expect(
         self,
@@ -47,11 +41,7 @@ class Observer(Protocol):
         predicted: float | None = ...,
         every: float = ...,
     ) -> T:
-        """Call `read` every `every` seconds until `check` accepts the result, and return it.
-
-        Raise after `within` seconds. The event log gets the description `what`, with the measured
-        and the `predicted` seconds.
-        """
+        """As `Lab.expect`."""
 
     def expect_quietly(
         self,
@@ -60,4 +50,4 @@ class Observer(Protocol):
         *,
         within: float,
     ) -> T:
-        """Wait as `expect` does, but log nothing."""
+        """As `Lab.expect_quietly`."""

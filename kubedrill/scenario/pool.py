@@ -1,13 +1,4 @@
-"""Provide a cluster for each drill: reuse an existing cluster that fits, or create a new one.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `invoke scenario`
-runs drills through pytest, with one `Pool` for the session. The pool names its clusters
-drill-PID-NUMBER, and removes them at the end.
-
-A cluster is "spent" once a drill has run the user's playbook or script (`drill.runbook`) on it,
-since that cannot be undone. A checkpoint is a saved state of a whole cluster. In a dry run, the
-first step that would change something raises `dry_run.Stopped` instead.
-"""
+"""Provide a cluster for each drill: reuse an existing cluster that fits, or create a new one."""
 
 from __future__ import annotations
 
@@ -37,6 +28,9 @@ _CLUSTER_NAME_PATTERN = rf"{_PREFIX}-(\d+)-\d+"
 
 class Pool:
     """The clusters for the drills of one pytest run: existing ones that fit, and new ones.
+
+    New clusters are named drill-PID-NUMBER. A cluster is "spent" once a runbook has run on it,
+    since that cannot be undone.
 
     Args:
         name: use only the cluster of this name; '' for a new one, or any that fits a drill with
@@ -303,7 +297,6 @@ class Pool:
                 f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', "
                 f"and run {drill.name} on it"
             )
-            # Raises if another running process has a fault in this cluster.
             Journal.of(self._name).read_unless_busy()
             checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
         self._spent.discard(self._name)
@@ -334,8 +327,7 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
         return [f"the cluster has an {candidate.interrupted}"]
     try:
         with lock_cluster(name):
-            # A lab is an exercise of `invoke course`, which leaves a fault in place for the
-            # student.
+            # A lab of the course leaves a fault in place for the student.
             if fault_journals.has_lab(name):
                 return [f"a lab is open there; to end it: invoke course --undo --name {name}"]
             if not Journal.of(name).is_empty():

@@ -1,14 +1,4 @@
-"""Check a drill's limits on downtime, failures and latency against the measured samples.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A probe is a named
-stream of test requests, such as `api-read`, and a sample is the result of one request. This module
-gathers the samples and the circumstances of a run, has the package `judge` evaluate a limit, and
-records the result as a requirement (a condition for a pass).
-
-An overloaded host normally excuses a missed limit. An `Explanation` prevents that: it is a period
-in which the cluster itself is known to have caused the failures. Times are in seconds since the
-start of the run.
-"""
+"""Check a drill's limits on downtime, failures and latency against the measured samples."""
 
 from __future__ import annotations
 
@@ -29,7 +19,7 @@ from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample, 
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.check_results import require_in_order
 
-# The probes that call `hello`, the drill's sample application.
+# The probes that call `hello`.
 HELLO_PROBES = ("service", "pod-service")
 
 
@@ -42,7 +32,7 @@ class UserLimit(NamedTuple):
 
 
 class SampledRun(Protocol):
-    """The members of `Lab`, the drill's handle on the cluster, that this module uses."""
+    """The members of `Lab` that this module uses."""
 
     cluster: Cluster
     monitor: Monitor
@@ -122,7 +112,6 @@ class ProbeLimits:
             counts_failures: report a limit of 0 s as a number of failed requests.
         """
         lab = self._lab
-        # Raises if the window ends before it starts.
         require_in_order(limit.window)
         if not lab.has_probe(probe):
             return 0.0
@@ -168,7 +157,6 @@ class ProbeLimits:
         if self._never_had_pod(probe.name):
             # Missing pods explain the failures of the whole run.
             explanations.append(Explanation(0, math.inf, causes.EVERY_POD))
-        # The recorder knows when each node and pod was down.
         history = lab.monitor.recorder.read()
         outages = lab.figures(probe.name).windows
         explanations += causes.explain(probe, outages, history)

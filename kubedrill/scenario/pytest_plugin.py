@@ -1,13 +1,6 @@
 """A pytest plugin that collects and runs drills as test items.
 
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `pytest scenarios/`
-runs every drill in a directory named scenarios. `invoke scenario` starts pytest, too, but passes
-its options as a `DrillRequest` instead of as `--drill-*` options. A `Pool` finds or creates a
-cluster for each drill.
-
-A drill passes, fails, or is inconclusive: it could not tell, for example because the host was
-overloaded. pytest always loads this plugin, so slow modules are imported inside the functions that
-need them.
+pytest always loads this plugin, so slow modules are imported inside the functions that need them.
 """
 
 from __future__ import annotations
@@ -71,7 +64,6 @@ def _inconclusive_if_host_fails() -> Iterator[None]:
 def get_request(config: pytest.Config) -> DrillRequest:
     """Return the request of the command that started pytest, or else that of pytest's options."""
     if REQUEST not in config.stash:
-        # Slow to import, and pytest always loads this module.
         from kubedrill.scenario import request
 
         config.stash[REQUEST] = request.from_options(config.getoption)
@@ -86,7 +78,6 @@ class OwnDrills(pytest.Module):
     """
 
     def collect(self) -> Iterable[pytest.Item | pytest.Collector]:
-        """Return the drills of the file."""
         self.obj = discovery.load(self.path)
         return super().collect()
 
@@ -150,7 +141,7 @@ class DrillItem(pytest.Item):
             return
         if self.drill.slow and not request.slow:
             pytest.skip(f"slow; to run it: invoke scenario {name}")
-        # A drill that runs the user's playbook or script changes its cluster permanently.
+        # A runbook changes its cluster permanently.
         if self.drill.runbook:
             pytest.skip(f"has no undo; to run it: invoke scenario {name}")
         provider = self.drill.needs.get("provider", CONTAINERS)
@@ -261,7 +252,6 @@ class DrillItem(pytest.Item):
             )
 
     def _run_on_other_cluster(self, other_cluster: Elsewhere) -> tuple[Run, Path]:
-        """Run the drill on a cluster that kubedrill did not create."""
         request = self.request
         try:
             return other_cluster.run(
@@ -287,11 +277,10 @@ class DrillItem(pytest.Item):
         return super().repr_failure(excinfo, style)
 
     def reportinfo(self) -> tuple[Path, None, str]:
-        """Return the file and the name of the drill."""
         return self.path, None, f"drill {self.drill.name}"
 
 
-# Options for a cluster that kubedrill did not create: the fields of `Elsewhere`.
+# Options for a shared cluster: the fields of `Elsewhere`.
 _OTHER_CLUSTER_OPTIONS = {
     "context": "context of a cluster that kubedrill did not create",
     "kubeconfig": "file with that context",
@@ -304,7 +293,6 @@ _POOL = pytest.StashKey["Pool"]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the command-line options of drills."""
     group = parser.getgroup("kubedrill", "drills on real clusters")
     group.addoption("--drill-cluster", default="", help="run on the cluster of this name")
     group.addoption(
@@ -401,9 +389,8 @@ def pytest_pycollect_makeitem(
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out built-in drills that the user has replaced, and sort the drills.
 
-    Drills that need hollow (simulated) nodes come late, because their large cluster keeps running
-    until pytest ends. Drills that run the user's playbook or script come last, because no other
-    drill can use their cluster afterwards.
+    Drills that need hollow nodes come late, because their large cluster keeps running until pytest
+    ends. Drills with a runbook come last, because no other drill can use their cluster afterwards.
     """
     drills = [item for item in items if isinstance(item, DrillItem)]
     kept_drills = discovery.without_replaced(drills, lambda item: item.drill)

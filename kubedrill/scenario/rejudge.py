@@ -1,12 +1,4 @@
-"""Judge a saved run again from its raw samples, and rewrite its report.
-
-A run is one execution of a drill (a failure test), saved in a directory. Judging it again applies
-this version's rules to old measurements. A probe is a named stream of test requests, such as
-`api-read`, and a sample is the result of one request. Stored data calls a probe a `lane`.
-
-"Figures" are a probe's downtime and latency. Requirements are the conditions for a pass, and an
-"excuse", such as an overloaded host, leaves a missed requirement undecided.
-"""
+"""Judge a saved run again from its raw samples, and rewrite its report."""
 
 from __future__ import annotations
 
@@ -78,7 +70,6 @@ def _with_new_verdict(old_run: Run) -> Run:
 
 
 def save_load(load: HostLoad, directory: Path) -> None:
-    """Write the load of the host into the directory of a run."""
     (directory / LOAD_FILE).write_bytes(TypeAdapter(LoadLog).dump_json(load.log))
 
 

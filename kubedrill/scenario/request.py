@@ -1,9 +1,4 @@
-"""The options of `invoke scenario`, as one typed value.
-
-That command runs drills, which break a cluster on purpose and measure the downtime. It hands a
-`DrillRequest` to kubedrill's pytest plugin. If pytest is called directly, `from_options` builds the
-request from its `--drill-*` options.
-"""
+"""The options of `invoke scenario`, as one typed value."""
 
 from __future__ import annotations
 
@@ -27,14 +22,12 @@ class DrillRequest:
         names: the drills to run; empty for all.
         directories: where the drills are. Empty if pytest is called directly with its own paths.
         cluster: the name of an existing cluster; '' to find or create one.
-        checkpoint: a saved state to which the cluster is restored before each drill.
-        elsewhere: a cluster that kubedrill did not create (`--context`).
+        checkpoint: the cluster is restored to it before each drill.
+        elsewhere: a shared cluster (`--context`).
         settings: words such as 'proxyMode=nftables'.
         config: a file or directory with the settings for new clusters.
         endpoint: the user's own API load balancer, by name or directory.
         fault: the only fault that the drill `endpoint-failover` injects.
-        runbook: the user's playbook or script to test.
-        watching: the user's own services to measure, with their limits.
         repeat: the unparsed value of `--repeat`.
         compare: the unparsed value of `--compare`.
         fresh: create a new cluster even if an existing one fits.

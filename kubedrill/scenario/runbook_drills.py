@@ -1,9 +1,4 @@
-"""Adapt a drill to the user's runbook: pass the runbook in, and adjust the cluster's settings.
-
-A runbook is the user's own Ansible playbook or shell script, which `invoke scenario --runbook` runs
-against a test cluster. A drill (`Scenario`) is the test that runs it: `body` is its function, and
-`needs` are the cluster settings that it requires.
-"""
+"""Adapt a drill to the user's runbook: pass the runbook in, and adjust the cluster's settings."""
 
 from __future__ import annotations
 

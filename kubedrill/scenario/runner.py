@@ -1,15 +1,4 @@
-"""Run one drill from start to end: call it, judge it, write the report, and clean up.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `run` is the entry
-point. The drill's function gets a `Lab`, through which it injects faults and records requirements
-(the conditions for a pass). A `Monitor` runs the probes, which are streams of test requests whose
-results are samples. A `Narrator` keeps the event log, and a `Caretaker` cleans up. `Watching` lists
-the user's own services to measure.
-
-The verdict is passed, failed or inconclusive. It follows from the requirements, the `Ending` (how
-the drill's function ended), and the doubts: reasons not to trust the run. An "excuse", such as an
-overloaded host, turns a missed time limit from failed into inconclusive.
-"""
+"""Run one drill from start to end: call it, judge it, write the report, and clean up."""
 
 from __future__ import annotations
 
@@ -114,7 +103,7 @@ class InterruptedAfterReport(KeyboardInterrupt):
 
 
 class Parts(NamedTuple):
-    """The classes that a run uses. remote_lab.py has those for clusters not made by kubedrill."""
+    """The classes that a run uses. remote_lab.py has those for shared clusters."""
 
     lab: Callable[..., Lab]
     monitor: type[Monitor]
@@ -159,7 +148,6 @@ def run(
     Args:
         cluster: a healthy cluster that fits the drill.
         parts: None for a cluster that kubedrill created.
-        watching: services of the user's to sample, too.
         summary: print the figures and the verdict at the end.
         cluster_flags: the flags that select this cluster in suggested commands, unless that is
             `--name`.
@@ -437,7 +425,6 @@ def _build_run(
 
 def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
     """Note that the limits on Services were chosen for kube-proxy, if a plugin may route them."""
-    # 'lane' is the stored key for the name of a probe.
     limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
     if plugin and not limited_probes.isdisjoint(_SERVICE_PROBES):
         role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
@@ -561,8 +548,7 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     except Inconclusive as error:
         return _end_inconclusively(lab, error) if error.cause == "busy" else Ending.of(error)
     except VacuousCheck as error:
-        # A `VacuousCheck` is a mistake in the drill's code: a value with which a requirement could
-        # not fail.
+        # A `VacuousCheck` is a mistake in the drill's code.
         return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
     except (FaultRefused, SettingsClash) as error:
         return _end_inconclusively(lab, Inconclusive(f"refused: {error}"))

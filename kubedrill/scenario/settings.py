@@ -1,9 +1,6 @@
 """Read the cluster settings for drills, from `--setting KEY=VALUE` and from `--config`.
 
-A drill (a failure test) declares the settings that it needs, and the user may add others. Settings
-are nested dictionaries with the keys of a cluster configuration file. `--config` names such a file,
-or a saved "twin": a directory with settings that were copied from a production cluster. A twin's
-"edits" are manual changes that were found on that cluster's nodes.
+Settings are nested dictionaries with the keys of a cluster configuration file.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Check that the nodes' kernel has the features that a drill needs, and suggest alternatives.
 
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. Some of its faults
-need kernel features, such as network delay. `wanted` lists these features, and a `Lack` describes a
-missing one. The check runs on the host before a cluster is created, and again on the nodes.
+The check runs on the host before a cluster is created, and again on the nodes.
 """
 
 from __future__ import annotations

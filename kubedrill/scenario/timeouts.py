@@ -1,8 +1,4 @@
-"""Tell timeouts, which an overloaded host can cause, from all other errors.
-
-If a drill (a failure test) ends with an error while the host is overloaded, the run counts as
-inconclusive instead of failed, but only if that error is a timeout.
-"""
+"""Tell timeouts, which an overloaded host can cause, from all other errors."""
 
 from __future__ import annotations
 

@@ -1,12 +1,4 @@
-"""Build and deploy the manifests of `hello`, the sample application of drills.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `hello` is a small
-HTTP server that responds with its pod's name, and the requests to it measure the downtime. All
-objects are in the namespace `drill`, which is deleted after the run.
-
-`lab` is the drill's handle on the cluster. `lab.expect(what, read, check)` polls `read` until
-`check` accepts the result.
-"""
+"""Build and deploy the manifests of `hello`."""
 
 from __future__ import annotations
 
@@ -110,7 +102,6 @@ def announce_hello(lab: WorkloadRunner) -> Target | None:
         within=90,
     )
     lab.monitor.address = announcement.address
-    # A `Target` is a node, why it was chosen, and the command that shows this.
     return Target(
         announcement.node,
         f"announces the address {announcement.address}, and runs a pod of hello",

@@ -1,12 +1,8 @@
 """Check that the agents of the user's network plugin still reach the API after a node dies.
 
 An agent is a pod of the plugin's DaemonSet, such as Cilium's. If the agents are configured with the
-address of one API server, they lose the API when that control plane dies. Drills that kill a
-control plane use this check. The evidence comes from `ss` on the nodes: each agent's TCP
-connections to the API, and when they last received data.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass).
+address of one API server, they lose the API when that control plane dies. The evidence comes from
+`ss` on the nodes: each agent's TCP connections to the API, and when they last received data.
 """
 
 from __future__ import annotations

@@ -1,13 +1,4 @@
-"""Check that a cluster works before any fault is injected.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. It begins with the
-baseline: a few seconds of measuring the healthy cluster. If the cluster is broken even then, the
-drill would prove nothing, and ends as inconclusive.
-
-A probe is a named stream of test requests, such as `api-read`, and a sample is the result of one
-request. Some probes run in "probe pods", inside the cluster. `lab` is the drill's handle on the
-cluster, and `lab.expect(what, read, check)` polls `read` until `check` accepts its result.
-"""
+"""Check that a cluster works before any fault: a drill on a broken cluster proves nothing."""
 
 from __future__ import annotations
 
@@ -44,11 +35,10 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
         lambda reasons: (not reasons, "; ".join(reasons)),
         within=120,
     )
-    # On a shared cluster, which kubedrill did not create, querying each CoreDNS pod would need
-    # permissions in its namespace.
+    # On a shared cluster, querying each CoreDNS pod would need permissions in its namespace.
     if lab.shared:
         return
-    # The DNS check needs a pod of the sample application `hello`, which not every drill runs.
+    # The DNS check needs a pod of `hello`, which not every drill runs.
     service_pods = lab.read(lambda: lab.pods(dns.SERVICE))
     if any(not pod.deleting for pod in service_pods):
         lab.expect(

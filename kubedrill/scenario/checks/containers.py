@@ -1,8 +1,4 @@
-"""List a pod's containers through the runtime of its node. This works without the API.
-
-Drills (kubedrill's failure tests) use this to see whether a container survived or was replaced
-while the control plane was down.
-"""
+"""List a pod's containers through the runtime of its node. This works without the API."""
 
 from __future__ import annotations
 

@@ -1,14 +1,4 @@
-"""Slow down etcd's disks step by step, and record which harm each delay does.
-
-This implements a drill (a failure test with a verdict) for slow disks. In each step, strace delays
-the disk syncs of some etcd members. The "harms" are slow writes, leader changes, unready API
-servers, and a controller manager that loses its Lease.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). `lab.fault` injects a fault for the duration of a block,
-and `lab.folded` hides a block's log lines. A probe is a named stream of test requests.
-`cluster.limit(seconds)` lengthens a timeout if the nodes are slow.
-"""
+"""Slow down etcd's disks step by step, and record which harm each delay does."""
 
 from __future__ import annotations
 
@@ -40,7 +30,6 @@ _STEP_SECONDS = 3
 _STEP_SYNCS = 4
 # Seconds for which this check waits for one write. The regular probes give up after 1 s.
 _WRITE_TIMEOUT = 15
-# Names of probes.
 _ENDPOINT_PING = "api-ping"
 _DIRECT_PING = "api-ping-direct"
 
@@ -143,7 +132,6 @@ class DiskCheck:
         if not healed:
             faults = [NotUndone(fault) for fault in faults]
         role = f"{delay} ms on {where}"
-        # In repeated runs, this waits for a random time, to vary the moment of the fault.
         lab.moments.pause()
 
         before_fault = self._read_metrics(self.members)

@@ -1,9 +1,4 @@
-"""Summarize the steps of the slow-disk drill, in which etcd's disk syncs are delayed.
-
-A step applies one delay to some etcd members. A "harm" is a symptom that the step caused, such as a
-leader change. The functions here check that a delay really took effect, find the shortest delay
-that caused each harm, and suggest an alert threshold. This module does no I/O.
-"""
+"""Summarize the steps of the slow-disk drill, in which etcd's disk syncs are delayed."""
 
 from __future__ import annotations
 
@@ -34,6 +29,8 @@ _HARMS = (
 class DiskStep:
     """The result of one delay on some members of etcd.
 
+    A "harm" is a symptom that the delay caused, such as a leader change.
+
     Args:
         where: the members in words, such as 'the leader'.
         delay: milliseconds.
@@ -53,7 +50,6 @@ class DiskStep:
 
     @property
     def harms(self) -> list[str]:
-        """The harms that this delay did, in words."""
         symptoms = (self.write > SLOW_WRITE, self.leader_changes, self.unready, self.lost_lease)
         return [harm for harm, symptom in zip(_HARMS, symptoms, strict=True) if symptom]
 

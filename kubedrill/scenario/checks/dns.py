@@ -1,8 +1,5 @@
 """Check that every CoreDNS pod knows the current address of the Service `hello`.
 
-`hello` is the sample application that each drill (failure test) deploys anew. This check runs
-before the drill starts to measure.
-
 A CoreDNS pod that has lost the API keeps answering from its old data, and reconnects only after up
 to a minute: client-go's reflector backs off for up to 30 s, plus as much again at random. So soon
 after a drill that took the API down, CoreDNS may still return the address of that drill's Service.

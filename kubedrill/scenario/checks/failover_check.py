@@ -1,13 +1,6 @@
 """Inject faults into the API's load balancer one at a time, and judge how fast clients recover.
 
-This implements the drill `endpoint-failover`. The "endpoint" is whatever clients use to reach the
-API servers: a proxy such as HAProxy, a floating IP address that keepalived moves between nodes, or
-both. The "holder" is the node that has this address. A `Harm` is a kind of fault, such as a hung
-API server. Each fault is undone again, and the recovery from the undo is judged, too.
-
-A probe is a named stream of test requests, such as `api-read`, and a sample is the result of one
-request. `lab` is the object through which a drill reads the cluster, injects faults, waits, and
-records requirements (the conditions for a pass).
+The "holder" is the node that has keepalived's floating address.
 """
 
 from __future__ import annotations
@@ -75,7 +68,6 @@ class FailoverCheck:
     def __init__(self, lab: Lab, within: float) -> None:
         self._lab = lab
         self._endpoint = lab.endpoint
-        # `pop_user_limit` returns the limit from `--within`, or else its last argument.
         api_limit = lab.probe_limits.pop_user_limit("api-read", RECOVERY_TIME, within)
         # The seconds that each probe may take to recover.
         self._limits = dict.fromkeys(PROBES, api_limit)
@@ -181,7 +173,6 @@ class FailoverCheck:
     def _inject_and_undo(self, title: str, harm: Harm, node: str, *, is_limited: bool) -> None:
         """Inject a fault, keep it until requests succeed again, undo it, and remember it."""
         lab = self._lab
-        # In repeated runs, this waits for a random time, to vary the moment of the fault.
         lab.moments.pause()
         was_holder = self._endpoint.floats and node == self.active_node()
         with lab.fault(self._create_fault(harm, node), role=title):

@@ -1,14 +1,6 @@
 """Helpers with which drills wait for a cluster to recover, and require that it has recovered.
 
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `lab` is the object
-through which a drill reads the cluster, injects faults, waits, and records requirements (the
-conditions for a pass). A probe is a named stream of test requests, such as `api-read`, and a sample
-is the result of one request. A probe is "silent" while none of its requests succeeds.
-
-The `await_*` functions take `within`, the timeout in seconds, and `predicted`, the seconds that the
-recovery should take in theory. `predicted` is only printed next to the measured time. The `blame_*`
-functions record that the cluster caused an outage, so that an overloaded host cannot serve as an
-excuse for it.
+The `await_*` functions pass `within` and `predicted` on to `Lab.expect`.
 """
 
 from __future__ import annotations
@@ -63,7 +55,7 @@ def node_grace(lab: Lab) -> int:
 def blame_election(lab: Lab, timers: Timers) -> None:
     """If etcd's election timeout is longer than the default, record it as the outage's cause.
 
-    Call this once etcd has lost its leader.
+    Call this once etcd has lost its leader. Load on the host then does not excuse the outage.
     """
     timeout = timers.etcd_timeout
     default_timeout = Timers.etcd_timeout
@@ -250,7 +242,7 @@ def await_plugin(lab: Lab) -> None:
     """Wait until all pods of the user's network plugin are ready.
 
     A node becomes Ready long before the plugin's agent does. The wait is skipped for kubedrill's
-    own flannel, and on a shared cluster, which kubedrill did not create.
+    own flannel, and on a shared cluster.
     """
     if lab.shared or lab.cluster.spec.has_flannel:
         return

@@ -1,13 +1,7 @@
 """Let a user's runbook restore etcd from a snapshot, and judge the result.
 
-This implements the drill `etcd-disaster --runbook`. A runbook is the user's own Ansible playbook or
-shell script. The drill calls `take_snapshot`, `run_runbook`, `require_working_cluster` and
-`sum_up`, in this order. Two marker ConfigMaps show whether the restore worked: IN_SNAPSHOT exists
-only in the snapshot, and AFTER_SNAPSHOT only in the live cluster.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). A `Flaw` is a problem in words, with advice on how to fix
-it. An undecided requirement makes the run inconclusive.
+Two marker ConfigMaps show whether the restore worked: IN_SNAPSHOT exists only in the snapshot, and
+AFTER_SNAPSHOT only in the live cluster.
 """
 
 from __future__ import annotations
@@ -52,7 +46,9 @@ _RESTART_CONTROLLERS = (
 
 
 class RestoreCheck:
-    """The steps of the drill, as a context manager.
+    """The steps of `etcd-disaster --runbook`, as a context manager.
+
+    Call `take_snapshot`, `run_runbook`, `require_working_cluster` and `sum_up`, in this order.
 
     Entering it prepares the nodes for the runbook, and leaving it stops the runbook. The changes to
     the cluster are never undone.
@@ -81,7 +77,6 @@ class RestoreCheck:
         lab = self._lab
         source = self._etcd_nodes[0]
         lab.apply(_build_marker(IN_SNAPSHOT))
-        # `lab.command` only prints the command.
         lab.command(f"etcdctl snapshot save {_SNAPSHOT_PATH}     (on {source.name})")
         members.save_snapshot(source, _SNAPSHOT_PATH)
         receivers = dict.fromkeys([*lab.control_planes(), *self._etcd_nodes])
@@ -103,7 +98,6 @@ class RestoreCheck:
         self._old_revision = lab.read(lambda: members.read_revision(source))
 
     def run_runbook(self) -> None:
-        """Run the runbook, and show its output."""
         session = self._session
         self._began_at = self._lab.now()
         session.run()

@@ -1,14 +1,7 @@
 """Run a user's maintenance runbook while measuring downtime, and judge its effects.
 
-The drill `maintenance` calls the public methods of `RunbookCheck` in their order. A runbook is an
-Ansible playbook or a shell script, such as one that reboots or upgrades nodes. The cluster is
-"whole" if it is healthy, and has no cordoned node, stale certificate or stopped load balancer. A
-"harm" is an outage, a lost quorum, or a node left cordoned.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). A probe is a named stream of test requests, such as
-`api-read`, and a sample is the result of one request. An undecided requirement makes the run
-inconclusive. `session.offer` describes the versions of `--upgrade-to`.
+The cluster is "whole" if it is healthy, and has no cordoned node, stale certificate or stopped load
+balancer. A "harm" is an outage, a lost quorum, or a node left cordoned.
 """
 
 from __future__ import annotations
@@ -47,7 +40,10 @@ _FEWEST_MEMBERS = 3
 
 
 class RunbookCheck:
-    """The steps of the drill. Entering the context prepares the nodes; leaving ends the runbook."""
+    """The steps of the drill `maintenance`. Call the public methods in their order.
+
+    Entering the context prepares the nodes; leaving ends the runbook.
+    """
 
     def __init__(self, lab: Lab, runbook: Runbook) -> None:
         self._lab = lab
@@ -97,7 +93,6 @@ class RunbookCheck:
             self._upgrade = UpgradeCheck(lab, session, session.offer)
 
     def run_runbook(self) -> None:
-        """Run the runbook, and show its output."""
         self._session.run()
 
     def await_whole_cluster(self) -> None:

@@ -1,14 +1,4 @@
-"""Prepare a cluster for a user's runbook, run the runbook, and record what it did.
-
-A runbook is an Ansible playbook or a shell script. The drills `maintenance` and `etcd-disaster` use
-this class, and add their own checks. The jump host is the container in which the runbook runs. On
-each node, a firewall (the "guard") blocks traffic that would leave the cluster, and a service (the
-"witness") logs reboots and process restarts. `Work` is an upgrade, a package installation or an
-etcd restore.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). An undecided requirement makes the run inconclusive.
-"""
+"""Prepare a cluster for a user's runbook, run the runbook, and record what it did."""
 
 from __future__ import annotations
 
@@ -304,7 +294,6 @@ class RunbookSession:
         return None
 
     def read_histories(self) -> None:
-        """Read what each node has witnessed so far."""
         for node in self.servers:
             text = logs.text_of(node.read_tree(f"{preparation.HOME}/witness.log"))
             self.histories[node.name] = evidence.parse_history(text, self.start_timestamp)

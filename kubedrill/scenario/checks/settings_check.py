@@ -1,11 +1,7 @@
 """Check that a Kubernetes upgrade keeps every setting that differs from the defaults.
 
 `kubeadm upgrade` rewrites the static pod manifests and the kubelet's configuration, and so drops
-manual changes. An `Edit` is one non-default setting of one component on a node. A "twin" is a test
-cluster that copies the settings of a production cluster; `spec.imported` describes that copy.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass).
+hand edits.
 """
 
 from __future__ import annotations

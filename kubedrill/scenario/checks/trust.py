@@ -1,10 +1,4 @@
-"""Check that a run's measurements can be trusted, whatever the cluster did.
-
-After each drill (a failure test with a verdict), two things are required: the host never slept, and
-every probe got at least one good response. A probe is a named stream of test requests. A `Jump` is
-a discontinuity of the host's clock: `slept` seconds of suspension, or a wall clock that was
-`stepped` by some seconds.
-"""
+"""Check that a run's measurements can be trusted, whatever the cluster did."""
 
 from __future__ import annotations
 
@@ -17,7 +11,7 @@ from kubedrill.scenario.probe_limits import SampledRun
 
 
 class NarratedRun(SampledRun, Protocol):
-    """The members of `Lab` that this module needs: samples, the event log and report facts."""
+    """The members of `Lab` that this module needs."""
 
     def say(self, text: str) -> None: ...
 
@@ -25,7 +19,7 @@ class NarratedRun(SampledRun, Protocol):
 
 
 def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
-    """Add a requirement to the run for each of the two conditions that is violated.
+    """Add a requirement if the host slept, and one if a probe never got a good response.
 
     A step of the wall clock is only reported: runs are timed with a monotonic clock.
     """
@@ -34,7 +28,6 @@ def require_sound_run(lab: NarratedRun, jumps: Sequence[Jump]) -> None:
     figures_by_title = {}
     for name in lab.monitor.samples():
         figures = lab.figures(name)
-        # `lane` is the name of the probe.
         figures_by_title[lab.monitor.find_probe(figures.lane).title] = figures
     # Each of these two is None if its condition holds.
     sleep_violation = rules.awake(sleeps)

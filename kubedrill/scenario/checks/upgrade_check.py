@@ -1,11 +1,7 @@
 """Judge a Kubernetes upgrade by a user's runbook: final versions, version skew and settings.
 
-The drill `maintenance` uses this with `--upgrade-to`. A runbook is an Ansible playbook or a shell
-script, and `session` holds what it did. `offer` has the old and the new version.
-
-A `Flaw` is a problem in words, with advice on how to fix it. A "mistake" is a flaw that would also
-occur in production, and fails the run. An "excuse" is a cause that exists only in the test cluster;
-`session.add_undecided` then makes the run inconclusive.
+A "mistake" is a flaw that would also occur in production, and fails the run. A cause that exists
+only in the test cluster makes the run inconclusive instead.
 """
 
 from __future__ import annotations
@@ -51,7 +47,6 @@ class UpgradeCheck:
         if causes.mistakes:
             first, *others = causes.mistakes
             located_mistakes = [Flaw(f"{place}: {first.problem}", first.cure), *others]
-            # `require_none` builds a requirement that is met only if the list of flaws is empty.
             self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, located_mistakes, ""))
         else:
             reasons = filter(None, [session.problem, api_restart, causes.excuse])

@@ -1,10 +1,4 @@
-"""Find damage that a user's maintenance runbook has left in a cluster.
-
-A runbook is an Ansible playbook or a shell script. After it has run, the drill `maintenance` uses
-these functions to look for unhealthy components, cordoned nodes, stopped load balancers, and
-servers that still use a certificate which has been renewed. `lab` is the drill's handle on the
-cluster, and `lab.read` retries a read while the API is slow.
-"""
+"""Find damage that a user's maintenance runbook has left in a cluster."""
 
 from __future__ import annotations
 

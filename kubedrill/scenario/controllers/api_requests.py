@@ -1,9 +1,4 @@
-"""Parse the API server's audit log into the requests that controllers have made.
-
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. Each request is attributed to a client: a pod, or the kubelet of a node. Requests by
-people, and by kubedrill's own measuring pods (the probes), are dropped. This module does no I/O.
-"""
+"""Parse the API server's audit log into the requests that controllers have made."""
 
 from __future__ import annotations
 
@@ -35,18 +30,7 @@ class WatchKey(NamedTuple):
 
 @dataclass(frozen=True)
 class ApiRequest:
-    """A request of a controller. Times are seconds of the run.
-
-    Args:
-        client: NAMESPACE/NAME of a pod, or 'kubelet of NODE'.
-        agent: the HTTP user agent.
-        resource: with its group: 'deployments.apps'.
-        revision: the resourceVersion from which a watch resumes; 0 if it begins with all objects.
-        end: None while a watch is open, or if its API server died.
-        timeout: its timeoutSeconds, or 0.
-        is_cut: whether an earlier fault or restart ended the request. The log does not show such an
-            end, so the caller sets this.
-    """
+    """A request of a controller."""
 
     client: str
     agent: str

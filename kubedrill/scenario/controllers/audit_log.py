@@ -1,13 +1,6 @@
 """Configure and read the API servers' audit log, which shows who watches what.
 
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. They compare each client's watches before and after the fault, and the audit log is their
-source. `build_cluster_files` enables the log in a new cluster, and `build_flag_change` in a
-running one.
-
-A "cut" is a fault or restart that ends all watches of an API server at the same time. The log does
-not show these ends, so cuts are tracked separately. Unless noted otherwise, times are in seconds
-since the start of the run.
+The log does not show that a cut has ended a watch, so cuts are tracked separately.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """Enable the audit log of a running cluster, and detect the watches lost in that restart.
 
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. They need the audit log, and enabling it restarts the API servers. A client that never
-reconnects after this restart would not appear in the log at all. So this module counts watches and
-connections before and after the restart, and records the losses in `lab.controllers`. `lab` is the
-drill's handle on the cluster.
+A client that never reconnects after this restart would not appear in the log at all. So watches and
+connections are counted before and after the restart.
 """
 
 from __future__ import annotations
@@ -76,7 +73,6 @@ def _restart_with_log(lab: Lab) -> Iterator[None]:
     lab.say("restarting the API server with an audit log, which tells who watches what")
     # The outer stack keeps the line of progress on the screen while the inner one runs the undo.
     with contextlib.ExitStack() as progress_stack, contextlib.ExitStack() as fault_stack:
-        # The journal records the change, so that `invoke heal` can undo it if kubedrill is killed.
         journal = Journal.of(lab.cluster.spec.name)
         fault_stack.enter_context(inject(change, lab.cluster, journal, note=lab.note))
         try:
@@ -98,7 +94,6 @@ def _restart_api_servers(lab: Lab, nodes: list[str]) -> None:
     with live_line.waiting_for("the API server to restart"):
         for node in nodes:
             for step in api_server.list_restart_steps(node):
-                # Run the step on its node.
                 perform.mend(lab.cluster, step)
 
 
@@ -130,10 +125,7 @@ def _find_watchers(lab: Lab) -> Watchers:
 
 
 def _await_watchers(lab: Lab, before: Watchers) -> None:
-    """Wait until clients watch again, and record the pods and resources whose watches stay lost.
-
-    The audit log has only the watches that are opened again, so it would not show this loss.
-    """
+    """Wait until clients watch again, and record the pods and resources whose watches stay lost."""
     # Everything counts as lost until it is seen again. Pods that no longer exist are dropped.
     lost_resources = set(before.counts)
     lost_pods = set(before.pods)

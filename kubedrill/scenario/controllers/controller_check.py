@@ -1,16 +1,4 @@
-"""Check that controllers work again after a failure of the control plane.
-
-A drill (a failure test with a verdict) enters `check_controllers`, injects its fault, and then
-calls `await_recovery` and `require_recovery`. Two things are checked. First, each workload must
-reopen the watches that it had, as seen in the audit log; the result for one workload is a "row".
-Second, each "reaction" must work: a change, such as a new Service, must have its effect, such as a
-DNS record.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). `lab.controllers` holds the time limits and the user's own
-reactions. `hello` is the small sample application that drills deploy. `cluster.limit(seconds)`
-lengthens a timeout if the nodes are slow.
-"""
+"""Check that controllers work again after a failure of the control plane."""
 
 from __future__ import annotations
 
@@ -58,6 +46,8 @@ _FAILED_PERCENT = 10
 @contextlib.contextmanager
 def check_controllers(lab: Lab) -> Iterator[ControllerCheck]:
     """Switch on the audit log, run `hello`, try each reaction once, and sample a baseline.
+
+    In the block, inject the fault, and then call `await_recovery` and `require_recovery`.
 
     Raises:
         Inconclusive: a reaction does not work even before any fault.
@@ -133,8 +123,6 @@ class ControllerCheck:
         """After the fault, trigger each reaction, and wait for all effects and watches.
 
         Args:
-            fault: when the fault ended the watches (`since`), and from when they could be reopened
-                (`zero`).
             more: reactions that could not be tried before the fault. If one has a longer limit, all
                 reactions get that limit, since they may depend on it. A limit set by the user is
                 never raised.
@@ -209,7 +197,6 @@ class ControllerCheck:
         rows = comparison.list_rows(limit)
         for index, row in enumerate(rows):
             if isinstance(row, ControllerRow):
-                # `known` is the longer limit of a workload that was late in the baseline, too.
                 rows[index] = replace(row, known=lab.controllers.find_allowance(row.name, limit))
         return rows
 
@@ -296,7 +283,6 @@ class ControllerCheck:
         """
         lab = self._lab
         requirement = controllers.as_requirement(observation)
-        # `after` is the recovery time in seconds; None if the controller never recovered.
         has_recovery_time = (
             isinstance(observation, ControllerRow | ReactionTime) and observation.after
         )

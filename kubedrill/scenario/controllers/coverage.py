@@ -1,10 +1,4 @@
-"""Keep a controller drill from passing if it has measured nothing of the user's workloads.
-
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. The result for each workload is a "row": a `ControllerRow` if its watches were measured, or
-`Unmeasured` if there was no evidence. An unmeasured row that is marked as a "doubt" makes the run
-inconclusive. This module does no I/O.
-"""
+"""Keep a controller drill from passing if it has measured nothing of the user's workloads."""
 
 from __future__ import annotations
 
@@ -30,8 +24,6 @@ def add_doubts(
     Args:
         workloads: the workload of each pod.
         frozen: the workloads whose leader pods the drill has frozen. They count as measured.
-        demands: what the user has asked for. Its `bystanders` are workloads that are not under
-            test.
     """
     lost_workloads = {workloads.get(pod) for pod in demands.lost_pods}
     is_anything_measured = _is_anything_measured(rows, frozen, demands)

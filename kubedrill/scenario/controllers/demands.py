@@ -1,10 +1,4 @@
-"""The time limits and the user-defined checks that controller drills apply.
-
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. A "reaction" is a change together with a check for its effect: for example, scaling a
-Deployment must create a pod. A drill uses the defaults of `ControllerDemands`. A rehearsal (`invoke
-rehearse`, which tests the user's application) fills it in from its configuration file.
-"""
+"""The time limits and the user-defined checks that controller drills apply."""
 
 from __future__ import annotations
 
@@ -44,6 +38,8 @@ class Reaction:
 @dataclass
 class ControllerDemands:
     """The limits of controllers, and the reactions that the user has added.
+
+    A drill uses the defaults. A rehearsal fills them in from its configuration file.
 
     Args:
         within: seconds in which each watch must be open again, and each reaction must come.

@@ -1,8 +1,7 @@
 """Report where CoreDNS runs, and move it to the workers before the control plane is killed.
 
 CoreDNS pods on a control plane die with it, and without an API nothing replaces them. That would
-decide the outcome of a drill (a failure test) that takes the control plane down. `lab` is the
-drill's handle on the cluster; `lab.fact` and `lab.note` add to its report.
+decide the outcome of a drill that takes the control plane down.
 """
 
 from __future__ import annotations
@@ -78,7 +77,6 @@ def move_to_workers(lab: Lab) -> Iterator[None]:
         yield
         return
     lab.note("CoreDNS ran on the control plane of this new cluster, and was moved to workers")
-    # A `Script` is a command with its undo. `inject` runs the undo at the end of the block.
     move = Script(
         control_planes[0], _build_patch_command(_WORKER_AFFINITY), _build_patch_command(None)
     )

@@ -1,12 +1,6 @@
-"""Find the "habits" of an API client: the watches and periodic lists that it kept up.
+"""Find the habits of an API client in the audit log, and tell them from one-off waits.
 
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. The habits are derived from the audit log before the fault, and the client must resume each
-of them afterwards. The hard part is to tell a permanent watch from a "wait": a one-off watch, like
-that of `kubectl wait`, which need not come back.
-
-`moment` is the time just before the fault, in seconds of the run. A request `is_cut` if an earlier
-fault has ended it. `is_users` tells the user's pods from Kubernetes' own. This module does no I/O.
+`moment` is always the time just before the fault.
 """
 
 from __future__ import annotations

@@ -1,12 +1,8 @@
 """Test leader election: find the pods that hold Leases, and check what happens if one freezes.
 
-A drill (a failure test) freezes a leader's process, and later lets it continue. Another process
-must take over the Lease, and the old leader must "stand down": exit, or stop writing. Each of these
-expectations is a `Reaction`: a change, and a check that is polled until the effect is seen. Here
-the drill itself makes the change, so the reactions' own change functions do nothing.
-
-Writes are observed in the audit log (`check.read_log`). `lab` is the drill's handle on the cluster.
-A check returns a pair: whether the condition holds, and the present state in words.
+Another process must take over the Lease, and the old leader must "stand down": exit, or stop
+writing. The drill itself freezes and resumes the leader, so the change functions of these reactions
+do nothing.
 """
 
 from __future__ import annotations
@@ -36,7 +32,7 @@ _NO_WORK = "neither leader had anything to write; add an entry to `reactions` in
 
 @dataclass(frozen=True)
 class Leader:
-    """A pod that holds a Lease. Names are NAMESPACE/NAME.
+    """A pod that holds a Lease.
 
     Args:
         identity: what the pod calls itself in the Lease.

@@ -1,9 +1,4 @@
-"""Judge from the audit log whether a leader stops working after it has lost its Lease.
-
-A drill (a failure test) freezes the leader of a controller until a standby pod has taken over, and
-then lets it continue. If the old leader keeps writing, two leaders are active. "Work" means write
-requests other than events, Leases and access reviews. This module does no I/O.
-"""
+"""Judge from the audit log whether a leader stops working after it has lost its Lease."""
 
 from __future__ import annotations
 
@@ -43,7 +38,7 @@ class StandingDown(NamedTuple):
 
 @dataclass(frozen=True)
 class OldLeader:
-    """A pod that was frozen. Times are seconds of the run.
+    """A pod that was frozen.
 
     Args:
         standbys: the other pods of the same workload.
@@ -111,7 +106,10 @@ class OldLeader:
 
 
 def _is_work(request: ApiRequest) -> bool:
-    """Return whether a request is work. A write counts even if the API has refused it."""
+    """Return whether a request is a write other than of an event, a Lease or an access review.
+
+    A write counts even if the API has refused it.
+    """
     return request.verb in WRITE_VERBS and not request.resource.endswith(_NOT_WORK_SUFFIXES)
 
 

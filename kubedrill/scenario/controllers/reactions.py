@@ -1,13 +1,4 @@
-"""Time the "reactions" of controllers, and define three built-in reactions.
-
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. A reaction is a change together with a check for its effect: for example, a new Service
-must resolve in DNS. Both get a random token that identifies the attempt. A check returns
-a pair: whether the condition holds, and the present state in words.
-
-`lab` is the drill's handle on the cluster, and `lab.controllers` holds the time limits. `hello` is
-the small sample application that drills deploy.
-"""
+"""Time the reactions of controllers, and define three built-in reactions."""
 
 from __future__ import annotations
 
@@ -123,7 +114,6 @@ class BuiltInReactions:
         self._switched_address = lab.read(lambda: self._find_address(_SWITCHED_SERVICE))
 
     def list_all(self) -> list[Reaction]:
-        """Return the three reactions."""
         return [
             Reaction("a new Service resolves", self.add_service, self._check_resolution),
             Reaction(

@@ -1,14 +1,4 @@
-"""Judge from the audit log whether each workload has resumed its watches after a fault.
-
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. A "habit" is a watch or a periodic list that a pod kept up before the fault. It is resumed
-once the same pod, or a replacement, makes the same request successfully again. A pod that never
-resumes a habit is "deaf". A "wait" is a one-off watch, like that of `kubectl wait`, which need not
-be repeated.
-
-The result for one workload is a "row": a `ControllerRow`, or `Unmeasured` if there is too little
-evidence. Pods and workloads are named NAMESPACE/NAME. This module does no I/O.
-"""
+"""Judge from the audit log whether each workload has resumed its watches after a fault."""
 
 from __future__ import annotations
 
@@ -32,7 +22,7 @@ _STEADY_HABITS = (HabitKind.WATCHES, HabitKind.POLLS)
 
 @dataclass(frozen=True)
 class Interruption:
-    """What a fault did to watches. Times are seconds of the run.
+    """What a fault did to watches.
 
     Args:
         since: no watch from before this moment works any more.

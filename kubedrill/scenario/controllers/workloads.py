@@ -1,8 +1,6 @@
 """Map pods to their workloads, and list the containers that run on the nodes.
 
-Controller drills test whether operators and other API clients work again after a control-plane
-failure. They report by workload (a Deployment, DaemonSet and so on), since pods may be replaced
-meanwhile. Pods and workloads are named NAMESPACE/NAME. `lab` is the drill's handle on the cluster.
+Results are by workload, since pods may be replaced during a drill.
 """
 
 from __future__ import annotations

@@ -1,1 +1,4 @@
-"""Run drills (failure tests) on clusters that kubedrill did not create. See `elsewhere.py`."""
+"""Run drills on shared clusters. Start with `elsewhere.py`.
+
+kubedrill reaches such a cluster only through the user's kubeconfig, and may lack many permissions.
+"""

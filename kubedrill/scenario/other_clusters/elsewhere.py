@@ -1,9 +1,4 @@
-"""Run a drill on a cluster that kubedrill did not create: `invoke scenario --context NAME`.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. Other people may use
-such a "shared" cluster, so only drills that declare `shared` can run there, and drills that break a
-node also need `--allow nodes`. kubedrill reaches the cluster only through the user's kubeconfig.
-"""
+"""Run a drill on a shared cluster: `invoke scenario --context NAME`."""
 
 from __future__ import annotations
 
@@ -34,8 +29,7 @@ class Elsewhere:
     Args:
         context: name of the context; '' for the current one of `kubeconfig`.
         kubeconfig: a file; '' for the files that kubectl reads.
-        image: the container image with kubedrill's sample application `hello` and its measuring
-            program `probe`; '' for the default name.
+        image: the container image with the programs `hello` and `probe`; '' for the default name.
         pull_secret: name of the Secret with which nodes pull the image; '' for none.
         stop_when: ends the fault if an outage lasts too long, such as 'service 10s'; '' for no
             limit.

@@ -1,13 +1,4 @@
-"""Variants of `Lab` and `Caretaker` for drills on a shared cluster.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A shared cluster is
-one that kubedrill did not create and that other people use, too. kubedrill reaches it only through
-the user's kubeconfig, and may lack many permissions.
-
-`Lab` is the object through which a drill uses its cluster, and `Caretaker` cleans up before and
-after the drill. Probes are the streams of test requests that measure downtime; some are sent by
-probe pods in the cluster. `PARTS` hands these classes to the runner.
-"""
+"""Variants of `Lab` and `Caretaker` for drills on a shared cluster."""
 
 from __future__ import annotations
 
@@ -107,7 +98,6 @@ class RemoteLab(Lab):
         preferred_nodes = []
         if len(breakable_nodes) < len(self.cluster.nodes):
             preferred_nodes = breakable_nodes[:_MAX_PREFERRED_NODES]
-        # `adapt_object` moves an object into kubedrill's namespace, and gives it the user's image.
         manifest = to_yaml([adapt_object(item, self._foreign, preferred_nodes) for item in items])
         self.kubectl_retrying("apply", "-f", "-", stdin=manifest)
 
@@ -149,7 +139,6 @@ class RemoteLab(Lab):
             if isinstance(fault, OnNode):
                 self._require_dispensable(fault.subject)
         self._note_surviving_pods(gentle_faults)
-        # Interrupt the block if an outage exceeds the limit of `--stop-when`.
         enforcement = (
             self._outage_limit.enforce(self.monitor.silent_for)
             if self._outage_limit
@@ -205,7 +194,6 @@ class RemoteLab(Lab):
             self.expect("a probe pod runs", list_probe_pods, has_started, within=300)
 
     def context(self) -> str:
-        """Return the name of the cluster's context in the user's kubeconfig."""
         return self._foreign.login.context
 
     def has_probe(self, name: str) -> bool:
@@ -287,8 +275,7 @@ class RemoteCaretaker(Caretaker):
         """Remove all objects of kubedrill, and the namespaces that kubedrill created."""
         removals = {NAMESPACE: objects.remove}
         if self._allows_node_faults:
-            # `hand` is the module of the privileged pods. Each undoes any fault that is left on its
-            # node.
+            # Each privileged pod undoes any fault that is left on its node.
             removals[rights.NODE_SHELL_NAMESPACE] = hand.remove
         stuck_error = None
         for namespace, remove in removals.items():

@@ -1,9 +1,7 @@
-"""Measure downtime on a cluster that kubedrill did not create.
+"""Measure downtime on a shared cluster, without access to its nodes.
 
-`Monitor` runs the probes of a drill. A probe is a named stream of test requests, such as
-`api-read`, and a sample is the result of one request. This subclass has no access to the nodes. It
-samples the API from this process, and a Service and DNS from a Deployment of "probe pods". The pods
-print their samples, and this class reads them with `kubectl logs`.
+The API is sampled from this process, and a Service and DNS from a Deployment of probe pods, whose
+samples are read with `kubectl logs`.
 """
 
 from __future__ import annotations
@@ -51,7 +49,6 @@ class RemoteMonitor(Monitor):
         self.cores = CpuLog(self._now)
         self._foreign = cluster
         self._api = Kube(cluster.admin_conf(), timeout=10)
-        # The last argument is a clock that returns the seconds since 1970.
         self._logs = PodLogs(
             self._list_probe_pods, self._read_log, lambda: self._started + self._now()
         )

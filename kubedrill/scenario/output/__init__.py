@@ -1,1 +1,1 @@
-"""Terminal output of a drill (a failure test): its event log, result, and errors in its code."""
+"""Terminal output of a drill: its event log, its result, and errors in its code."""

@@ -1,8 +1,7 @@
 """Point to the user's own code when a drill that the user wrote raises an exception.
 
-A drill is a Python function that kubedrill calls, and that calls back into kubedrill. So a
-traceback has three parts: kubedrill's runner, the user's code, and kubedrill's library. These
-functions hide the frames that would only distract.
+A traceback has three parts: kubedrill's runner, the user's code, and kubedrill's library. The
+frames that would only distract are hidden.
 """
 
 from __future__ import annotations

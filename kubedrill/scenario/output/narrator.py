@@ -1,13 +1,4 @@
-"""Print the event log of a drill, and keep it for the report.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A run passes through
-phases, such as 'baseline', 'fault' and 'verify'. Each line of its event log is a `Step`. A
-requirement is a condition for a pass.
-
-`Detail`, `Waiting` and `Passing` are strings that tell the console how to print a line. A `Detail`
-is printed only with `--verbose`. The other two report on a wait; if the output is piped, only a few
-`Passing` lines are printed.
-"""
+"""Print the event log of a drill, and keep it for the report."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """Build the command line that repeats a run, with possible secrets masked.
 
-The report of each drill (failure test) shows this command, and runs with the same command are
-compared with each other. Reports get shared, so the value of a flag is masked completely unless the
-flag is listed in HARMLESS_FLAGS, or has a more selective function in MASKS.
+Reports get shared, so the value of a flag is masked completely unless the flag is listed in
+HARMLESS_FLAGS, or has a more selective function in MASKS.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Print the result at the end of a drill: the summary, and with `--verbose` a table of probes.
 
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A probe is a named
-stream of test requests, and each request is a sample. The table of probes is always written to the
-run's log file.
+The table of probes is always written to the run's log file.
 """
 
 from __future__ import annotations
@@ -70,7 +68,6 @@ def _build_verbose_row(run: Run, figures: ProbeFigures) -> tuple[str, ...]:
     """Return the cells for one probe, in the order of _COLUMNS."""
     median_latency = figures.latency.get("before", {}).get("p50", 0)
     return (
-        # `lane` is the name of the probe.
         printable(words.name_target(run, figures.lane)),
         str(figures.samples),
         str(figures.bad),

@@ -1,10 +1,4 @@
-"""Print the summary of a drill (a failure test) in the terminal. The HTML report shows the same.
-
-A summary has free-form tables ("grids"), the table of limits, and the verdict. The table of limits
-is divided into titled groups. Each row has a mark such as PASS or FAIL, a name, and the measured
-and allowed values. It may also have the value of the previous run (`summary.earlier`). Requirements
-that were met and have no row are only counted (`summary.others_met`).
-"""
+"""Print the summary of a drill in the terminal."""
 
 from __future__ import annotations
 
@@ -21,7 +15,6 @@ _MAX_INLINE_TITLE_WIDTH = 60
 
 
 def show_tables(summary: RunSummary, console: Console) -> None:
-    """Print the tables of a summary."""
     for grid in summary.grids:
         show_grid(grid, console)
     for line in lay_out_limits(summary):
@@ -56,7 +49,6 @@ def show_verdict(summary: RunSummary, page: Path, console: Console) -> None:
 
 
 def lay_out_limits(summary: RunSummary) -> list[str]:
-    """Return the lines of the table of limits."""
     others_met = ""
     if summary.others_met > 0:
         others_met = f"{several(summary.others_met, 'more requirement')} met"

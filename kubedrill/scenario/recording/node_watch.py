@@ -1,9 +1,7 @@
 """Poll one node in a thread, to record when the node and its etcd member were up or down.
 
-During a drill (a failure test), this shows what was really down, independently of the Kubernetes
-API and of what the fault was meant to do. The result of one poll is a `Poll`: when it was asked and
-answered, and whether the target was up. Polls are more frequent during a "change", while a fault is
-being injected or undone. Times are in seconds since the start of the run.
+Polling shows what was really down, independently of the Kubernetes API and of what the fault was
+meant to do.
 """
 
 from __future__ import annotations

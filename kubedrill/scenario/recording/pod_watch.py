@@ -1,9 +1,6 @@
-"""Record the life of pods during a drill (a failure test), from a Kubernetes watch.
+"""Record the life of pods during a drill, from a Kubernetes watch.
 
-For each pod, this keeps when it was ready, when it was deleted, and how its containers ended.
-Polling would not do, since a pod's last status is in the API only for a moment. The periods in
-which the watch was interrupted are kept, too. Times are in seconds since the start of the run. A
-`Window` is a pair (start, end).
+Polling would not do, since a pod's last status is in the API only for a moment.
 """
 
 from __future__ import annotations
@@ -38,7 +35,7 @@ class Termination:
 
 @dataclass
 class SeenPod:
-    """A pod as it was seen last, with its changes until then. Times are seconds of the run.
+    """A pod as it was seen last, with its changes until then.
 
     Args:
         ready: the periods in which the pod was ready. An open one ends at infinity.
@@ -137,7 +134,6 @@ class PodWatch:
             self._known_until = now
 
     def list_seen(self) -> list[SeenPod]:
-        """Return all pods that were seen so far."""
         with self._lock:
             return list(self._pods_by_uid.values())
 

@@ -1,13 +1,4 @@
-"""Record which nodes, etcd members and pods were up or down during a drill.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. This history
-explains the outages that were measured, and is the only source for a report's statements that
-something was down. Nodes are polled (`NodeWatch`), and pods are followed with Kubernetes watches
-(`PodWatch`).
-
-A probe is a named stream of test requests. A "witness" is a service inside a node that logs its
-reboots exactly. Times are in seconds since the start of the run.
-"""
+"""Record which nodes, etcd members and pods were up or down during a drill."""
 
 from __future__ import annotations
 
@@ -45,7 +36,6 @@ class ServiceSelector:
     labels: Mapping[str, str]
 
     def selects(self, pod: Object) -> bool:
-        """Return whether a pod belongs to the Service."""
         metadata = pod["metadata"]
         has_labels = selectors.match_labels(self.labels, metadata.get("labels") or {})
         return metadata["namespace"] == self.namespace and has_labels
@@ -72,8 +62,8 @@ class HistoryRecorder:
     def start(self) -> None:
         """Start to poll the nodes, and to watch the pods of `services`."""
         cluster = self._cluster
-        # Do not poll the nodes of a cluster that kubedrill did not create: the API cannot tell
-        # whether a machine is off. Their state stays unknown.
+        # Do not poll the nodes of a shared cluster: the API cannot tell whether a machine is off.
+        # Their state stays unknown.
         nodes = () if isinstance(cluster, ForeignCluster) else cluster.nodes
         members = [node.name for node in etcd.etcd_nodes(nodes)]
         for node in nodes:

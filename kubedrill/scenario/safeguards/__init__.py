@@ -1,1 +1,1 @@
-"""Keep a drill (a failure test) from harming the user's pods, data and secrets."""
+"""Keep a drill from harming the user's pods, data and secrets."""

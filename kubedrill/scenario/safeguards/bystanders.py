@@ -1,10 +1,4 @@
-"""Protect the user's pods on a node that a drill is about to drain, taint or kill.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. An eviction deletes
-emptyDir files, and pods without a controller are not recreated. The functions here list such
-losses, and the `assume_*` functions end the drill as inconclusive unless the user has allowed them.
-`lab` is the drill's handle on the cluster.
-"""
+"""Protect the user's pods on a node that a drill is about to drain, taint or kill."""
 
 from __future__ import annotations
 
@@ -60,9 +54,8 @@ def assume_drainable(lab: Lab, node: str) -> None:
 def assume_killable(lab: Lab, node: str, seconds: float) -> None:
     """End the drill if a node that is NotReady for `seconds` would lose the user's data.
 
-    Kubernetes evicts the pods of such a node. On a shared cluster, which kubedrill did not create,
-    the check is skipped: its disks cannot be searched, and the user has allowed the fault by a
-    flag.
+    Kubernetes evicts the pods of such a node. On a shared cluster, the check is skipped: its disks
+    cannot be searched, and the user has allowed the fault by a flag.
 
     Raises:
         Inconclusive: names what would be lost.

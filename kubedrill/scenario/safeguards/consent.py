@@ -1,9 +1,7 @@
 """Refuse destructive faults on a cluster of the user's, unless the user has named that cluster.
 
-A drill (a failure test) may reuse any running cluster that fits. That is not acceptable for faults
-that lose writes or change the control plane's settings, which are marked `needs_consent`. A drill
-with such a fault should declare `reuse=False`, to get a new cluster. This module is the safety net
-for a drill that does not: it stops the drill just before the fault.
+A drill whose faults are marked `needs_consent` should declare `reuse=False`, to get a new cluster.
+This is the safety net for a drill that does not: it stops the drill just before the fault.
 """
 
 from __future__ import annotations
@@ -24,7 +22,7 @@ def with_consent_check(drill: Scenario) -> Scenario:
     """Return a copy of a drill that refuses destructive faults. Use it if no cluster was named."""
 
     def body(lab: Lab) -> object:
-        # `lab`, the drill's handle on the cluster, calls this hook before each fault.
+        # `lab` calls this hook before each fault.
         lab.rollbacks.require_consent = partial(_refuse_if_destructive, lab)
         return drill.body(lab)
 

@@ -1,9 +1,7 @@
 """Remove the user's secrets from cluster events and logs, before a drill saves them.
 
-With `--url` and `--service`, a drill (a failure test) sends requests to the user's own services
-(`UserService`). Their URLs and headers may contain tokens. Other programs may have logged these
-tokens, and the saved events and logs become part of a report that gets shared. Some of the requests
-are sent by kubedrill's own program `probe`, which runs in a pod.
+The URLs and headers of the user's services may contain tokens. Other programs may have logged them,
+and the saved events and logs become part of a report that gets shared.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Tell the user which of their objects were lost when a drill rolled the cluster back.
 
-Some drills (failure tests) restore an etcd snapshot, or a checkpoint, which is a saved state of all
-nodes. Either rollback discards what was changed in between. To list these losses, this module takes
-an "inventory" of the user's objects when the state is saved, just before it is restored, and at the
-end. `Lab` is the drill's handle on the cluster.
+Restoring an etcd snapshot or a checkpoint discards what was changed in between. So an inventory of
+the user's objects is taken when the state is saved, just before it is restored, and at the end.
 """
 
 from __future__ import annotations
@@ -83,11 +81,10 @@ class Rollbacks:
 
     def prepare(self, fault: Fault) -> None:
         """Check consent for the next fault, and take an inventory if it saves or destroys etcd."""
-        # `NotUndone` is only a wrapper around the real fault.
         if isinstance(fault, NotUndone):
             fault = fault.fault
         self.require_consent(fault)
-        # A cluster that kubedrill did not create refuses these faults anyway.
+        # A shared cluster refuses these faults anyway.
         if self._lab.shared:
             return
         if isinstance(fault, EtcdSnapshot):
@@ -99,7 +96,6 @@ class Rollbacks:
     @contextlib.contextmanager
     def recording_losses(self, undo: ClusterUndo) -> Iterator[None]:
         """Record the user's objects around a block, if its undo restores a checkpoint."""
-        # `PutBack` is the undo that restores a checkpoint.
         if not isinstance(undo, PutBack):
             yield
             return

@@ -1,8 +1,7 @@
 """Parse the user's limits on outages, and abort a fault whose outage exceeds its limit.
 
-During a drill (a failure test), probes send streams of test requests. Two flags set a `Limit` on a
-probe. `--within "shop/cart 5s"` is judged after the run. `--stop-when "service 10s"` protects a
-cluster that others use: `Limit.enforce` ends the fault as soon as the limit is exceeded.
+A limit of `--within` is judged after the run. A limit of `--stop-when` protects a shared cluster,
+and is enforced during the fault.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Send a drill's streams of test requests (probes), and keep the results. See `monitor.py`."""
+"""Run the probes of a drill, and keep their samples. Start with `monitor.py`."""

@@ -1,14 +1,7 @@
 """Measure API outages as controllers see them: from a pod, and not through the load balancer.
 
 Pods reach the API through the Service default/kubernetes, so a failed control plane affects them
-differently than outside clients. A drill (a failure test) uses this class to add three probes,
-which are streams of test requests, to kubedrill's measuring pod. READ_PROBE opens new connections.
-PINGING_WATCH_PROBE keeps watches with HTTP/2 pings, as client-go does. PLAIN_WATCH_PROBE keeps
-watches without pings, which may stay "deaf": open, but without events.
-
-`lab` is the object through which a drill reads the cluster, injects faults, waits, and records
-requirements (the conditions for a pass). `between` selects a period of the run, and `when`
-describes that period in the report.
+differently than outside clients.
 """
 
 from __future__ import annotations
@@ -39,7 +32,12 @@ _ENOUGH_DNS_SAMPLES = 20
 
 
 class ControllerProbes:
-    """Adds the three probes to a run, and judges them. Create it before `lab.baseline`."""
+    """Adds the three probes to a run, and judges them. Create it before `lab.baseline`.
+
+    READ_PROBE opens new connections. PINGING_WATCH_PROBE keeps watches with HTTP/2 pings, as
+    client-go does. PLAIN_WATCH_PROBE keeps watches without pings, which may stay "deaf": open, but
+    without events.
+    """
 
     # Seconds after which a watch with pings leaves an API server that has fallen silent.
     NOTICED = PING_AFTER + PING_TIMEOUT
@@ -146,7 +144,6 @@ class ControllerProbes:
             return
         explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
         self._lab.note(explanation)
-        # A note that is also in `background` is printed only with --verbose.
         self._lab.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN_WATCH_PROBE)
         outages = watch_without_pings.windows

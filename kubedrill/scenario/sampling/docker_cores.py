@@ -1,8 +1,7 @@
 """Find out how busy the machine is on which a cluster's nodes run.
 
-A drill (a failure test) logs the CPU load, since an overloaded machine can cause outages for which
-the cluster is not to blame. Usually that machine is this host. If Docker runs remotely or in a VM,
-the load is read from there, through the proxy container that kubedrill runs next to the nodes.
+If Docker runs remotely or in a VM, the load is read from there, through the proxy container that
+runs next to the nodes.
 """
 
 from __future__ import annotations

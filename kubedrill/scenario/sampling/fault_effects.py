@@ -1,8 +1,7 @@
 """Work out from a fault's type which nodes and which of the user's Services it affects.
 
-A drill (a failure test) uses this to poll the affected nodes more often, to warn before a fault
-takes all pods of a Service, and to report whether a Service was put to the test at all. This module
-knows only what a fault is meant to do; the package `recording` observes what was really down.
+This module knows only what a fault is meant to do. The package `recording` observes what was really
+down.
 """
 
 from __future__ import annotations
@@ -86,5 +85,5 @@ def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> 
 
 
 def _unwrap(fault: Fault) -> Fault:
-    """Return the fault inside a `NotUndone`, a wrapper that only suppresses the undo."""
+    """Return the fault inside a `NotUndone`, or else the fault itself."""
     return fault.fault if isinstance(fault, NotUndone) else fault

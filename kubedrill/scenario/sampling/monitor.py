@@ -1,16 +1,4 @@
-"""`Monitor`, which measures downtime during a drill by sending streams of test requests.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. A probe is a named
-stream of test requests, such as `api-read`, and a sample is the result of one request. A sampler
-sends the requests of one probe from this process. Other probes run in the "probe pod", inside the
-cluster, which writes its samples to its log. The probes call the API, DNS, the sample application
-`hello`, and the user's own services.
-
-A run calls `start`, then `stop`, and then `complete`, which collects the pod's samples and reads
-back what the probe `api-write` has written. A doubt is a reason not to trust a run, and keeps the
-run from passing. Times are in seconds since the start of the run. `cluster.limit(seconds)`
-lengthens a timeout if the nodes are slow.
-"""
+"""`Monitor`, which runs the probes of a drill and collects their samples."""
 
 from __future__ import annotations
 
@@ -76,6 +64,8 @@ _MAX_EXTENSION_SECONDS = 15
 
 class Monitor:
     """The samplers of a run: some send requests from outside, one from a pod inside.
+
+    Call `start`, then `stop`, and then `complete`.
 
     Args:
         run: names the run's objects in the cluster: lower-case letters, digits, dashes.
@@ -184,7 +174,6 @@ class Monitor:
         return local_probes + [probe.probe_info for probe in self._list_pod_probes()]
 
     def find_probe(self, name: str) -> ProbeInfo:
-        """Return a probe by its name."""
         return next(probe for probe in self.list_probes() if probe.name == name)
 
     def start(self, inside: str, every: float = INTERVAL) -> str:
@@ -343,8 +332,7 @@ class Monitor:
         """Keep sampling for a little while if a probe has only just begun to recover."""
         if not self._is_sampling:
             return
-        # SUCCESSES_NEEDED successes in a row prove a recovery. Add time for the requests that are
-        # still open.
+        # Add time for the requests that are still open.
         needed = (SUCCESSES_NEEDED + 1) * self._interval + 2 * self._timeout
         seconds = min(needed, _MAX_EXTENSION_SECONDS * self._cluster.slowdown)
         with (
@@ -589,7 +577,6 @@ class Monitor:
         return porcupine.check(self._history.all(), restored, self._directory, say)
 
     def doubts(self) -> list[str]:
-        """Return the reasons not to trust the measurements."""
         if not self._has_stopped:
             return ["nothing was sampled"]
         return [*self._doubts, *self._fetch_errors]

@@ -1,10 +1,8 @@
 """Convert the timestamps in the probe pod's log into seconds since the start of the run.
 
-During a drill (a failure test), a "probe" process in a pod sends test requests and logs each with
-its own time. That process reads the node's clock once at its start, and then counts on by itself.
-The node's clock may differ from this host's, and may be stepped during the run.
-`in_pod.list_log_times` yields two times for each log line: when the node logged it, and the probe's
-own time.
+The probe process reads the node's clock once at its start, and then counts on by itself. The node's
+clock may differ from this host's, and may be stepped during the run. So each line of the log has
+two times: when the node logged it, and the probe's own time.
 """
 
 from __future__ import annotations

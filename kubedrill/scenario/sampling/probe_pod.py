@@ -1,10 +1,4 @@
-"""Detect that a drill's own fault has stopped or removed the pod that measures from inside.
-
-During a drill (a failure test), kubedrill's "probe pod" sends streams of test requests, called
-probes. If the pod's node was down for a while, the report only gets a note. If the pod is gone for
-good, its measurements are incomplete. That is a "doubt", which keeps the run from passing. `lab` is
-the drill's handle on the cluster.
-"""
+"""Detect that a drill's own fault has stopped or removed the pod that measures from inside."""
 
 from __future__ import annotations
 
@@ -39,10 +33,8 @@ def list_doubts(lab: Lab) -> list[str]:
 def _note_pause(lab: Lab, pod_probes: list[str]) -> None:
     note = f"nothing was measured from pods while {lab.monitor.pod_node} was down"
     lab.note(note)
-    # 'lane' is the stored key for the name of a probe.
     is_judged = any(requirement.rule.get("lane") in pod_probes for requirement in lab.requirements)
     if not is_judged and not lab.monitor.own_services:
-        # Notes that are also in `background` are printed only with --verbose.
         lab.background.append(note)
 
 

@@ -1,10 +1,4 @@
-"""Define the probes that call Services and DNS, and the pod that runs them inside the cluster.
-
-During a drill (a failure test), a probe sends a stream of test requests, and each result is a
-sample. The targets are the sample application `hello`, and the user's own services (`UserService`).
-A service that is `inside` the cluster is called from the probe pod, and any other from this host.
-This module also merges and filters the samples that probe pods return.
-"""
+"""Define the probes that call Services and DNS, and the pod that runs them inside the cluster."""
 
 from __future__ import annotations
 
@@ -71,7 +65,6 @@ def build_pod_manifests(
 
     Args:
         timeout: the seconds that each request may take.
-        tuning: options for the pod.
     """
     secret = in_pod.build_secret(probes)
     prerequisites = [secret] if secret else []

@@ -1,9 +1,4 @@
-"""Choose how often to send test requests, so that measuring does not overload the host.
-
-A drill (a failure test) measures downtime with probes, which are streams of test requests. Before
-it starts, `await_settled_cpu` waits for the host's CPU load to settle, and a `Trial` measures the
-CPU cost of a request. `calculate_interval` turns these two results into the time between requests.
-"""
+"""Choose how often to send test requests, so that measuring does not overload the host."""
 
 from __future__ import annotations
 
@@ -123,7 +118,6 @@ class Trial:
         return fmean(self._fastest_seconds.values())
 
     def close(self) -> None:
-        """Close all connections."""
         for probe in self.probes:
             probe.close()
 

@@ -1,8 +1,7 @@
 """Log how long a cluster's nodes wait for a CPU core, from the kernel's cgroup statistics.
 
-A drill (a failure test) uses this log to tell whether an outage may be due to an overloaded host,
-and not to the cluster. The nodes are Docker containers. Their waits come from cpu.pressure
-(https://docs.kernel.org/accounting/psi.html), and the time lost to CPU limits from cpu.stat.
+The waits come from cpu.pressure (https://docs.kernel.org/accounting/psi.html), and the time lost to
+CPU limits from cpu.stat.
 """
 
 from __future__ import annotations

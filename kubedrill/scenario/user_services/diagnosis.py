@@ -1,9 +1,4 @@
-"""Diagnose why kubedrill's measuring pods never get a good response from a user's Service.
-
-With `--service`, a drill (a failure test) sends requests to the user's Service from "probe pods".
-If these all fail, this module looks for the cause in the API: missing endpoints, a wrong port, or a
-NetworkPolicy. If possible, the diagnosis includes a command that fixes the problem.
-"""
+"""Diagnose why kubedrill's measuring pods never get a good response from a user's Service."""
 
 from __future__ import annotations
 

@@ -1,14 +1,4 @@
-"""Measure the user's own services during a drill, and explain why they do not respond.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. The user adds
-services with `--url` and `--service`, and limits with `--within`. Each service gets a probe: a
-stream of test requests, whose results are samples. A service `inside` the cluster is called from a
-probe pod.
-
-`Services` is a part of `Lab`, the drill's handle on the cluster. A Service was "hit" if a fault
-affected one of its pods, and otherwise "spared". A probe is "silent" while all its requests fail.
-`hello` is the small sample application that drills deploy.
-"""
+"""Measure the user's own services during a drill, and explain why they do not respond."""
 
 from __future__ import annotations
 
@@ -132,11 +122,9 @@ class Services:
             if not found:
                 namespace, name = own_service.read_namespace_and_name(service)
                 found = self._read_service(namespace, name)
-            # Add the Service's URL.
             service = own_service.add_service_url(service, found)
             self.watched.add(service, found)
         else:
-            # Send one request now, and raise if the URL does not respond well.
             own_service.require_good_response(service)
         self._lab.monitor.own_services.append(service)
         return service.probe_name
@@ -311,7 +299,6 @@ class Services:
         """Return the samples of each of these Services' probes that has had no success yet."""
         pods = self._lab.monitor.read_pod_samples()
         for pod in pods:
-            # `noise` is the output of a pod other than samples.
             if any(_OLD_PROBE_ERROR in line for line in pod.noise):
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",

@@ -1,11 +1,4 @@
-"""Track the pods behind the user's Services during a drill.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. With `--service`, it
-also measures the user's own Services, each with a probe (a named stream of test requests). A
-Service was "hit" if a fault stopped, evicted or cut off one of its pods, and otherwise "spared". A
-spared Service had no downtime, but that proves nothing, so the report says so. This module also
-chooses the node on which a fault hurts the Services most.
-"""
+"""Track the pods behind the user's Services during a drill."""
 
 from __future__ import annotations
 

@@ -1,10 +1,4 @@
-"""Parse the flags that add the user's own services to a drill.
-
-A drill breaks a cluster on purpose, measures the downtime and gives a verdict. `--url` names a
-service that this host calls, and `--service` a Kubernetes Service that a pod calls. Each gets a
-probe, which is a stream of test requests. `--within` limits their downtime, and `--target` chooses
-the nodes for the fault.
-"""
+"""Parse the flags that add the user's own services to a drill."""
 
 from __future__ import annotations
 
@@ -47,9 +41,8 @@ class Watching:
     ) -> Watching:
         """Parse and validate the flags.
 
-        Args:
-            good: the HTTP statuses that count as success, such as '200-299,401'.
-            headers: each as 'NAME: VALUE'.
+        `good` and `headers` are as in `Lab.watch`.
+
         """
         named_services = [own_service.parse_url_flag(text, good, headers, host) for text in urls]
         named_services += [
@@ -80,7 +73,6 @@ class Watching:
                 own_service.require_good_response(service)
 
     def dumps(self) -> str:
-        """Serialize this object as JSON."""
         return _ADAPTER.dump_json(self).decode()
 
     @classmethod
