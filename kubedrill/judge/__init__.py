@@ -1,7 +1,6 @@
 """Turn the measurements of a run into a verdict. The package does no I/O.
 
-Drills (planned failures), `measure`, rehearsals and comparisons all use this package. A *sample* is
-one test request with its result. From samples to a verdict:
+From samples to a verdict:
 
 - `outages.py`, `recoveries.py` and `writes.py` turn samples into figures. Each figure is a
   `Measurement` with a lower and an upper bound, which hold whatever the outcome of skipped or
@@ -12,4 +11,9 @@ one test request with its result. From samples to a verdict:
 - `limits.py` compares a figure with its limit, and `requirements.py` stores the result as a
   `Requirement`.
 - `verdict.py` derives the verdict from the requirements, and `words/` puts it into sentences.
+
+An "excuse" is a reason outside the cluster, such as an overloaded host, that makes a missed
+requirement undecided. A "proven" failure, such as a lost write, cannot be excused. A request is
+"skipped" if it was due but never sent, as happens on a busy host. Moments are in seconds since the
+start of the run.
 """

@@ -1,11 +1,6 @@
 """Find the periods of a run in which the state of the cluster made requests fail.
 
-During a drill (a planned failure), kubedrill records which nodes, etcd members and pods were up. A
-*probe* is a test request that the drill repeats. If the record explains a probe's failures, the
-judge names that cause, and does not excuse the failures by an overloaded host.
-
-A cause is named only for periods that the record covers. A `Window` is a (start, end) pair in
-seconds since the start of the run.
+A cause is named only for periods that the recorded history covers.
 """
 
 from __future__ import annotations

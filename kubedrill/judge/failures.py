@@ -1,9 +1,7 @@
 """Classify failed requests by kind, and describe the kinds in words.
 
-A *probe* is a test request that kubedrill repeats during a drill (a planned failure), and a
-*sample* is one such request with its result. A kind of failure is one of the constants below, an
-HTTP status such as '404', or a gRPC status such as 'grpc-14'. The probe binary that runs in a pod
-uses the same kinds (cmd/probe/answer.go).
+A kind of failure is one of the constants below, an HTTP status such as '404', or a gRPC status such
+as 'grpc-14'. The probe binary that runs in a pod uses the same kinds (cmd/probe/answer.go).
 """
 
 from __future__ import annotations
@@ -72,7 +70,6 @@ def kind_of(sample: Sample) -> str:
 
 
 def calls_api(probe: ProbeInfo) -> bool:
-    """Return whether a probe calls the Kubernetes API."""
     return probe.kind in ("read", "write", "watch")
 
 

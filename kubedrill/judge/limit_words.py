@@ -1,10 +1,4 @@
-"""Convert the result of a limit check into the `Requirement` that a report stores.
-
-`limits.py` compares the requests of a probe (a repeated test request) with a limit, such as "no
-outage longer than 5 s". Its `LimitResult` has a figure with a lower and an upper bound, and a
-`Doubt` if the bounds do not decide. This module puts the limit, the figure and the doubt into
-words.
-"""
+"""Convert the result of a limit check into the `Requirement` that a report stores."""
 
 from __future__ import annotations
 

@@ -1,14 +1,8 @@
 """Check the requests of a probe against a limit, such as "no outage longer than 5 s".
 
-A *probe* is a test request that kubedrill repeats while it breaks a cluster, and a *sample* is one
-such request with its result. A *gap* is an outage, or a pause in which an outage could have gone
-unseen. Start reading at `judge_limit`.
-
-Every figure has a lower and an upper bound. A limit is met if the upper bound is within it, missed
-if the lower bound exceeds it, and otherwise *undecided*. An overloaded host can make requests fail,
-which is called an *excuse*. The upper bound counts all failures. The lower bound counts only those
-that would also have happened on an idle host. So an excuse can turn a missed limit into an
-undecided one, but never into a pass.
+Start reading at `judge_limit`. The upper bound of a figure counts all failures. The lower bound
+counts only those that would also have happened on an idle host. So an excuse can turn a missed
+limit into an undecided one, but never into a pass.
 """
 
 from __future__ import annotations
@@ -163,7 +157,6 @@ class LimitResult:
 
     @property
     def state(self) -> State:
-        """Whether the limit is met."""
         if self.limit.at_most == NO_RECOVERY_NEEDED:
             return "met"
         return self.figure.judge(0 if self.limit.kind == RECOVERY else self.limit.at_most)
@@ -250,7 +243,6 @@ def judge_observed(limit: RequestLimit, observed: Observed, sampling: Sampling) 
 
 def is_excused(sample: Sample, sampling: Sampling) -> bool:
     """Return whether an overloaded host may have made a request fail."""
-    # A failure that the cluster's state explains is never excused.
     if sample.outcome == "ok" or _list_explanations(sample, sampling):
         return False
     if failures.is_timeout(sampling.probe, sample):
@@ -430,8 +422,7 @@ def _choose_outage_doubt(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, floa
     if any(gap.shortest > limit for gap in gaps):
         return Doubt.CHANCE, 0
     too_long = [gap for gap in gaps if gap.longest > limit]
-    # `gap.silent` is the time in which due requests were not sent. Had they been sent, each bound
-    # could be that much tighter.
+    # Had the due requests been sent, each bound could be `gap.silent` tighter.
     is_close_anyway = any(
         gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long
     )

@@ -1,11 +1,7 @@
 """Decide whether an overloaded host may have caused a delay, and what used its CPUs.
 
 All nodes of a cluster share one host, so a request can time out merely because a node waited for a
-CPU core. kubedrill records such waits during each drill (a planned failure). If they can explain a
-missed limit, the result is an `Excuse`, which makes the limit undecided. An excuse never turns a
-missed limit into a met one.
-
-A `Window` is a (start, end) pair in seconds since the start of the run.
+CPU core.
 """
 
 from __future__ import annotations

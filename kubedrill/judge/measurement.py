@@ -1,8 +1,7 @@
 """A figure with the bounds between which its true value lies.
 
-kubedrill measures downtime by sending requests at intervals, so it never knows an outage's exact
-length. Requests may also be skipped, or fail because the host is overloaded. These are the
-"requests in doubt". A limit is therefore met, not met, or undecided if it lies between the bounds.
+Requests are sent at intervals, so an outage's exact length is never known. Requests may also be
+skipped, or fail because the host is overloaded. These are the "requests in doubt".
 """
 
 from __future__ import annotations
@@ -37,7 +36,10 @@ class Measurement:
         return cls(value, value, value, fault)
 
     def judge(self, limit: float) -> State:
-        """Return whether the true value is within a limit. Every limit is decided here."""
+        """Return whether the true value is within a limit. Every limit is decided here.
+
+        A limit that lies between the bounds is undecided.
+        """
         if self.at_least > limit:
             return "not met"
         return "met" if self.at_most <= limit else "undecided"

@@ -1,10 +1,5 @@
 """Compute outages and latency from the samples of a probe.
 
-A *probe* is a test request that kubedrill repeats at a fixed interval while it breaks a cluster,
-and a *sample* is one such request with its result. A request is *skipped* if it was due but never
-sent, as happens on a busy host. Times are seconds since the start of the run, and a `Window` is a
-(start, end) pair.
-
 An outage lasts from the first failed request to the first successful response to a later request,
 or else to the end of sampling. Outages that overlap or touch count as one. A `Gap` is an outage
 with bounds on its true length:
@@ -58,12 +53,10 @@ def select(samples: Iterable[Sample], window: Window) -> list[Sample]:
 
 
 def select_failed(samples: Iterable[Sample]) -> list[Sample]:
-    """Return the requests without a good response."""
     return [sample for sample in samples if sample.outcome != "ok"]
 
 
 def count_failed(samples: Iterable[Sample]) -> int:
-    """Return the number of requests without a good response."""
     return len(select_failed(samples))
 
 

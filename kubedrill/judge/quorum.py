@@ -1,9 +1,4 @@
-"""Find the periods in which etcd had no quorum, from the observed state of its members.
-
-During a drill (a planned failure), kubedrill records when each node and each etcd process was up. A
-loss of quorum explains an API outage, and fails a drill that requires the quorum to be kept. A
-`Window` is a (start, end) pair in seconds since the start of the run.
-"""
+"""Find the periods in which etcd had no quorum, from the observed state of its members."""
 
 from __future__ import annotations
 
@@ -43,12 +38,10 @@ class MemberStop:
 
     @property
     def start(self) -> float:
-        """When the member went down."""
         return self.down[0]
 
     @property
     def end(self) -> float:
-        """When the period `down` ended."""
         return self.down[1]
 
 

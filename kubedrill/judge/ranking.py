@@ -1,8 +1,7 @@
 """Decide whether one variant of a comparison is really better than another.
 
-A comparison runs the same drill (a planned failure) several times for each *variant* of a setup.
-Each run yields figures with lower and upper bounds, and lower is better. A variant *leads* in a
-figure if all its upper bounds are at least MIN_LEAD below all lower bounds of the other variant.
+A variant *leads* in a figure if all its upper bounds are at least MIN_LEAD below all lower bounds
+of the other variant.
 
 With few runs and many figures, a lead can be luck, so the module also computes that probability.
 Sort the runs of two variants by one figure, and *cut* the list after as many runs as the first

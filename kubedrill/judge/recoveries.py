@@ -2,8 +2,7 @@
 
 When one of three servers dies, every third request fails, and the longest outage stays short. So
 kubedrill also measures the *recovery*: the time from the fault to the first successful response
-after the last failed request. A *probe* is a repeated test request, and a *sample* is one such
-request with its result.
+after the last failed request.
 
 - Injecting a fault takes a while. The fault counts from the first failed request during the
   injection, or else from the injection's end.

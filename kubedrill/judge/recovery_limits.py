@@ -1,9 +1,4 @@
-"""Split a limit on recovery time into one limit for each fault of a run.
-
-The *recovery time* is how long the requests of a probe (a repeated test request) keep failing after
-a fault. A drill states one limit, but may inject several faults, which are judged separately. A
-`Period` lasts from a fault to its undo, or from an undo to the next fault.
-"""
+"""Split a limit on recovery time into one limit for each fault of a run."""
 
 from __future__ import annotations
 

@@ -1,12 +1,6 @@
 """Build the requirements of a drill from its measurements, during the run or from a saved one.
 
-A drill is a planned failure of a cluster. A `Requirement` is one condition that it checks, together
-with the result: met, not met, or undecided. Most functions here build one kind of requirement, and
-are named after the condition. A requirement's `rule` stores what is needed to judge it again later.
-
-A *probe* (stored as 'lane') is a repeated test request, and a *gap* is an outage of a probe. An
-*excuse* is a reason outside the cluster, such as an overloaded host, that makes a missed
-requirement undecided. A *proven* failure cannot be excused.
+Most functions here build one kind of requirement, and are named after its condition.
 """
 
 from __future__ import annotations
@@ -299,7 +293,6 @@ def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
 
     The keys are titles of probes.
     """
-    # `samples` and `bad` are counts: enough requests were sent, and every one failed.
     dead = [title for title, probe in probes.items() if MIN_REQUESTS <= probe.samples == probe.bad]
     if not dead:
         return None

@@ -1,10 +1,5 @@
 """Judge the requirements of a saved run again, with the current rules.
 
-A *requirement* is one condition that a drill (a planned failure) checked. Its `rule` dictionary
-stores the limit and the circumstances, so the result can be recomputed from the saved *samples*:
-the results of each *probe*, a repeated test request whose stored key is 'lane'.
-
-An *excuse* is a reason, such as an overloaded host, why a missed requirement counts as undecided.
 Samples cannot reproduce every excuse, so some are carried over from the saved requirement.
 """
 

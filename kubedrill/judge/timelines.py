@@ -1,8 +1,6 @@
 """Turn periodic checks of a node or a process into spans of 'up', 'down' and 'unknown'.
 
-During a drill (a planned failure), kubedrill polls nodes and etcd members. Each poll is a `Poll`.
-The resulting spans cover the run without holes, and a period that no poll vouches for is 'unknown'.
-Times are seconds since the start of the run.
+The spans cover the run without holes. A period that no poll vouches for is 'unknown'.
 """
 
 from __future__ import annotations

@@ -1,12 +1,7 @@
 """Derive the verdict of a run from how it ended, and from its requirements.
 
-A run is one execution of a drill (a planned failure), and a *requirement* is one condition that it
-checks. The verdict is 'passed', 'failed', or 'inconclusive' if the run says nothing reliable about
-the cluster.
-
-A *doubt* is a problem with the measurement itself, such as a broken *probe* (a repeated test
-request, stored as 'lane'). A doubt *voids* the missed requirements that depend on it, which makes
-them undecided. A *proven* failure, such as a lost write, is never voided.
+A doubt *voids* the missed requirements that depend on it, which makes them undecided. A proven
+failure is never voided.
 """
 
 from __future__ import annotations

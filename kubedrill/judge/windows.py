@@ -1,8 +1,4 @@
-"""Intersection, union and difference of lists of time intervals.
-
-A `Window` is a (start, end) pair in seconds. The judge uses these functions to combine periods such
-as "the node was down" and "the pod was ready".
-"""
+"""Intersection, union and difference of lists of time intervals."""
 
 from __future__ import annotations
 

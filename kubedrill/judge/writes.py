@@ -1,8 +1,7 @@
 """Check that etcd has kept every acknowledged write of a run, in the right order.
 
-During a drill (a planned failure), kubedrill keeps appending unique numbers to a few Kubernetes
-objects, and logs each attempt in a *ledger*. At the end, it reads the objects back from etcd ("the
-store") and compares. A lost write fails the drill, however busy the host was.
+A probe keeps appending unique numbers to a few Kubernetes objects, and logs each attempt in a
+*ledger*. At the end, the objects are read back from etcd and compared with the ledger.
 """
 
 from __future__ import annotations

@@ -1,11 +1,6 @@
 """Read and write history.jsonl, which has one line for each bring-up and each drill.
 
-Each line is a `Record`: the main figures of one run of a drill (a planned failure with
-measurements), or of one bring-up (the creation of a cluster). The page of trends compares the
-records over time. Figures are comparable only within one *kind* of cluster and of machine: a short
-text such as '3+2 docker iptables'.
-
-A *probe* is a request that a drill repeats to measure downtime. A *gap* is an outage of a probe.
+Figures are comparable only within one *kind* of cluster and of machine.
 """
 
 from __future__ import annotations
@@ -32,7 +27,7 @@ SCHEMA = 1
 # A probe that sent no request for longer than this may have missed an outage, so its figures are
 # not recorded. A busy host delays requests by less.
 _MAX_UNSAMPLED_SECONDS = 5.0
-# Values of `Record.name` for records that are not drills. Hollow nodes are simulated nodes.
+# Values of `Record.name` for records that are not drills.
 BRING_UP = "bring-up"
 HOLLOW = "hollow nodes"
 # Properties of nodes that a ClusterSpec does not show: VMs that run without KVM, and nodes
@@ -112,12 +107,10 @@ class ParsedHistory(NamedTuple):
 
 
 def file() -> Path:
-    """Return the path of history.jsonl."""
     return paths.state() / "history.jsonl"
 
 
 def append(record: Record, target: Path | None = None) -> None:
-    """Append a record to the history."""
     line = json.dumps({"schema": SCHEMA, **asdict(record)}) + "\n"
     with (target or file()).open("a+b", buffering=0) as sink:
         # A killed process may have left half a line. If so, end that line first.
@@ -258,8 +251,6 @@ def build_bring_up_record(
 
 def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
     """Return the kind of a cluster: '3+2 docker iptables', then each unusual setting.
-
-    Figures can be compared between clusters of the same kind.
 
     Args:
         made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES,

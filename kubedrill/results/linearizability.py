@@ -1,8 +1,5 @@
 """Convert a drill's reads and writes for a linearizability checker, and read its verdict.
 
-A drill reads and writes a few Kubernetes objects while it breaks the cluster. Afterwards
-`porcupine.py` runs the checker on that history. "The store" is etcd.
-
 Each object is treated as a register: a read sees its value, and a write sets a new value if the old
 one is as expected (compare and set). A history is linearizable if one order of its operations
 explains all responses. In this order each read sees the value of the write before it, and no

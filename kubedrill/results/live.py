@@ -1,8 +1,7 @@
 """Publish the progress of a running drill to other processes, in the file live.json.
 
-A drill is a planned failure with measurements. The file is in the directory of the drill's run,
-where observers such as the dashboard read it. The file names the process that runs the drill, so a
-reader can detect a stale file whose process was killed.
+The file names the process that runs the drill, so a reader can detect a stale file whose process
+was killed.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ class Live:
         owner: the process that runs the drill.
         steps: the newest lines of the drill's event log.
         waiting: what the drill waits for, and what it saw last; empty if it does not wait.
-        lanes: the probes (repeated test requests). Their results are in samples/, beside live.json.
+        lanes: the probes. Their samples are in samples/, beside live.json.
     """
 
     cluster: str

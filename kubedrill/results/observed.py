@@ -1,10 +1,6 @@
 """The state of a cluster over one run of a drill: what was up when, and where each pod ran.
 
-This history is saved beside the run's report. The judge uses it to explain failed requests, for
-example by a loss of etcd's quorum.
-
-Times are seconds since the start of the run, and a `Window` is a (start, end) pair. Node names lack
-the cluster's name as a prefix. A *probe* is a request that the drill repeats.
+Node names lack the cluster's name as a prefix.
 """
 
 from __future__ import annotations
@@ -76,7 +72,6 @@ def list_state_windows(spans: Sequence[StateSpan], state: Health) -> list[Window
 
 
 def save(history: ClusterHistory, directory: Path) -> None:
-    """Write a history into the directory of its run."""
     (directory / FILE).write_bytes(TypeAdapter(ClusterHistory).dump_json(history))
 
 

@@ -1,9 +1,5 @@
 """Upgrade the saved results of old rehearsals to the current format, when they are loaded.
 
-A rehearsal installs the user's application and plays *events* against it, such as a node drain. Its
-result is a table with a *row* for each Service or check, and a column for each event. A *cell*
-(`Cell` in `run.py`) holds the result of one row during one event.
-
 Versions up to commit 8726b058 stored some values only inside English sentences. This module
 recovers them with regular expressions. No other code parses a rehearsal's sentences.
 """

@@ -1,9 +1,7 @@
 """Recover values that old reports stored only inside English sentences.
 
-A *requirement* is one condition that a drill (a planned failure) checks, such as "no outage longer
-than 5 s". Its field `measured` is a sentence about the result, and `found` has the same values as
-data. Reports up to commit 8726b058 lack `found` and some other fields. Each function here returns
-the stored field if it exists, and otherwise parses the sentence.
+Reports up to commit 8726b058 lack `Requirement.found` and some other fields. Each function here
+returns the stored field if it exists, and otherwise parses the sentence.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The outcome of each drill that a command was asked to run, even if it left no report.
-
-One command can run several drills (planned failures with measurements). It collects a
-`DrillOutcome` for each, and derives its summary and exit status from them.
-"""
+"""The outcome of each drill that a command was asked to run, even if it left no report."""
 
 from __future__ import annotations
 

@@ -1,10 +1,4 @@
-"""Run Porcupine, a linearizability checker (github.com/anishathalye/porcupine).
-
-A drill (a planned failure) records its reads and writes to the Kubernetes API. The checker then
-decides whether some sequential order of these operations explains all responses. It is a Go binary,
-which is either built on demand or taken from a *loaded build*: a set of prebuilt images and Linux
-binaries that the user has imported.
-"""
+"""Run Porcupine, a linearizability checker (github.com/anishathalye/porcupine)."""
 
 from __future__ import annotations
 
@@ -31,7 +25,10 @@ TIMEOUT = 60.0
 
 
 def ensure(say: Callable[[str], None]) -> Path:
-    """Return the path of the checker, building it if needed. `say` prints progress messages."""
+    """Return the path of the checker, building it if needed. `say` prints progress messages.
+
+    The checker is a Go binary. A build that the user has loaded brings its own.
+    """
     return loaded.ensure_binaries(COMPONENT, say, for_this_host=True) / PROGRAM
 
 

@@ -1,8 +1,4 @@
-"""For each of kubedrill's own probes: the name that people see, and the clients it stands for.
-
-A probe is a request that kubedrill repeats during a drill (a planned failure) to measure downtime.
-Both tables are keyed by the probe's internal name, and are used in reports.
-"""
+"""For each of kubedrill's own probes: the name that people see, and the clients it stands for."""
 
 from __future__ import annotations
 

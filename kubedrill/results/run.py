@@ -1,18 +1,4 @@
-"""The data of one run of a drill, as it is saved in report.json and in samples/.
-
-The terms, most of which are classes below:
-
-- A *drill* injects *faults* into a cluster, undoes ("heals") them, and checks *requirements*.
-- A *probe* is a request that is repeated throughout the run, and a *sample* is one such request
-  with its result. Stored keys call a probe a *lane*.
-- A *rehearsal* is a drill on the user's application. It plays *events*, such as a node drain. Its
-  result is a table with a *row* for each Service and a *cell* for each row and event.
-- A *baseline* is an earlier result whose known failures the user accepts.
-- A *runbook* is the user's own maintenance procedure, which a drill can run.
-
-Times are seconds since the start of the run, on a monotonic clock that keeps running while the host
-sleeps (host/clock.py). `Run.started` gives the calendar time of that start.
-"""
+"""The data of one run of a drill, as it is saved in report.json and in samples/."""
 
 from __future__ import annotations
 
@@ -190,7 +176,9 @@ class Requirement:
         text: what must be true.
         measured: what was observed, in words.
         rule: the kind of requirement, and the parameters that judge/requirements.py needs to judge
-            it again from samples; empty if it is not derived from samples.
+            it again from samples; empty if it is not derived from samples. In it, 'lane' names the
+            probe, 'at_most' is the limit, 'between' is the (start, end) of the period that was
+            judged, and 'when' is that period's name.
         undecided: the `Cause`, if the evidence cannot tell whether the requirement is met.
         excuse: why something other than the cluster may be to blame for the missed limit.
         proven: whether the requirement is certainly not met, so that neither a busy host nor late
@@ -373,9 +361,10 @@ class Cell:
 
     Args:
         service: NAMESPACE/NAME; or the name of a pass/fail check, which has no figures.
-        state: 'known' means accepted by the baseline. 'suffers' means that the loss of a dependency
-            caused failures, but no limit was missed. 'no limit' means that requests failed, and no
-            limit applied. 'not hit' means that the event affected none of the Service's pods.
+        state: 'known' means accepted by the baseline, an earlier result whose failures the user
+            accepts. 'suffers' means that the loss of a dependency caused failures, but no limit was
+            missed. 'no limit' means that requests failed, and no limit applied. 'not hit' means
+            that the event affected none of the Service's pods.
         downtime: the longest outage. `at_least` and `at_most` are its bounds.
         p99: the latency of successful requests; None if there were none.
         missed: the kinds of limits that were certainly missed, even if the baseline accepts that.
@@ -481,7 +470,6 @@ class Run:
     """A whole run, except for its samples, which have one file for each probe.
 
     Args:
-        reason: the explanation of the verdict.
         cluster: the cluster's configuration.
         targets: for each node that a fault targeted, why it was chosen.
         facts: named values that the drill has recorded for the report.
@@ -492,7 +480,7 @@ class Run:
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
         bare_reason: `reason` without the notes; '' if there are no notes.
         failed_requests: the note on failed requests, if `notes` has one.
-        lanes: the probes that were sampled. 'lane' is the stored word for a probe.
+        lanes: the probes that were sampled.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
         parts: the software components of the nodes. Empty if an older release made the cluster or
             the report.

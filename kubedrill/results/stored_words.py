@@ -1,7 +1,7 @@
 """Translate texts that older releases stored into the current terminology, for display.
 
 History files, benchmarks and JSON reports keep the wording of the release that wrote them. So does
-the probe binary (the test client) in node images that were built earlier.
+the probe binary in node images that were built earlier.
 """
 
 from __future__ import annotations

@@ -1,9 +1,5 @@
 """Suggest a fix for a controller that stopped watching the API after a fault.
 
-A drill (a planned failure) interrupts the API, and then reads the audit log to see whether each
-controller reopened its watches. The advice depends on the symptom, and on the client library that
-the user agent reveals.
-
 List a library's setting here only after it has fixed that library's test operator (in
 tests/data/operators/libraries) in the drill.
 """

@@ -1,12 +1,7 @@
 """Record whether the user's controllers survived a fault, and describe the result.
 
-A drill (a planned failure) interrupts the API, and then checks in the audit log that each
-controller reopens its watches. A pod that does not is called *deaf*. A *reaction* is a test that
-the user defines: a change to an object, and the effect that a controller must produce. A *baseline*
-is an earlier result that the user accepts, even if it exceeds a limit.
-
-Each finding is an `Observation`. It is stored as the `rule` dictionary of a `Requirement` (a
-condition that the drill checks), so report.json needs no separate key for it.
+Each result is an `Observation`. It is stored as the `rule` of a `Requirement`, so report.json needs
+no separate key for it.
 """
 
 from __future__ import annotations
@@ -84,7 +79,7 @@ class ControllerRow:
         polls: whether the workload has no watch, and is judged by its list requests.
         slow_agent: the user agent of the slowest watch, if that watch first had to detect a silent
             connection.
-        known: the time that the baseline accepts, if it exceeds `limit`.
+        known: the time that a rehearsal's baseline accepts, if it exceeds `limit`.
     """
 
     KIND: ClassVar = "controller"
@@ -134,7 +129,6 @@ class ControllerRow:
         return f"{pod.name} {problem}; fix: {find_remedy(pod.symptom, pod.agent)}"
 
     def list_cells(self) -> tuple[str, ...]:
-        """Return the row of the table."""
         deaf_kinds = [kind for pod in self.deaf for kind in pod.kinds]
         first_kind, *other_kinds = dict.fromkeys([*deaf_kinds, *self.kinds])
         kinds = f"{first_kind} and {len(other_kinds)} more" if other_kinds else first_kind
@@ -168,7 +162,6 @@ class Unmeasured:
         return text
 
     def list_cells(self) -> tuple[str, ...]:
-        """Return the row of the table."""
         return self.name, f"({_REASONS[self.reason]})", _UNMEASURED, ""
 
 
@@ -183,7 +176,6 @@ class RestartCount:
 
     @property
     def is_ok(self) -> bool:
-        """Whether the limit was kept."""
         return self.count <= self.limit
 
     def describe(self) -> str:
@@ -201,7 +193,7 @@ class ReactionTime:
     Args:
         before: measured on the healthy cluster; None if that was not possible.
         after: measured after the fault; None if the effect never came. `problem` then says why.
-        known: the time that the baseline accepts, if it exceeds `limit`.
+        known: as in `ControllerRow`.
     """
 
     KIND: ClassVar = "reaction"
@@ -219,7 +211,6 @@ class ReactionTime:
         return self.after is not None and self.after <= max(self.limit, self.known)
 
     def describe(self) -> str:
-        """Return the result in a sentence."""
         if not self.is_measured:
             return f'"{self.name}" was {_UNMEASURED}: {self.problem}'
         if self.after is None:
@@ -228,7 +219,6 @@ class ReactionTime:
         return f'"{self.name}" took {self.after:.0f} s {_describe_limit(self)}'
 
     def list_cells(self) -> tuple[str, ...]:
-        """Return the row of the table."""
         before = "" if self.before is None else f"{self.before:.0f} s"
         after = _describe_time(self.after) if self.is_measured else _UNMEASURED
         return self.name, before, after
@@ -291,7 +281,7 @@ def _choose_state(requirement: Requirement, observation: Observation) -> CellSta
 def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
     """Return a run's requirements on controllers, keyed by the name of the drill.
 
-    A rehearsal (a test of the user's application) can run further drills after its main run.
+    A rehearsal can run further drills after its main run.
     """
     on_controllers = tuple(item for item in run.requirements if item.kind in _TYPES_BY_KIND)
     by_drill = {run.drill: on_controllers} if on_controllers else {}

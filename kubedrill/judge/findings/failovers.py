@@ -1,10 +1,4 @@
-"""Evaluate the failovers of an API endpoint, such as HAProxy with a virtual IP address.
-
-A drill (a planned failure) breaks parts of the endpoint one at a time, and undoes each fault. A
-`Failover` holds how long the clients needed to recover from one fault, or from its undo
-(`is_return`). The clients are *probes*: test requests that the drill repeats. This module builds
-the report's table of failovers, and detects two nodes holding the virtual IP at the same time.
-"""
+"""Evaluate the failovers of an API endpoint, such as HAProxy with a virtual IP address."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Build a requirement that fails if a drill has found specific flaws, each with a fix.
-
-A drill is a planned failure of a cluster, and a `Requirement` is one condition that it checks. Most
-requirements compare a number with a limit. This kind lists problems instead.
-"""
+"""Build a requirement that fails if a drill has found specific flaws, each with a fix."""
 
 from __future__ import annotations
 

@@ -1,10 +1,4 @@
-"""Check that a network plugin's agents still reach the API after a control-plane node dies.
-
-An *agent* is the plugin's pod on each node. If the plugin is configured with the address of a
-single API server, its agents lose the API together with that node. A drill (a planned failure)
-stores the result as a `Requirement`. The `facts` that the functions below take are that
-requirement's `found` dictionary.
-"""
+"""Check that a network plugin's agents still reach the API after a control-plane node dies."""
 
 from __future__ import annotations
 
@@ -53,7 +47,7 @@ def find_missed(run: Run) -> Requirement | None:
 
 
 def describe(facts: Mapping[str, Any]) -> str:
-    """Return the sentence on agents that have lost the API."""
+    """Return the sentence on agents that have lost the API, from a requirement's `found`."""
     agents = f"{facts['plugin']}'s agents"
     if len(facts["lost"]) < facts["watched"]:
         agents = f"{len(facts['lost'])} of {facts['watched']} agents of {facts['plugin']}"
@@ -62,7 +56,7 @@ def describe(facts: Mapping[str, Any]) -> str:
 
 
 def advise(facts: Mapping[str, Any]) -> str:
-    """Return the cure; '' if no setting is known to be the cause."""
+    """Return the cure, from a requirement's `found`; '' if no setting is known to be the cause."""
     if not facts["setting"]:
         return ""
     return (

@@ -1,9 +1,4 @@
-"""Judge whether an upgrade has kept the settings of all nodes.
-
-`kubeadm upgrade` regenerates each node's configuration files, which drops settings that were edited
-only on the node. An upgrade drill compares the settings before and after, and stores the result as
-a `Requirement`: one condition that counts toward its verdict.
-"""
+"""Judge whether an upgrade has kept the settings of all nodes."""
 
 from __future__ import annotations
 

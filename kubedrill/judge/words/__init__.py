@@ -1,4 +1,1 @@
-"""Put the stored results of drills (planned failures) into sentences.
-
-The terminal and the HTML report both show them. Start reading with `sentences.py`.
-"""
+"""Put stored results into the sentences of the terminal and the report. See `sentences.py`."""

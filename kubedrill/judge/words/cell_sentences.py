@@ -1,11 +1,4 @@
-"""Write the one-line verdict of a rehearsal, from the values in its result table.
-
-A *rehearsal* installs the user's application and plays *events* against it, such as a node drain or
-a new release. The table has a *row* for each Service, and for each pass/fail *check*. A `Cell` is
-the result of one row during one event: its `limits` are keyed by kind, and `missed` lists the kinds
-that were exceeded. The state 'known' means that a *baseline*, an earlier result that the user
-accepts, had the same problem.
-"""
+"""Write the one-line verdict of a rehearsal, from the values in its result table."""
 
 from __future__ import annotations
 

@@ -1,11 +1,6 @@
 """Maintain the notes that accompany the verdict of a run.
 
-A *note* says what the verdict alone would hide, for example that requests failed although every
-limit was met. `Run.reason` is the explanation of the verdict with all notes appended, and
-`Run.bare_reason` is the same without them. Change notes only with these functions, which keep the
-two fields consistent.
-
-A *probe* is a repeated test request. The stored fields call it a 'lane'.
+Change notes only with these functions, which keep `Run.reason` and `Run.bare_reason` consistent.
 """
 
 from __future__ import annotations
@@ -25,12 +20,10 @@ def describe_failures(figures: ProbeFigures) -> str:
 
 
 def read_bare_reason(run: Run) -> str:
-    """Return the reason of a run without its notes."""
     return run.bare_reason if run.notes else run.reason
 
 
 def add_notes(run: Run, new_notes: Sequence[str]) -> Run:
-    """Return a run with further notes."""
     return _set_reason(run, read_bare_reason(run), [*run.notes, *new_notes])
 
 

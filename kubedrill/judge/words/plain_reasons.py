@@ -1,4 +1,4 @@
-"""Reword the stored reason why a drill (a planned failure) stopped early, for display.
+"""Reword the stored reason why a drill stopped early, for display.
 
 A timeout is stored as 'all nodes are Ready: not within 60 s', which reads as if the nodes were
 Ready. This module turns it into 'gave up after 60 s of waiting ...'. It also removes Python's error
@@ -20,7 +20,7 @@ _TIMED_OUT = re.compile(
 # Most waits are described by a clause ('the pod is ready'). Those that begin like this are noun
 # phrases, and need different grammar.
 _NOUN_PHRASES = ("a response", "a settled", "the end of")
-# Matches the complaint that a probe (a repeated test request) used too much CPU.
+# Matches the complaint that a probe used too much CPU.
 _HEAVY_PROBE = re.compile(r"the sampler of (.+), at most \d+% is allowed")
 # These two match Python's exception names and raw connection errors in older reports.
 _ERROR_CLASS = re.compile(r"(?<=last seen: )[A-Z][a-z]+(?:[A-Z][a-z]+)+: ")

@@ -1,9 +1,4 @@
-"""Build the report's table of readings.
-
-A *reading* is a figure that a drill (a planned failure) measures with its own code during a fault,
-in addition to the standard downtime measurements. The table has a row for each fault, and a column
-for each name of a reading.
-"""
+"""Build the report's table of readings: a row for each fault, and a column for each name."""
 
 from __future__ import annotations
 

@@ -1,13 +1,7 @@
 """Describe the result of one requirement in a sentence, for the terminal and the report.
 
-A *requirement* is one condition that a drill (a planned failure) checks. Its stored text says what
-was wanted; the sentences here say what happened, such as 'default/web was down for 4.5 s (allowed:
-0 s)'. Start reading at `describe_requirement`.
-
-The dictionary `Requirement.rule` has the parameters: 'lane' names the *probe* (a repeated test
-request), 'at_most' is the limit, 'between' is the (start, end) of the period that was judged, and
-'when' is that period's name. A *gap* is an outage of a probe. A *recovery* is the time from a
-fault, or from its *undo*, until requests stopped failing.
+A requirement's stored text says what was wanted; the sentences here say what happened, such as
+'default/web was down for 4.5 s (allowed: 0 s)'. Start reading at `describe_requirement`.
 """
 
 from __future__ import annotations

@@ -1,11 +1,6 @@
 """State the verdict of a run in one sentence: who was affected, how long, and what was allowed.
 
-A run is one execution of a *drill* (a planned failure), which checks *requirements*. A *rehearsal*
-is a drill on the user's application, whose results are the `cells` of a table. A *probe* is a
-repeated test request; a requirement on a probe has its name in `rule["lane"]`.
-
-The first line is the verdict's sentence, and further lines are details. All lines are derived from
-the stored report, so older reports get them too.
+All lines are derived from the stored report, so older reports get them too.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Describe the worst outage of a drill that stopped before it could check its limits.
 
-A drill is a planned failure of a cluster. If it gives up early, its verdict would not mention the
-impact on clients, so `sentences.py` adds the clause from this module. The figures are those of
-*probes*: repeated test requests, each named by `figures.lane`.
+Without this, the verdict would not mention the impact on clients.
 """
 
 from __future__ import annotations
