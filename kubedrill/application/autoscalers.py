@@ -1,8 +1,4 @@
-"""Read and describe the replica limits of HorizontalPodAutoscalers and KEDA's ScaledObjects.
-
-The command `checkup` warns if an autoscaler may scale a workload down to a single pod. The two
-kinds name their limits differently, and messages use the field names of the user's own object.
-"""
+"""Read and describe the replica limits of HorizontalPodAutoscalers and KEDA's ScaledObjects."""
 
 from __future__ import annotations
 
@@ -10,12 +6,12 @@ from kubedrill.kube.objects import Object
 
 HPA = "HorizontalPodAutoscaler"
 KEDA = "ScaledObject"
-# For each kind, the names of the fields for the minimum and the maximum number of replicas.
+# For each kind, the fields for the minimum and the maximum number of replicas. Messages use the
+# names that the user's own object has.
 FIELDS = {HPA: ("minReplicas", "maxReplicas"), KEDA: ("minReplicaCount", "maxReplicaCount")}
 
 
 def read_minimum(autoscaler: Object) -> int:
-    """Return an autoscaler's minimum number of replicas."""
     if autoscaler["kind"] == KEDA:
         return int(autoscaler["spec"].get("minReplicaCount", 0))
     return int(autoscaler["spec"].get("minReplicas", 1))

@@ -1,6 +1,4 @@
-"""PodDisruptionBudgets: which pods they cover, and which evictions they allow. Pure.
-
-kubedrill uses this to tell whether a node drain would be blocked, or would evict every replica.
+"""PodDisruptionBudgets: which pods they cover, and which evictions they allow.
 
 Kubernetes decides on evictions in pkg/registry/core/pod/storage/eviction.go.
 """

@@ -1,7 +1,4 @@
-"""An index for finding pods by label selector, without testing every pod.
-
-It is used to relate Services and PodDisruptionBudgets to the workloads whose pods they select.
-"""
+"""An index for finding pods by label selector, without testing every pod."""
 
 from __future__ import annotations
 

@@ -31,7 +31,6 @@ def labels_of(item: Object) -> Labels:
 
 
 def annotations_of(item: Object) -> Labels:
-    """Return the annotations of an object."""
     return item.get("metadata", {}).get("annotations") or {}
 
 
@@ -41,7 +40,6 @@ def is_deleting(item: Object) -> bool:
 
 
 def is_owned_by(kind: str, item: Object) -> bool:
-    """Return whether an object has an owner of a kind."""
     return any(owner["kind"] == kind for owner in item["metadata"].get("ownerReferences") or ())
 
 

@@ -1,10 +1,4 @@
-"""Read Kubernetes objects from manifests, and remember the file and line of each field.
-
-The commands `checkup`, `rehearse` and `up --apply` read the user's files, Helm charts and
-kustomizations through `read`. Each object becomes a `Located`, so that messages can point to its
-source. An `Installation` is the set of objects that applying those inputs would create. An
-*omission* is input that was left out, and is reported to the user.
-"""
+"""Read Kubernetes objects from manifests, and remember the file and line of each field."""
 
 from __future__ import annotations
 
@@ -26,7 +20,6 @@ FieldPath = tuple[str | int, ...]
 
 # Used as the file name of objects that kubedrill adds itself.
 KUBEDRILL_FILE_NAME = "the objects of kubedrill"
-# The reason of an omission.
 NEVER_INSTALLED = "hooks that `helm install` does not run"
 # `helm template` writes this line before each object.
 _SOURCE = "# Source: "

@@ -1,8 +1,4 @@
-"""Report the files and objects that kubedrill did not examine or apply.
-
-Code that reads the user's manifests records an `Omission` for everything that it skips, so that no
-input is dropped silently.
-"""
+"""Report the files and objects that kubedrill did not examine or apply."""
 
 from __future__ import annotations
 
@@ -13,7 +9,10 @@ _NAMED_AT_MOST = 8
 
 
 class Omission(NamedTuple):
-    """A file or an object that was left out. Omissions with the same `reason` share a line."""
+    """A file or an object that was left out. Omissions with the same `reason` share a line.
+
+    Record one for everything that is skipped, so that no input is dropped silently.
+    """
 
     reason: str
     name: str

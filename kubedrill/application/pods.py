@@ -31,7 +31,6 @@ def running_containers(spec: Object) -> list[Object]:
 
 
 def regular_containers(spec: Object) -> list[Object]:
-    """Return the entries of a pod spec's `containers`."""
     return list(spec.get("containers") or ())
 
 

@@ -1,8 +1,7 @@
 """Guess which port of a Service clients use, and which container serves it.
 
-Manifests do not say which of several ports is the main one, so this module ranks ports by their
-names, declarations and probes. kubedrill sends its test requests to the best port, and suggests a
-readiness probe for it. "Probe" here always means a kubelet probe.
+Manifests do not say which of several ports is the main one. "Probe" here always means a kubelet
+probe.
 """
 
 from __future__ import annotations
@@ -199,5 +198,4 @@ def list_tcp_ports(container_or_spec: Object) -> list[Object]:
 
 
 def protocol_of(port: Object) -> str:
-    """Return the protocol of a container's or a Service's port."""
     return str(port.get("protocol", "TCP"))

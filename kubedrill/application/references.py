@@ -1,7 +1,6 @@
 """List the ConfigMaps, Secrets, PersistentVolumeClaims and ServiceAccount that a pod uses.
 
-kubedrill uses this to find references to missing objects, and to tell how a changed ConfigMap or
-Secret affects running pods. `spec` is always a pod spec, as parsed JSON.
+`spec` is always a pod spec.
 """
 
 from __future__ import annotations

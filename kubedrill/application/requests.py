@@ -1,8 +1,6 @@
-"""Derive the request that tests a Service from the probes of its pods. Pure.
+"""Derive the request that tests a Service from the kubelet's probes of its pods.
 
-To measure an application's downtime, kubedrill needs a request that succeeds while the application
-is healthy. The best guess is the request that the kubelet's readiness or liveness probe sends.
-Without such a probe, kubedrill only opens a TCP connection.
+The request must succeed while the application is healthy, and the kubelet's is the best guess.
 """
 
 from __future__ import annotations
@@ -99,7 +97,6 @@ def _copy_exec_probe(connection: Request, port: Port) -> Request:
         path = _quote_path(service["name"]) if service else ""
         return replace(connection, protocol="grpc", path=path, tls="-tls" in command)
     url = _LOCAL_URL.search(command)
-    # `port.names` has the pod's port both as a number and as a name.
     if url and int(url["port"]) in port.names and not _REQUEST_OPTIONS.search(command):
         return replace(connection, protocol="http", path=url["path"], tls=bool(url["tls"]))
     return connection

@@ -1,8 +1,4 @@
-"""Find the Services to which an Ingress or a Gateway API route sends requests.
-
-A *route* is an Ingress, an HTTPRoute or a GRPCRoute. kubedrill uses its backends to find references
-to missing Services, and its rules to build example requests that test an application.
-"""
+"""Find the Services to which an Ingress or a Gateway API route sends requests."""
 
 from __future__ import annotations
 
@@ -16,7 +12,7 @@ from kubedrill.application.objects import FieldPath
 from kubedrill.kube.objects import Object
 
 KINDS = ("Ingress", "HTTPRoute", "GRPCRoute")
-# The expected types of the fields that `find_rules` reads. `[X]` stands for a list of X.
+# The shapes of the fields that `find_rules` reads.
 _MATCH = {"path": {"type": str, "value": str}}
 _PATH = {"path": str}
 _SHAPE = {
@@ -179,7 +175,7 @@ def is_granted(route: Object, backend: Backend, items: Iterable[Object]) -> bool
         if (item["kind"], item["metadata"]["namespace"]) != ("ReferenceGrant", backend.namespace):
             continue
         try:
-            # In a shape, '!' marks a required key. A malformed grant grants nothing.
+            # A malformed grant grants nothing.
             spec = shapes.check_shape(item.get("spec"), {"from!": [dict], "to!": [dict]}, "spec")
         except shapes.Misshapen:
             continue

@@ -1,9 +1,4 @@
-"""Collect a workload's configuration and RBAC permissions from the user's manifest files.
-
-The rules of the command `checkup` search these to recognize how a program behaves. *Settings* are a
-container's command, arguments and environment variables. The `Inventory` holds all objects from the
-files; `workload.template` is the workload's pod spec.
-"""
+"""Collect a workload's configuration and RBAC permissions from the user's manifest files."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """Check the types of the manifest fields that kubedrill reads, and normalize their values.
 
-Objects from a cluster have passed the API server's validation, but objects from files have not.
-After `check_shape`, other code can read their fields without further checks. A *shape* is a small
-schema, written as one of these:
+Objects from a cluster have passed the API server's validation, but objects from files have not. A
+shape is a small schema, written as one of these:
 
 - a type, or a tuple of types
 - a regular expression that the value, as a string, must match

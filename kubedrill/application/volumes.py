@@ -1,7 +1,6 @@
 """Classify a pod's volumes: which ones it can write to, and which ones outlive the pod.
 
-kubedrill uses this to warn about data that a drain or an upgrade would lose. `spec` is always a pod
-spec, from the API or from a file. See https://kubernetes.io/docs/concepts/storage/volumes/
+`spec` is always a pod spec. See https://kubernetes.io/docs/concepts/storage/volumes/
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Find admission webhooks that, once down, block the requests needed to bring them back.
 
 For example, a webhook with `failurePolicy: Fail` that checks all new pods also blocks its own
-replacement pod. The command `checkup` reports such a *deadlock*. The objects that Kubernetes must
-write for the webhook to recover are called *vital* here.
-
+replacement pod. See
 https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/
 """
 

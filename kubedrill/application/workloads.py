@@ -1,10 +1,4 @@
-"""Relate each workload to its pods, Services, PodDisruptionBudgets and autoscaler.
-
-`inventory` takes Kubernetes objects as parsed JSON, from a cluster or from manifest files, and
-returns an `Inventory` of `Workload` objects. The rules of the command `checkup` read the inventory
-to report *findings* about availability, and other commands use it to choose which Services to test.
-"Budget" is short for PodDisruptionBudget.
-"""
+"""Relate each workload to its pods, Services, PodDisruptionBudgets and autoscaler."""
 
 from __future__ import annotations
 
@@ -80,12 +74,10 @@ class Workload:
 
     @property
     def name(self) -> str:
-        """The workload's name in its namespace."""
         return str(self.item["metadata"]["name"])
 
     @property
     def namespace(self) -> str:
-        """The workload's namespace."""
         return str(self.item["metadata"]["namespace"])
 
     @property

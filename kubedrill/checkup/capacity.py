@@ -1,11 +1,6 @@
 """Tell whether the nodes and the ResourceQuotas have room for more pods of a workload.
 
-The `checkup` command proposes patches such as a second replica or a rolling update. It calls
-`why_no_room` first, because such a patch is harmful if the extra pod can never start.
-
-An inventory is the application's Kubernetes objects, with each workload linked to its pods,
-Services and PodDisruptionBudgets. `workload.min_replicas` is the number of replicas, or the minimum
-of the workload's autoscaler. This module does no I/O.
+A patch that adds a replica or a surge pod is harmful if that pod can never start.
 """
 
 from __future__ import annotations

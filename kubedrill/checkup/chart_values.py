@@ -1,13 +1,7 @@
 """Find Helm values that fix the findings of `checkup` in a chart.
 
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. The user of a chart would rather set a value than patch the
-rendered output. So this module guesses values from common naming conventions, such as
-`replicaCount` or `pdb.enabled`. It renders the chart with each guess, runs the checks again, and
-keeps the guesses that remove a finding.
-
-A "path" is the sequence of keys that leads to a value in values.yaml, and a "setting" is an
-argument of `--set`.
+The user of a chart would rather set a value than patch the rendered output. Values are guessed from
+naming conventions, such as `replicaCount`, and each guess is tested by rendering the chart.
 """
 
 from __future__ import annotations
@@ -23,6 +17,7 @@ from kubedrill.checkup import placement, rules
 from kubedrill.checkup.findings import Finding
 from kubedrill.errors import InvalidSpec
 
+# The keys that lead to a value in values.yaml.
 _Path = tuple[str, ...]
 _REPLICA_KEYS = ("replicaCount", "replicas", "minReplicas")
 # By rule, the paths of values that commonly fix it, each with the text to append for `--set`.
@@ -71,8 +66,6 @@ class ValueFixes:
             return []
         fixed = ", ".join(f"{finding.rule} of {finding.workload}" for finding in self.findings)
         flags = shlex.join(word for setting in self.settings for word in ("--set", setting))
-        # A finding is `held_back` if its fix is safe only under a condition that the user must
-        # confirm.
         is_conditional = any(finding.held_back for finding in self.findings)
         condition = ", on the conditions above" if is_conditional else ""
         lines = [f"these values of the chart fix {fixed}{condition}: {flags}"]
@@ -88,9 +81,9 @@ def can_fix(finding: Finding) -> bool:
     """Return whether to look for a Helm value that fixes a finding."""
     is_from_chart = isinstance(finding.subject, Located) and finding.subject.is_from_chart
     # A value has the same effect as the rule's patch. If the rule gives no patch, not even one that
-    # the user must confirm (`held_back`), then that change could do harm.
+    # is held back, then that change could do harm.
     has_safe_change = bool(finding.patch) or finding.held_back
-    is_worth_fixing = not finding.is_note  # a note is merely informational
+    is_worth_fixing = not finding.is_note
     has_known_values = finding.rule == "one-replica" or finding.rule in _KNOWN_VALUES
     return is_from_chart and has_safe_change and is_worth_fixing and has_known_values
 

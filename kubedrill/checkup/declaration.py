@@ -1,14 +1,4 @@
-"""Declare the rules of `checkup`, and turn the problems that they report into findings.
-
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. A rule is a function with `@rule` that gets an `Inventory` of the
-application's objects, and yields a `Problem` for each case. `CheckupRule` then decides whether the
-problem's proposed changes are safe enough to become a patch. The user can "accept" a finding to
-silence it, or "allow" a patch whose safety only the user can confirm.
-
-A rule may be in any module of the package `rules`, and needs no other registration. This module
-does no I/O.
-"""
+"""Declare the rules of `checkup`, and turn the problems that they report into findings."""
 
 from __future__ import annotations
 
@@ -86,7 +76,6 @@ class Problem:
 
     @property
     def item(self) -> Object:
-        """The subject's object."""
         if isinstance(self.subject, Workload):
             return self.subject.item
         return self.subject
@@ -132,7 +121,6 @@ class CheckupRule:
     def _build_finding(self, problem: Problem) -> Finding:
         """Return the finding for a problem, with a patch only if its changes are safe."""
         no_patch, held_back = self._decide_on_patch(problem)
-        # The first change is the finding's `patch`, and the others go into `more`.
         patches = () if no_patch else tuple(problem.changes)
         disruptions = self.explains
         if patches or held_back:
@@ -172,7 +160,6 @@ class CheckupRule:
             )
         no_patch = problem.why_no_patch()
         needs_consent = problem.safe_if != ALWAYS_SAFE and not self.is_allowed_for(problem.item)
-        # A patch is "held back" if only the user's consent is missing.
         held_back = bool(problem.changes) and needs_consent and not no_patch
         if held_back:
             no_patch = (
@@ -196,6 +183,8 @@ def rule(
     provable: Disruption | None,
 ) -> Callable[[Check], CheckupRule]:
     """Declare a rule. No argument has a default, so an omission fails at import.
+
+    A rule may be in any module of the package `rules`, and needs no other registration.
 
     Args:
         name: lowercase words with hyphens. Users write it in `--accept` and in annotations.

@@ -1,10 +1,4 @@
-"""The findings of `checkup`: each is a problem with its patch, or the reason why it has none.
-
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. A finding's "subject" is the Kubernetes object that has the
-problem. With `--from`, `checkup` also compares the manifests with an old version, to find problems
-of the upgrade (the "release"). This module does no I/O.
-"""
+"""The findings of `checkup`: each is a problem with its patch, or the reason why it has none."""
 
 from __future__ import annotations
 
@@ -28,6 +22,7 @@ ALLOW_ANNOTATION = "kubedrill.io/allow"
 # routine operations. A warning means that some requests fail, or that an outage needs bad luck. A
 # note is merely informational.
 Severity = Literal["error", "warning", "note"]
+# From the most severe to the mildest.
 SEVERITIES: tuple[Severity, ...] = ("error", "warning", "note")
 # An object, and the path of a field in it.
 Culprit = tuple[Object, FieldPath]

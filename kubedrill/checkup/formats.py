@@ -1,15 +1,4 @@
-"""Format the result of the `checkup` command as text, JSON, SARIF or Markdown.
-
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. A finding says `what` is wrong, how that `hurts` clients, and the
-`remedy`. Its `place` is its file and line.
-
-A finding is "accepted" if the user has silenced it, and a "note" if it is merely informational.
-With `--from`, an old version is compared: a finding is "known" if that version has it, too. For a
-finding about the upgrade itself, `before` is the object and field in the old version. A patch is
-"held back" until the user confirms that it is safe; `by_hand` has the changes that are not patched
-automatically. This module does no I/O.
-"""
+"""Format the result of the `checkup` command as text, JSON, SARIF or Markdown."""
 
 from __future__ import annotations
 
@@ -43,7 +32,6 @@ class CheckupResult:
     """The result of a check-up.
 
     Args:
-        inventory: the objects that were examined.
         all_findings: all findings, including the accepted ones.
         advice: lines about the patches, and what to do next.
         proofs: by NAMESPACE/NAME of a workload, commands that reproduce its findings.
@@ -70,7 +58,6 @@ class CheckupResult:
 
     @property
     def accepted(self) -> list[Finding]:
-        """The findings that the user has accepted."""
         return [finding for finding in self.all_findings if finding.accepted]
 
     @property
@@ -189,7 +176,6 @@ class _Legend:
         return True
 
     def lines(self) -> list[str]:
-        """Return a line for each rule."""
         return [f"{rule}: {'; '.join(texts)}" for rule, texts in self._texts.items()]
 
 

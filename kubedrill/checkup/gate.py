@@ -1,11 +1,4 @@
-"""Apply the options `--accept`, `--allow` and `--fail-on` of the `checkup` command.
-
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. `--accept` silences a finding. `--allow` confirms that a
-conditional patch is safe for a workload. Both can also be written as annotations, and the flags
-work by adding those annotations to the objects in memory. `--fail-on` sets the severity from which
-the exit status is 1.
-"""
+"""Apply the options `--accept`, `--allow` and `--fail-on` of the `checkup` command."""
 
 from __future__ import annotations
 
@@ -40,7 +33,7 @@ class CheckupGate:
         accepted: each RULE:NAMESPACE/NAME, RULE:NAME, or RULE for all workloads.
         fail_on: the mildest severity that fails, or NEVER.
         allowed: each RULE:NAMESPACE/NAME or RULE:NAME, for one workload.
-        only_new: whether to ignore "known" findings, which the old version of `--from` has, too.
+        only_new: whether to ignore the findings that are `known`.
 
     Raises:
         InvalidSpec: there is no such rule or severity.
@@ -95,7 +88,6 @@ class CheckupGate:
         """Return the exit status for findings that are not accepted."""
         if self.fail_on == NEVER:
             return 0
-        # SEVERITIES is sorted from the most severe to the mildest.
         failing = SEVERITIES[: SEVERITIES.index(self.fail_on) + 1]
         counted = [finding for finding in findings if not (finding.known and self.only_new)]
         return int(any(finding.severity in failing for finding in counted))

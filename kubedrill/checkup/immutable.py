@@ -1,11 +1,6 @@
 """Compare two versions of a Kubernetes object, and find changes that the API would reject.
 
-`checkup --from` uses this to predict that an upgrade will fail on an immutable field. The rules
-come from the functions Validate*Update in Kubernetes' pkg/apis.
-
-A `Located` is a Kubernetes object that knows its file and line. A `FieldPath` is a tuple of keys
-and list indexes. An "exported" object was printed by `kubectl get`, so it has all the defaults that
-a handwritten one omits. This module does no I/O.
+The conditions come from the functions Validate*Update in Kubernetes' pkg/apis.
 """
 
 from __future__ import annotations

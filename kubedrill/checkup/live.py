@@ -1,9 +1,4 @@
-"""Read the objects that the `checkup` command examines from a running cluster.
-
-The objects are listed with kubectl, and returned as an `Inventory`, which links each workload to
-its pods, Services and PodDisruptionBudgets. Kinds that the user may not read are skipped if
-possible, and recorded as `unread`.
-"""
+"""Read the objects that the `checkup` command examines from a running cluster."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """Analyze where a workload's pods may be scheduled, and build patches that spread them.
 
-The rules of the `checkup` command use this to find pods that share one node or one zone. A "place"
-is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or `ZONE_LABEL`.
-`workload.template` is the pod spec in the workload's template. The `Inventory` has the objects that
-are examined; if it is `is_from_files`, the nodes are unknown. This module does no I/O.
+A "place" is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or
+`ZONE_LABEL`.
 """
 
 from __future__ import annotations
@@ -115,7 +113,6 @@ def list_spread_keys(workload: Workload) -> set[str]:
 
 
 def list_spread_constraints(workload: Workload) -> list[Object]:
-    """Return the topologySpreadConstraints of the pod template."""
     return list(workload.template.get("topologySpreadConstraints", ()))
 
 

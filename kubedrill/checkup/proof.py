@@ -1,13 +1,4 @@
-"""Run `checkup --prove`: show on a live cluster whether a workload survives a node drain.
-
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. This drill (a failure scenario with measurements) tests one
-workload for real. It sends requests to the workload's Service, cordons the node of one of its pods,
-evicts only this workload's pods from there, and requires that no request fails.
-
-`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
-Raising `Unmet` fails the drill.
-"""
+"""Run `checkup --prove`: show on a live cluster whether a workload survives a node drain."""
 
 from __future__ import annotations
 
@@ -108,7 +99,6 @@ def proof(name: str, findings: Sequence[Finding], *, delete_data: bool = False) 
             _report_fixes(lab, findings)
 
     title = f"Drain the node of a pod of {name} while clients send requests: no request may fail."
-    # `shared` lets the drill run on a shared cluster, which has other users.
     return Scenario("checkup", title, "", body, {"workers": 1}, shared=True)
 
 
@@ -133,13 +123,12 @@ class _DrainDrill:
         workload = self._read_workload()
         self._choose_node(workload)  # raises before anything is installed, if no pod can be moved
         probe = lab.add_service(own_service.build_from_request(workload.request))
-        # The drill's standard probes call kubedrill's sample application `hello`.
         hello_replicas = 2
         lab.apply(deployment("hello", hello_replicas), service("hello"))
         await_hello(lab, hello_replicas, within=300, every=1)
         # Users often run this right after applying a fix, and want to test the new pods.
         self._await_state(f"no rollout of {self.name} is under way", _check_settled)
-        lab.baseline(seconds=5)  # measure the healthy state first
+        lab.baseline(seconds=5)
 
         # Read the workload again: starting the probes may have taken minutes.
         workload = self._read_workload()
@@ -149,7 +138,7 @@ class _DrainDrill:
             moved = f"{self.name} has all of its pods on other nodes"
             self._await_state(moved, lambda current: _check_moved(current, node))
         lab.hold(seconds=3)  # keep measuring, in case requests fail late
-        lab.verify()  # stop measuring
+        lab.verify()
         lab.require_no_failure(probe)
 
     def _read_workload(self) -> Workload:

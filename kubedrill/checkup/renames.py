@@ -1,9 +1,6 @@
 """Detect which objects were merely renamed between two versions of an application.
 
-`checkup --from` compares manifests with their old version, and reports which problems are new. A
-problem of a renamed object should not count as new. An object counts as renamed if it is removed,
-and a similar one is added: same kind, namespace and fingerprint, and the closest name. This module
-does no I/O.
+The problem of a renamed object must not count as new.
 """
 
 from __future__ import annotations
@@ -21,7 +18,11 @@ _MAX_CANDIDATES = 20
 
 
 def find_new_names(old: Inventory, new: Inventory) -> dict[tuple[str, ...], str]:
-    """Return the new name of each renamed object, by its old kind, namespace and name."""
+    """Return the new name of each renamed object, by its old kind, namespace and name.
+
+    An object counts as renamed if it is removed, and a similar one is added: same kind, namespace
+    and fingerprint, and the closest name.
+    """
     added_names: dict[object, list[str]] = defaultdict(list)
     for key, item in new.by_key.items():
         if key not in old.by_key:

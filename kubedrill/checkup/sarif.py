@@ -1,10 +1,4 @@
-"""Write the findings of `checkup` as SARIF, which code scanning shows in a pull request.
-
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. Each finding becomes a SARIF result at the file and line that the
-user should edit. A `Located` is a Kubernetes object that knows its file and line. Objects from a
-live cluster are not `Located`, and get only a logical location.
-"""
+"""Write the findings of `checkup` as SARIF, which code scanning shows in a pull request."""
 
 from __future__ import annotations
 
@@ -29,7 +23,6 @@ _ESCAPES = str.maketrans({"[": "\\[", "]": "\\]", "{": "{{", "}": "}}"})
 
 
 def build_log(findings: Sequence[Finding]) -> Object:
-    """Return the content of a SARIF file."""
     rules = [_describe_rule(rule) for rule in RULES.values()]
     driver = {"name": "kubedrill", "version": kubedrill.__version__, "rules": rules}
     charts = ChartIndex()
@@ -62,7 +55,6 @@ def _build_result(finding: Finding, charts: ChartIndex) -> Object:
         message += f". Old version: {finding.old_place}"
     identity = ascii((finding.rule, finding.subject["kind"], finding.workload, finding.path))
     short_hash = hashlib.sha256(identity.encode()).hexdigest()[:16]
-    # A `known` finding is also in the old version that `--from` names.
     baseline_state = {"baselineState": "unchanged"} if finding.known else {}
     return {
         "ruleId": finding.rule,
@@ -80,7 +72,10 @@ def _build_result(finding: Finding, charts: ChartIndex) -> Object:
 
 
 def _build_location(finding: Finding, charts: ChartIndex) -> Object:
-    """Return the SARIF location of the field to edit."""
+    """Return the SARIF location of the field to edit.
+
+    An object from a live cluster has no file, and gets only a logical location.
+    """
     item, field = finding.field_to_edit
     logical = {"logicalLocations": [{"fullyQualifiedName": finding.workload, "kind": "resource"}]}
     if not isinstance(item, Located):

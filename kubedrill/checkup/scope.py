@@ -1,13 +1,6 @@
 """Write the closing lines of a `checkup` report: what was examined, and what was not.
 
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. These lines keep a report without findings from promising too
-much. They also warn of the annotations `ACCEPT_ANNOTATION` (silence a rule) and `ALLOW_ANNOTATION`
-(confirm a patch) where those have no effect.
-
-An inventory is the application's Kubernetes objects, with each workload linked to its pods,
-Services and PodDisruptionBudgets. With `--from`, `inventory.previous` is the old version. This
-module does no I/O.
+These lines keep a report without findings from promising too much.
 """
 
 from __future__ import annotations

@@ -1,12 +1,8 @@
 """Detect signs that a workload's pods hold data, such as a database's.
 
-The `checkup` command proposes patches that add a replica or restart pods. That can corrupt or lose
-data, so its rules ask here first. The public functions return a phrase for the user, or '' if they
-find nothing.
-
-`find_persistent_data` and `find_declared_state` report facts from the manifest. Most others guess
-from image names, ports and volumes, and a guess should only ever withhold a patch. A "store" is any
-program that holds data: a database, a cache or a queue. This module does no I/O.
+`find_persistent_data` and `find_declared_state` report facts from the manifest. Most other
+functions guess from image names, ports and volumes, and a guess should only ever withhold a patch.
+A "store" is any program that holds data: a database, a cache or a queue.
 """
 
 from __future__ import annotations
@@ -147,7 +143,6 @@ def find_node_local_data(workload: Workload) -> str:
 
 def find_unreplicated_database(workload: Workload) -> str:
     """Return the database that each pod runs alone; '' if there is none, or it may replicate."""
-    # The container that responds on the Service's main port; empty if that is unknown.
     server = workload.ports[0].server
     if not server:
         return ""

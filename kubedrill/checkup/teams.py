@@ -1,11 +1,7 @@
-"""Group workloads into "teams": all the workloads behind one Service.
+"""Group workloads into teams.
 
-The rules of the `checkup` command judge availability by team. For example, two Deployments with one
-pod each are no single point of failure if they serve the same Service.
-
-An inventory is the application's Kubernetes objects, with each workload linked to its pods,
-Services and PodDisruptionBudgets. A Service's port is `is_for_clients` unless it is for metrics or
-a placeholder. This module does no I/O.
+Availability is judged by team: two Deployments with one pod each are no single point of failure if
+they serve the same Service.
 """
 
 from __future__ import annotations
@@ -35,7 +31,6 @@ class Team:
         return len(self.members) > 1
 
     def ready_pods(self) -> list[Object]:
-        """Return the pods that serve."""
         pods = []
         for member in self.members:
             pods += member.ready()

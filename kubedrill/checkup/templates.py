@@ -1,8 +1,6 @@
 """Find the file and line in a Helm chart from which a field of an object was rendered.
 
-The SARIF output of the `checkup` command uses this to point at the template that the user must
-edit. Helm only reports the template's path, as CHART/templates/FILE (`item.template`), so the line
-is a guess.
+Helm reports only the template's path, as CHART/templates/FILE, so the line is a guess.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """Imitate the API server and its controllers for objects that come from manifest files.
 
-The command `checkup` can then apply the same rules to files as to a live cluster. Start reading
-with `defaults.py`.
+The same rules can then examine files and a live cluster. An object is "modelled" if the rules read
+its spec, so that `shapes.SPECS` has its kind. Start reading with `defaults.py`.
 """

@@ -1,13 +1,4 @@
-"""Make objects from manifest files look as if they had been read from a cluster.
-
-The command `checkup` runs the same rules on files as on a live cluster. For files, this module does
-the work of the API server and the controllers: it validates each object, fills in defaults, and
-predicts the status of each PodDisruptionBudget. The result is an `Inventory`.
-
-An object is *modelled* if `shapes.py` has a *shape* (a small schema) for its kind, because the
-rules read its spec. A *refusal* is a reason why the API server would reject an object. An
-*omission* is input that was not examined, and is reported to the user.
-"""
+"""Make objects from manifest files look as if they had been read from a cluster."""
 
 from __future__ import annotations
 

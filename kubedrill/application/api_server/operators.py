@@ -1,9 +1,7 @@
 """Predict the objects that controllers and operators would add to the user's manifests.
 
-The command `checkup` examines manifest files without a cluster. It must not report a Service
-without pods if a Job or an operator would create those pods, nor a missing Service if Flagger would
-create it. Objects are *modelled* if the rules of `checkup` read their kind, and *unmodelled*
-otherwise.
+A Service must not be reported as without pods if a Job or an operator would create those pods, nor
+as missing if Flagger would create it.
 """
 
 from __future__ import annotations
@@ -83,7 +81,6 @@ def _predict_pod(item: Located) -> Located | None:
             metadata = {**item["metadata"], "labels": pod_labels}
             replicas = item["spec"].get("replicas")
             copies = replicas if isinstance(replicas, int) else 0
-            # `copy_with` keeps the file and line of `item`, for messages.
             pod = item.copy_with({"kind": "Pod", "metadata": metadata, "spec": {}, _COPIES: copies})
             pod.refusals = ()
             return pod

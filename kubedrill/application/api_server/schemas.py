@@ -1,11 +1,8 @@
 """Validate built-in objects against Kubernetes' API schemas, without a cluster.
 
-The command `checkup` uses this to find manifests that the API server would reject. The schemas are
-in schemas.json, which tests/api_schemas.py generates. The file has two tables: 'kinds' maps
-'APIVERSION KIND' to a type name, and 'types' maps a type name to its 'fields' and its 'required'
-fields.
-
-A type name denotes a structure or a scalar. The prefix `[]` makes it a list, and `{}` a map.
+tests/api_schemas.py generates schemas.json, which has two tables: 'kinds' maps 'APIVERSION KIND' to
+a type name, and 'types' maps a type name to its 'fields' and its 'required' fields. A type name
+denotes a structure or a scalar. The prefix `[]` makes it a list, and `{}` a map.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Find errors that the API server rejects although its schemas allow them.
 
-These are mostly fields that contradict each other. The command `checkup` reports them for manifest
-files, without a cluster. Each check yields *refusals*: pairs of a field's path and a message. The
-rules come from pkg/apis/*/validation in Kubernetes, and cover only the fields that kubedrill reads.
+The checks come from pkg/apis/*/validation in Kubernetes, and cover only the fields that kubedrill
+reads.
 """
 
 from __future__ import annotations

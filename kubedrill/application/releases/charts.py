@@ -1,9 +1,4 @@
-"""Build a `HelmChart` from the command-line flags `--chart`, `--values` and related ones.
-
-kubedrill renders the user's chart without a real cluster. Templates often test
-`.Capabilities.APIVersions`, so the result also lists the API versions that a cluster would serve:
-Kubernetes' stable kinds, the kinds of known CRDs, and those from `--api-versions`.
-"""
+"""Build a `HelmChart` from the command-line flags `--chart`, `--values` and related ones."""
 
 from __future__ import annotations
 
@@ -32,6 +27,9 @@ def build_from_flags(
     release: str = "",
 ) -> list[HelmChart]:
     """Validate the flags, and return a list with the one chart; an empty list if `path` is ''.
+
+    Templates often test `.Capabilities.APIVersions`, so the chart lists what a cluster would serve:
+    Kubernetes' stable kinds, the kinds of known CRDs, and `api_versions`.
 
     Args:
         values: the files of `--values`.

@@ -1,10 +1,4 @@
-"""Turn the output of `kubectl get -o yaml` back into manifests that can be applied.
-
-With `--from`, the user names the version of an application that runs in production, often as such
-an export. An export contains status, allocated addresses and objects that controllers created.
-`convert_exports` removes all of that, so the old version can be compared with the new one, or
-installed in a test cluster.
-"""
+"""Turn the output of `kubectl get -o yaml` back into manifests that can be applied."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """Copy files from a git revision into a temporary directory.
 
-With `--from REVISION`, the commands `checkup` and `rehearse` compare the user's manifests or chart
-with that older version. The copy is made through a temporary git index, so the user's working tree
-and index stay untouched. Submodules are included.
+The copy is made through a temporary git index, so the user's working tree and index stay untouched.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Supply the dependencies of a Helm chart that was copied from an older git revision.
 
-With `--from REVISION`, kubedrill renders the user's chart as it was at that revision, to compare it
-with the current chart. The directory charts/ is usually not in git, so the copy lacks its
-subcharts. `add_subcharts` takes them from the working tree or the revision, or runs `helm pull`.
+The directory charts/ is usually not in git, so the copy lacks its subcharts.
 """
 
 from __future__ import annotations

@@ -1,11 +1,8 @@
 """Render a chart as `helm upgrade` would, and detect the values that are random each time.
 
-The commands `checkup` and `rehearse` compare the old version of an application with the new one.
 Charts often generate passwords or annotations at random, and these are not changes that the user
 made. To find them, the chart is rendered once more on top of its own output: a field that differs
-again is *random*.
-
-An `Installation` is the list of objects of one version.
+again is random.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""Read the new version of the user's application and, with `--from`, the old version.
-
-The commands `checkup` and `rehearse` use both versions to examine a release. The new version comes
-from manifest files or a Helm chart. `--from` names the version in production, in one of three ways:
-a chart, files (which may be a `kubectl get` export), or a git revision. An `Installation` is the
-list of objects of one version.
-"""
+"""Read the new version of the user's application and, with `--from`, the old version."""
 
 from __future__ import annotations
 
@@ -29,7 +23,7 @@ class Sources:
     """The command-line flags that say where an application's objects come from.
 
     Args:
-        old: the paths of `--from`, or one git revision.
+        old: the values of `--from`: a chart, files (perhaps an export), or one git revision.
         installed: objects that are installed before the application. Charts see their CRDs.
         settings: the values of `--set`.
         release: the value of `--release-name`.
@@ -70,8 +64,6 @@ class Versions:
 
 @dataclass(frozen=True)
 class _OldVersion:
-    """The objects of the old version, and its chart if it has one."""
-
     installation: Installation
     chart: HelmChart | None
 

@@ -1,9 +1,7 @@
 """A fake, read-only Kubernetes API server against which Helm renders the user's chart.
 
-kubedrill examines charts without a cluster. But without any API server, Helm reports API versions
-that no cluster serves, `lookup` finds nothing, and only a first installation can be rendered. This
-server answers discovery requests, and serves the objects of the application's old version. It runs
-for the duration of one Helm command.
+Without any API server, Helm reports API versions that no cluster serves, `lookup` finds nothing,
+and only a first installation can be rendered.
 """
 
 from __future__ import annotations

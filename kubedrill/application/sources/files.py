@@ -1,9 +1,4 @@
-"""Read the user's Kubernetes manifests from files, directories and standard input.
-
-Helm charts and kustomizations are rendered first. The commands `checkup`, `rehearse` and `up
---apply` all get their input through `read`, which also enforces limits on its size. Each skipped
-file is reported as an `Omission`.
-"""
+"""Read the user's Kubernetes manifests from files, directories and standard input."""
 
 from __future__ import annotations
 

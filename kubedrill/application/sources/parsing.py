@@ -1,8 +1,7 @@
 """Parse YAML and JSON manifests as kubectl does, and remember the line of each key.
 
-The line numbers let messages point into the user's files. PyYAML is used only as an event parser,
-and `_Tree` builds the values. PyYAML's own loader refuses an anchor that is defined twice, reads
-dates and `y` differently from kubectl, has no limit on aliases, and crashes on deep nesting.
+PyYAML is used only as an event parser. Its own loader refuses an anchor that is defined twice,
+reads dates and `y` differently from kubectl, has no limit on aliases, and crashes on deep nesting.
 """
 
 from __future__ import annotations

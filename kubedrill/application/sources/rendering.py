@@ -1,9 +1,4 @@
-"""Render the user's Helm chart or kustomization into manifests, without a cluster.
-
-The commands `checkup` and `rehearse` examine the rendered objects. Helm runs against `DryApi`, a
-local fake API server, so that `.Capabilities`, `lookup` and upgrades work as in a real cluster.
-Kustomizations are rendered by kubectl.
-"""
+"""Render the user's Helm chart or kustomization into manifests, without a cluster."""
 
 from __future__ import annotations
 
@@ -120,7 +115,6 @@ def _dry_run(
     Helm keeps its releases in memory here, so it never writes to the server.
 
     Args:
-        stored: the objects that the chart can look up.
         revision: the revision of the release that Helm should find installed; 0 for none.
         unlisted: kinds that `lookup` may request, in addition to `chart.api_versions`.
     """

@@ -1,8 +1,4 @@
-"""Build the patches that the rules of the `checkup` command propose.
-
-A "change" is a partial Kubernetes object, as in a strategic merge patch: it identifies the object,
-and has only the fields that should be set. This module does no I/O.
-"""
+"""Build the changes that rules propose."""
 
 from __future__ import annotations
 

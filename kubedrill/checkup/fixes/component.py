@@ -1,14 +1,4 @@
-"""Write the patches of `checkup` as a kustomize component, for manifests in files.
-
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. Many findings have a patch: either a partial object with the
-fields to change, or a whole new object. The component has a JSON patch for each changed object, and
-a file for each new one. `apply` gives the same result in memory, without kustomize.
-
-A `Located` is a Kubernetes object that knows its file and line. Its `written` is the object exactly
-as the file has it, and `has_explicit_namespace` tells whether the file gives it a namespace.
-`key_of` is an object's kind, namespace and name.
-"""
+"""Write the patches of `checkup` as a kustomize component, for manifests in files."""
 
 from __future__ import annotations
 

@@ -1,13 +1,7 @@
 """Find reasons why a patch that `checkup` would propose could harm a workload.
 
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. Before a rule proposes a second replica or a change of the pod
-template, it asks the functions here. Most return the reason as a phrase for the user, or '' if
-there is none.
-
-A hazard follows from the manifest, and rules the patch out. A "guess" is only a heuristic sign,
-which the user can overrule with `--allow`. `workload.min_replicas` is the number of replicas, or
-the minimum of the workload's autoscaler. This module does no I/O.
+A hazard follows from the manifest, and rules the patch out. A guess is only a heuristic sign, which
+the user can overrule with `--allow`. Both are phrases for the user, or '' if there is none.
 """
 
 from __future__ import annotations
@@ -123,7 +117,6 @@ def find_new_template_hazard(
         return f"a new pod template restarts its pods, and {sign}"
     if workload.item["spec"].get("paused"):
         return "its rollout is paused, so a new pod template would not reach its pods"
-    # Argo Rollouts or Flagger replaces the pods.
     if workload.has_custom_updates:
         return "a new pod template starts a release, which may need your promotion"
     if strategy_is_fixed:

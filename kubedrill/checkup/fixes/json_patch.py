@@ -1,8 +1,7 @@
-"""Convert a fix of `checkup` to a JSON patch (RFC 6902) for the object in the user's file.
+"""Convert a change to a JSON patch (RFC 6902) for the object in the user's file.
 
-A fix is given as a "change": a partial Kubernetes object with only the fields to set. It is not
-used as a strategic merge patch, because kustomize would then move the patched container to the
-front, and merge ports that have the same number (kubernetes-sigs/kustomize, issues 5904 and 3426).
+With a strategic merge patch, kustomize would move the patched container to the front, and merge
+ports that have the same number (kubernetes-sigs/kustomize, issues 5904 and 3426).
 """
 
 from __future__ import annotations

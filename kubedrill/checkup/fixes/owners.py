@@ -1,7 +1,6 @@
 """Find out whether a tool such as Helm, Argo CD or an operator manages an object.
 
-The `checkup` command offers no patch for such an object, because the tool would undo the patch or
-fail on it. It tells the user where to make the change instead. This module does no I/O.
+Such an object gets no patch, because the tool would undo the patch or fail on it.
 """
 
 from __future__ import annotations

@@ -1,12 +1,7 @@
 """Collect the rules of `checkup` from the modules of this package, and run them.
 
-The `checkup` command inspects manifests or a live cluster for settings that cause downtime, and
-reports each problem as a finding. A finding has a patch only if the change is safe (see
-`hazards.py` and `state.py`). Each rule with a patch has a test in
-tests/cluster/checkup/test_checkup.py, in which a workload has downtime, gets the patch, and then
-has none.
-
-With `--from`, `inventory.previous` holds the old version of the manifests. This module does no I/O.
+Each rule with a patch has a test in tests/cluster/checkup/test_checkup.py, in which a workload has
+downtime, gets the patch, and then has none.
 """
 
 from __future__ import annotations
@@ -61,7 +56,6 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
 
     old_findings = {(identify(finding), finding.severity) for finding in findings_of(old)}
     for finding in findings:
-        # SEVERITIES is sorted from the most severe to the mildest.
         at_least_as_bad = SEVERITIES[: SEVERITIES.index(finding.severity) + 1]
         is_known = any(
             (identify(finding), severity) in old_findings for severity in at_least_as_bad

@@ -1,19 +1,6 @@
 """Rules about PodDisruptionBudgets that are missing, duplicated, or block every drain.
 
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
-unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
-holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A "team" is all workloads behind one Service. A "stray" is a pod that belongs to no workload. A
-budget is `hopeless` if it allows no eviction even while all its pods are healthy.
-`workload.min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
-`inventory.list_possible_namespaces` lists the namespaces that may turn out to be the same as an
-object's, because only some manifests name one.
+A "stray" is a pod that belongs to no workload.
 """
 
 from __future__ import annotations
@@ -109,7 +96,6 @@ def never_evicted(inventory: Inventory) -> Iterator[Problem]:
         strays = inventory.unowned_pod_index.selected_by(budget.item)
         if covered:
             yield from _report_blocked_workloads(budget, covered, inventory)
-        # `count_pods` is 0 for an operator's predicted pods if their number is unknown.
         elif budget.hopeless and strays and all(map(operators.count_pods, strays)):
             yield Problem(
                 budget.item,

@@ -1,17 +1,6 @@
 """Rules about Helm's pitfalls: hooks, the crds/ directory, random passwords, version labels.
 
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-With `--from`, `inventory.previous` holds the old version, and `old_field` points into it. A
-`Located` is a Kubernetes object that knows its file and line. Its `template` is the chart file that
-rendered it, `is_never_upgraded` means that it is from crds/, and `refusals` are the reasons why the
-API would reject it. An "ordinary" object is neither a hook nor from crds/. `list_hooks` returns its
-hook events as one string, such as 'pre-install,pre-upgrade'.
+An "ordinary" object is neither a hook nor from crds/.
 """
 
 from __future__ import annotations
@@ -308,7 +297,6 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
     """Find values of Secrets that a chart makes up in each upgrade, and that pods need."""
     old = {key_of(item): item for item in _list_objects_in_files(inventory.previous)}
     for secret in _list_objects_in_files(inventory):
-        # `random_keys` are the keys whose values the chart generates anew in each upgrade.
         keys = list(secret.random_keys)
         # New certificates and newly salted hashes are harmless, unless the Secret is immutable.
         if keys and not secret.get("immutable"):
@@ -414,7 +402,6 @@ def _describe_password_harm(secret: Located, keys: list[str], inventory: Invento
 
 def _uses_password(spec: Object, secret: Located, keys: list[str]) -> bool:
     uses = references.list_uses(spec).get(("Secret", secret.name), {})
-    # The key '' in `uses` means that the pod uses all keys of the Secret.
     return any(references.is_password(key) for key in keys if key in uses or "" in uses)
 
 

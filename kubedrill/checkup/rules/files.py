@@ -1,17 +1,4 @@
-"""Rules about manifests that cannot be installed as they are.
-
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A `Located` is a Kubernetes object that knows its file and line. Objects from a live cluster are not
-`Located`. Its `refusals` are the fields that the API would reject, each with the reason. Its
-`template` is the Helm template that rendered it, and `replaces` lists earlier definitions of the
-same object.
-"""
+"""Rules about manifests that cannot be installed as they are."""
 
 from __future__ import annotations
 

@@ -1,19 +1,4 @@
-"""Rules about workloads whose pods all run on one node or in one zone.
-
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
-unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
-holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A "place" is a node or a zone, and `key` is the node label that identifies it: `HOST_LABEL` or
-`ZONE_LABEL`. A "team" is all workloads behind one Service; it `is_shared` if there are several. A
-problem of a team is reported once, for the member that represents it. `workload.min_replicas` is
-the number of replicas, or the minimum of the workload's autoscaler.
-"""
+"""Rules about workloads whose pods all run on one node or in one zone."""
 
 from __future__ import annotations
 

@@ -1,19 +1,4 @@
-"""Rules about the pods behind a Service: whether they are ready, and whether there are enough.
-
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
-unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
-holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A "team" is all workloads behind one Service. A workload "has clients" unless its Services are only
-for metrics or are placeholders. `workload.min_replicas` is the number of replicas, or the minimum
-of the workload's autoscaler. `workload.rollout` is the Argo Rollout that runs its pods, if there is
-one. The functions of `hazards` return a reason against a change, or ''.
-"""
+"""Rules about the pods behind a Service: whether they are ready, and whether there are enough."""
 
 from __future__ import annotations
 

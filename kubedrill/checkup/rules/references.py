@@ -1,16 +1,4 @@
-"""Rules about references between objects: from routes, autoscalers and StatefulSets.
-
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A "route" is an Ingress or an HTTPRoute. An object's key is its kind, namespace and name.
-`inventory.list_possible_namespaces` lists the namespaces that may turn out to be the same as an
-object's, because only some manifests name one.
-"""
+"""Rules about references between objects: from routes, autoscalers and StatefulSets."""
 
 from __future__ import annotations
 

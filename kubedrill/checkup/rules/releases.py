@@ -1,17 +1,4 @@
-"""Rules about the upgrade (the "release") from an old version of the manifests to the new one.
-
-Each function with `@rule` is one check of `checkup --from`. `inventory` holds the new version, and
-`inventory.previous` the old one. The check yields a `Problem` for each case that it finds. The
-problem's `field` points into the new version, and its `old_field` into the old one.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A `Located` is a Kubernetes object that knows its file and line. Its `template` is the Helm template
-that rendered it, and `is_never_upgraded` means that it is from a chart's crds/ directory. `key_of`
-is an object's kind, namespace and name.
-"""
+"""Rules about the release from an old version of the manifests to the new one."""
 
 from __future__ import annotations
 
@@ -547,8 +534,7 @@ def _report_stale_config(
     """Yield a problem if a workload uses a changed key of a ConfigMap or Secret.
 
     Args:
-        uses: for each key that the pods use ('' for all keys), whether its value is fixed at the
-            container's start, as in an environment variable.
+        uses: the object's entry in the result of `references.list_uses`.
     """
     before = immutable.read_data(old)
     after = immutable.read_data(new)

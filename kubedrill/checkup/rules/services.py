@@ -1,17 +1,4 @@
-"""Rules about Services whose selector or ports lead nowhere.
-
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A `Port` links one port of a Service to the pods: `target` is its targetPort, `container` the
-container that declares that port, and `is_probed` tells whether a kubelet probe uses it.
-`inventory.list_possible_namespaces` lists the namespaces that may turn out to be the same as an
-object's, because only some manifests name one.
-"""
+"""Rules about Services whose selector or ports lead nowhere."""
 
 from __future__ import annotations
 

@@ -1,20 +1,4 @@
-"""Rules about how pods are replaced: the update strategy, and how a pod starts and stops.
-
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds. A problem's `changes` become a patch,
-unless it has `advice`, which is then shown instead. If the patch is only `safe_if` some condition
-holds, or has a `suspected_risk`, the user must confirm it with `--allow`.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-`workload.min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
-`workload.ports[0]` is the Service port that clients most likely use: its `container` declares the
-port, its `server` is the container that responds (empty if unknown), and `is_probed` tells whether
-any kubelet probe uses it. A "team" is all workloads behind one Service. The functions of `state`
-and `hazards` mostly return a reason as a phrase, or ''.
-"""
+"""Rules about how pods are replaced: the update strategy, and how a pod starts and stops."""
 
 from __future__ import annotations
 
@@ -118,7 +102,7 @@ def all_at_once(inventory: Inventory) -> Iterator[Problem]:
 
 def _find_strategy_problem(workload: Workload, inventory: Inventory) -> Problem | None:
     """Return the problem if an update may stop all pods together; otherwise None."""
-    # Argo Rollouts and Flagger (`has_custom_updates`) have strategies of their own.
+    # Argo Rollouts and Flagger have strategies of their own.
     if workload.kind == "StatefulSet" or workload.has_custom_updates:
         return None
     if not hazards.may_end_all_pods(workload):

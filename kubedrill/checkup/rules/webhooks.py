@@ -1,15 +1,4 @@
-"""The rule about admission webhooks that can block their own recovery.
-
-Each function with `@rule` is one check of the `checkup` command, which inspects manifests or a live
-cluster. It yields a `Problem` for each case that it finds.
-
-In `@rule`, `fix` describes the patch ('' if there never is one), and `explains` lists the
-disruptions in which the problem causes downtime. `provable` is the disruption with which a user can
-reproduce the problem on a live cluster, or None if neither a drain nor a rollout shows it.
-
-A webhook with `failurePolicy: Fail` rejects requests while its pods are down. If those requests
-include the creation of its own pods, it never comes back: a deadlock.
-"""
+"""The rule about admission webhooks that can block their own recovery."""
 
 from __future__ import annotations
 
