@@ -1,10 +1,4 @@
-"""Describe the events of a rehearsal as plain values, for the code that judges them.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The functions
-that carry out ("play") the events are in `play/events.py`. This module has only what is saved with
-a run: an event's name, category and default downtime limit.
-"""
+"""The values of an event that are saved with a run: its name, category and default limit."""
 
 from __future__ import annotations
 
@@ -26,7 +20,7 @@ class EventCategory(StrEnum):
     DEPENDENCY = "dependency"
     # All pods of a Service are killed on purpose. They must come back.
     OUTAGE = "outage"
-    # A drill (a standalone failure scenario) that `--event` names. It has its own checks.
+    # A drill that `--event` names. It has its own checks.
     DRILL = "drill"
 
 

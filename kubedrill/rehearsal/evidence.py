@@ -1,14 +1,7 @@
 """The facts that a rehearsal records, so that it can be judged and later judged again.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
-table with a row for each measured Service, route or workload, and a column for each event. A cell
-is the result of one row during one event. `--event` can also add a drill: a standalone failure
-scenario with its own checks ("requirements"), which gets a run of its own.
-
-`Evidence` holds everything that judging needs, except the results of the single requests (the
-samples) and the `Run` record. It is saved as rehearsal.json beside report.json, so the field names
-are a stored format. All times are seconds since the start of the run.
+The evidence is saved as rehearsal.json, so the field names are a stored format. All times are
+seconds since the start of the run.
 """
 
 from __future__ import annotations
@@ -62,7 +55,7 @@ class RowKind(StrEnum):
 
 @dataclass(frozen=True)
 class TableRow:
-    """One line of the result table: a Service, route or workload, and how it is measured.
+    """A row, and how it is measured.
 
     Args:
         service: NAMESPACE/NAME of the Service that responds in the end, or of the workload.
@@ -158,7 +151,7 @@ class Dependency:
 
 @dataclass
 class EventPart:
-    """One fault of an event and the recovery from it, such as the drain of one node.
+    """The record of one part of an event.
 
     The event fills in the fields while it runs.
 
@@ -349,7 +342,6 @@ class Conditions:
 
     @cached_property
     def load(self) -> HostLoad:
-        """The load of the host."""
         return HostLoad(LoadLog(self.cpu, self.waits, self.throttled, self.slowdown))
 
 
@@ -430,7 +422,7 @@ class RunOutcome:
 
 @dataclass(frozen=True)
 class Evidence:
-    """Everything that judging needs to know of one run.
+    """Everything that judging needs to know of one run, besides its samples and its `Run`.
 
     Args:
         doubts: why the samples cannot be trusted.

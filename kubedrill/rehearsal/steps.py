@@ -1,13 +1,7 @@
 """Run the `rehearse` command from start to finish.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. It has five
-steps, each in the subpackage of its name: plan, install, play (run the events), judge and report.
-
-Steps 2 to 5 are repeated for each "run": one for the upgrade from an old version (`--from`), one
-for the other events, and one for each drill. A drill is a standalone failure scenario with its own
-checks, which `--event` can add to a rehearsal. All runs use the same cluster, the "site". Their
-results are merged into one table, whose "cells" are the results of one Service during one event.
+Steps 2 to 5 are repeated for each run: one for the release (`--from`), one for the other events,
+and one for each drill. All runs use the same cluster, and their results are merged into one table.
 """
 
 from __future__ import annotations

@@ -1,16 +1,4 @@
-"""Adjust a rehearsal's cluster, so that the measurements show only the application's behavior.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. It measures
-with probes: requests that kubedrill's probe pod sends to the Services again and again. The helpers
-here run during the installation. They move CoreDNS out of the events' way, let the probe pod
-through NetworkPolicies, label nodes, and add helper objects.
-
-Most changes are context managers. They record their undo in a journal on disk, so that the `heal`
-command can undo them if the process is killed. `lab` is the current run's handle on the cluster: it
-calls the API, waits, and logs progress. A stub is an object reduced to its apiVersion, kind, name
-and namespace.
-"""
+"""Adjust a rehearsal's cluster, so that the measurements show only the application's behavior."""
 
 from __future__ import annotations
 
@@ -162,15 +150,14 @@ def begin_clean_up(lab: Lab) -> None:
 
 
 def as_yaml(objects: Sequence[Object]) -> str:
-    """Return objects as one manifest."""
     return to_yaml([dict(item) for item in objects])
 
 
 def find_undisturbed_node(lab: Lab) -> Node:
     """Return a node that the run does not disrupt, for kubedrill's own pods.
 
-    Normal events disrupt workers, so this is a control plane node. A drill of controllers
-    (`is_audited`) disrupts the control plane instead, so then it is a worker.
+    Normal events disrupt workers, so this is a control plane node. In a drill of controllers, it is
+    a worker.
     """
     return lab.workers()[-1] if lab.controllers.is_audited else lab.control_planes()[0]
 

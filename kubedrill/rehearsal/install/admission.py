@@ -1,12 +1,10 @@
 """Adapt a Helm chart's pods to the test cluster with a MutatingAdmissionPolicy.
 
-The `rehearse` command installs the user's application in a small test cluster. There its pods may
-need lower resource requests, other node selectors, or another image pull policy; `fitting.py` works
-out which. Plain manifests are simply edited. Helm renders a chart by itself, so the API server
-makes these changes instead, when it admits a pod or a StorageClass.
+Plain manifests are simply edited. Helm renders a chart by itself, so the API server makes the
+changes instead, when it admits a pod or a StorageClass.
 
-Most functions here build expressions in CEL, the policy's language. In CEL, `a.?b` reads an
-optional field, and `list.map(x, condition, value)` filters and maps. See
+In CEL, the policy's language, `a.?b` reads an optional field, and `list.map(x, condition, value)`
+filters and maps. See
 https://kubernetes.io/docs/reference/access-authn-authz/mutating-admission-policy/
 """
 
@@ -298,12 +296,7 @@ def install_policies(
     *,
     leave_in_place: bool,
 ) -> Iterator[None]:
-    """Install the admission policies for a `with` block, or for good if `leave_in_place`.
-
-    Args:
-        lab: the current run's handle on the cluster.
-        site: the rehearsal's cluster. It is `is_borrowed` if it is an existing one of the user's.
-    """
+    """Install the admission policies for a `with` block, or for good if `leave_in_place`."""
     version = admission_api.choose_version(lab.cluster.spec)
     with contextlib.ExitStack() as undo:
         resources = lab.kubectl_retrying("api-resources", f"--api-group={GROUP}").stdout
@@ -342,7 +335,6 @@ def _enable_policy_api(lab: Lab, undo: contextlib.ExitStack | None) -> None:
             perform.perform(lab.cluster, action)
     for node in nodes:
         for step in api_server.list_restart_steps(node):
-            # `mend` repeats a step until it succeeds.
             perform.mend(lab.cluster, step)
 
 

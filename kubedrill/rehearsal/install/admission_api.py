@@ -1,8 +1,4 @@
-"""Choose the API version and the flags for MutatingAdmissionPolicy in a given Kubernetes.
-
-The `rehearse` command uses such a policy to adapt a Helm chart's pods to its test cluster (see
-`admission.py`). Before the API is stable, the API server needs flags to serve it.
-"""
+"""Choose the API version and the flags for MutatingAdmissionPolicy in a given Kubernetes."""
 
 from __future__ import annotations
 

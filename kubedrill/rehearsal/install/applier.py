@@ -1,14 +1,4 @@
-"""Prepare a rehearsal's cluster for the user's manifests, install them, and arrange removal.
-
-The `rehearse` command installs the user's application in a test cluster before it disrupts it. The
-`Applier` first installs the prerequisites that `--needs` names, then the application. For each it
-adapts ("fits") the objects to the small cluster, checks that they replace nothing of the user's,
-and lets a `Deployer` run Helm or kubectl.
-
-A stub is an object reduced to its apiVersion, kind, name and namespace. `lab` is the current run's
-handle on the cluster: it calls the API, waits, and logs progress. Raising `Unmet` fails the run;
-raising `Inconclusive` ends it without blaming the application.
-"""
+"""Prepare a rehearsal's cluster for the user's manifests, install them, and arrange removal."""
 
 from __future__ import annotations
 
@@ -51,7 +41,6 @@ class Applier:
     """Installs sets of manifests one after another.
 
     Args:
-        site: the rehearsal's cluster. It is `is_borrowed` if it is an existing one of the user's.
         undo: gets the removal of everything that is installed or changed.
         leave_in_place: whether to leave the application installed.
 
@@ -99,8 +88,7 @@ class Applier:
         # With an excuse, a failure to start is inconclusive instead of the application's fault.
         excuse = guards.find_excuse(left_out) if is_judged else _NEEDS_FAILED
         # Run prerequisites on the control plane, where no event disrupts them. A drill of
-        # controllers (`is_audited`) disrupts the control plane itself, so there they stay on the
-        # workers.
+        # controllers disrupts the control plane itself, so there they stay on the workers.
         if not is_judged and not self._lab.controllers.is_audited:
             objects = fitting.pin_to_control_plane(objects)
         fitted = fitting.fit(
@@ -139,7 +127,6 @@ class Applier:
         self._adapt_chart_pods(chart_objects, everything, fitted)
         if helm and with_chart and not self._leave_in_place:
             self._undo.callback(helm.uninstall)
-        # Foundations are the Namespaces and the generated classes, which are applied first.
         foundations = guards.list_foundations(
             filter(is_foundation, everything), chart_objects, versions[0].objects
         )
@@ -172,7 +159,7 @@ class Applier:
         directory = self._undo.enter_context(cache.locked_temporary_directory(paths.cache()))
         namespace = versions[0].manifests.namespace or "default"
         # Give Helm twice the time, so that the rehearsal's own timeout expires first: its message
-        # says what was not ready. `limit` scales seconds for slow nodes.
+        # says what was not ready.
         timeout = lab.cluster.limit(2 * self.timeout)
         return Helm(name, namespace, lab.cluster.admin_conf(), directory, timeout)
 

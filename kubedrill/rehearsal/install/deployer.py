@@ -1,13 +1,7 @@
 """Install, upgrade or roll back an application with the user's own tool: Helm or kubectl.
 
-The `rehearse` command uses this to install the application in its test cluster, and to switch
-between the old and the new version in the `release` and `rollback` events. One application may need
-both tools: Helm for a chart, and kubectl for manifests beside it. Manifests with Helm hooks but
-without a chart are installed by Helm, too.
-
-"Foundations" are the objects that all versions need, and that are applied first: Namespaces, and
-the PriorityClasses and StorageClasses that kubedrill generates. A `Located` is a Kubernetes object
-that knows its source file.
+One application may need both: Helm for a chart, and kubectl for manifests beside it. Manifests with
+Helm hooks but without a chart are installed by Helm, too.
 """
 
 from __future__ import annotations
@@ -47,7 +41,6 @@ class Deployer:
 
     Args:
         apply: applies objects with kubectl.
-        lab: the current run's handle on the cluster.
         helm: None unless a version has a chart or a hook.
         versions: all versions that will be deployed.
     """
@@ -77,7 +70,6 @@ class Deployer:
         """Install the first version.
 
         Args:
-            startup: watches the pods while Helm runs, and raises if one cannot start.
             foundations: the Namespaces and generated classes of all versions.
         """
         first = list(foundations)
@@ -130,7 +122,6 @@ class Deployer:
         before_helm, after_helm = self._split_for_kubectl(wanted)
         if not self._helm:
             self._lab.change("applying the objects of this version, and deleting the others")
-        # `is_never_upgraded` marks the files in a chart's crds/, which Helm only installs once.
         self._apply_crds_first([item for item in before_helm if not item.is_never_upgraded])
         if self._helm and is_rollback:
             first_revision = "1"

@@ -1,12 +1,4 @@
-"""Adapt ("fit") production manifests to the small test cluster of the `rehearse` command.
-
-Manifests often ask for things that the test cluster lacks. Before they are installed, `fit` plans
-node labels for their node selectors, adds missing PriorityClasses and StorageClasses, and lowers
-resource requests that are too large. This module does no I/O.
-
-A `Located` is a Kubernetes object that knows its source file; `item.copy_with(content)` makes a new
-one with the same source. An `Inventory` lists the application's workloads.
-"""
+"""Adapt production manifests to the small cluster of a rehearsal."""
 
 from __future__ import annotations
 
@@ -353,6 +345,5 @@ def _count_pods(item: Located, inventory: Inventory, workers: int) -> int:
         return workers
     for workload in inventory.workloads:
         if key_of(workload.item) == key_of(item):
-            # `min_replicas` is the minimum of the workload's autoscaler, if it has one.
             return max(workload.replicas, workload.min_replicas)
     return max(_find_values(item, "replicas", int), default=1)

@@ -1,14 +1,4 @@
-"""Check which Ingress and HTTPRoute rules work, before a rehearsal measures them.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A route
-(`PlannedRoute`) is one rule of an Ingress or HTTPRoute, with the ingress controller that serves it.
-Each route that works becomes a row of the result table.
-
-If the application has no ingress controller, kubedrill runs Traefik for it. Each route is tested
-with two curl requests: one through the controller, and one directly to the backend Service. `lab`
-is the current run's handle on the cluster: it calls the API, waits, and logs progress.
-"""
+"""Check which Ingress and HTTPRoute rules work, before a rehearsal measures them."""
 
 from __future__ import annotations
 
@@ -77,7 +67,6 @@ def open_routes(
     Traefik runs until the `with` block ends.
 
     Args:
-        settings: the rehearsal's settings, with the headers to send and the statuses to accept.
         has_rules: whether the Ingresses from `copy_rule` are already in the cluster.
 
     Raises:

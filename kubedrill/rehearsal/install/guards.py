@@ -1,12 +1,7 @@
 """Decide which objects a rehearsal may apply and delete, and refuse unsafe clusters.
 
-The `rehearse` command installs the user's application in a cluster, disrupts it, and removes it
-again. With `--name`, that is an existing cluster, whose objects and data must survive. The
-functions here run before the installation. They also deal with custom resources whose CRD is
-missing, which are "left out" of the installation.
-
-`Inconclusive` ends a rehearsal without blaming the application. A stub is an object reduced to its
-apiVersion, kind, name and namespace. This module does no I/O.
+A borrowed cluster's objects and data must survive, so these checks precede the installation. A
+custom resource is "left out" of the installation if its CRD is missing.
 """
 
 from __future__ import annotations
@@ -38,7 +33,6 @@ class ObjectKey(NamedTuple):
 
     @classmethod
     def of(cls, item: Object) -> ObjectKey:
-        """Return the key of an object."""
         metadata = item["metadata"]
         return cls(item["kind"], metadata["name"], metadata.get("namespace", ""))
 

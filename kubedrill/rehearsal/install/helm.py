@@ -1,10 +1,7 @@
-"""Run Helm against the test cluster of the `rehearse` command.
+"""Run Helm against a rehearsal's cluster.
 
-If the user has given a chart, Helm installs that chart. Manifests that were rendered earlier but
-have Helm hooks are wrapped in a minimal chart. Either way, Helm itself runs the hooks, merges
-upgrades and removes objects, as it would in production.
-
-A stub is an object reduced to its apiVersion, kind, name and namespace.
+Manifests that were rendered earlier but have Helm hooks are wrapped in a minimal chart. Helm itself
+then runs the hooks, merges upgrades and removes objects, as it would in production.
 """
 
 from __future__ import annotations

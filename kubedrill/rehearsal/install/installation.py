@@ -1,16 +1,4 @@
-"""Install the user's application for one run of a rehearsal, and start measuring it.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. `site.py` has
-already provided the cluster. A rehearsal has one run for its events, and one more for each drill. A
-drill is a standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
-
-A row is one line of the result table: a Service, route or workload that is measured. A probe sends
-one request again and again from kubedrill's probe pod; each result is a sample. A kept connection
-is a keep-alive connection that is reused for many requests. `lab` is the current run's handle on
-the cluster: it calls the API, waits, and logs progress. Raising `Unmet` fails the run; raising
-`Inconclusive` ends it without blaming the application.
-"""
+"""Install the user's application for one run of a rehearsal, and start measuring it."""
 
 from __future__ import annotations
 
@@ -114,7 +102,6 @@ def install(
     """Yield the application once it is ready, and remove it afterwards unless `leave_in_place`.
 
     Args:
-        site: the cluster. It is `is_borrowed` if it is an existing one of the user's.
         kept: the application, if the previous run has left it installed.
 
     Raises:
@@ -243,7 +230,7 @@ def _add_probes(
     kept_probes = rows.build_keep_alive_probes()
     request_rows = [row for row in rows.filter_by_kind(RowKind.REQUEST) if row.service in services]
     # The keep-alive probes also hold a request open on each stopping pod, for which they must watch
-    # the endpoints. Drills of controllers (`is_audited`) do without that.
+    # the endpoints. Drills of controllers do without that.
     if request_rows and not lab.controllers.is_audited:
         undo.enter_context(adjustments.let_probes_watch_endpoints(lab, site.console))
         for row in request_rows:

@@ -1,10 +1,7 @@
 """Keep kube-proxy as responsive in a rehearsal's cluster as it is in production.
 
-The `rehearse` command measures an application's downtime in a cluster whose nodes all share the
-cores of one host. A kube-proxy that updates its rules late would add downtime that is not the
-application's fault. So kube-proxy gets a CPU request, and is restarted after a network partition.
-
-`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+All nodes share the cores of one host. A kube-proxy that updates its rules late would add downtime
+that is not the application's fault.
 """
 
 from __future__ import annotations

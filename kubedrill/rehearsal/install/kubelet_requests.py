@@ -1,10 +1,6 @@
 """Detect readiness requests that work for the kubelet, but not through a Service.
 
-The `rehearse` command measures each Service by sending it one request again and again (a probe). By
-default, it copies the request of the pods' readinessProbe. But the kubelet calls a pod by its IP,
-and some servers reject any other Host header. So each copied request is tried once with curl before
-the measurement. If it is rejected, the Service's row in the result table falls back to plain TCP
-connections.
+The kubelet calls a pod by its IP, and some servers reject any other Host header.
 """
 
 from __future__ import annotations
@@ -30,7 +26,6 @@ def replace_rejected_requests(
     """Return the plan's rows, with a TCP connection in place of each rejected request.
 
     Args:
-        lab: the current run's handle on the cluster.
         services: the application's Services, by NAMESPACE/NAME.
     """
     user_requests = {probe.text for probe in service_probes.parse_service_flags(plan.settings)}

@@ -1,7 +1,4 @@
-"""Extract the reasons from the errors that kubectl and Helm print when the API rejects objects.
-
-The `rehearse` command shows the result when it cannot install or upgrade the user's application.
-"""
+"""Extract the reasons from the errors that kubectl and Helm print when the API rejects objects."""
 
 from __future__ import annotations
 

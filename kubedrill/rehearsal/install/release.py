@@ -1,14 +1,4 @@
-"""Carry out the `release` and `rollback` events of a rehearsal.
-
-With `--from`, the `rehearse` command installs the old version of the user's application, upgrades
-it to the new version, and rolls it back, while it measures the downtime. `Release` performs these
-three steps.
-
-A row is one line of the result table: a Service, route or workload that is measured. If the
-application has no ingress controller, kubedrill's own Traefik serves copies of its routes. `lab` is
-the current run's handle on the cluster: it calls the API, waits, and logs progress. `Unmet` and its
-subclass `NotRecovered` report that the application has failed.
-"""
+"""Carry out the `release` and `rollback` events of a rehearsal."""
 
 from __future__ import annotations
 

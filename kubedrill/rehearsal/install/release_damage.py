@@ -1,11 +1,7 @@
 """Find damage from a release that no failed request would reveal.
 
-The `rehearse` command can upgrade an application and roll it back. It reads the cluster before and
-after each such step, and this module compares the two states. It reports deleted objects that held
-data, and Secrets that changed while a running pod kept the old value.
-
-The user can accept either kind of damage by listing the `checkup` rule `lost-data` or
-`new-password` in the object's `ACCEPT_ANNOTATION` annotation.
+The user can accept damage by listing the rule `lost-data` or `new-password` in the object's
+`ACCEPT_ANNOTATION`.
 """
 
 from __future__ import annotations
@@ -138,8 +134,7 @@ def _is_stale(key: str, uses: Mapping[str, bool]) -> bool:
     updates other mounted files, so those count only if they hold a password.
 
     Args:
-        uses: for each key of the Secret that the pod uses, whether its value is fixed. The key ''
-            stands for all keys.
+        uses: the Secret's entry in the result of `references.list_uses`.
     """
     matching_keys = [used for used in uses if used in ("", key)]
     if not matching_keys:

@@ -1,14 +1,4 @@
-"""Provide the cluster for a rehearsal, and load the application's images into it.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The "site" is
-that cluster. It is either created for the rehearsal, or "borrowed": an existing cluster that the
-user names with `--name`.
-
-A drill is a standalone failure scenario with its own checks, which `--event` can add to a
-rehearsal. A drill of controllers disrupts the control plane, and reads the API server's audit log
-to check that the user's controllers resume their watches.
-"""
+"""Provide the cluster for a rehearsal, and load the application's images into it."""
 
 from __future__ import annotations
 
@@ -70,8 +60,7 @@ class Site:
 
     Args:
         images: the full names of the images that the nodes were given.
-        is_borrowed: whether this is an existing cluster of the user's, in which nothing may be
-            lost.
+        is_borrowed: if True, nothing in the cluster may be lost.
         kept: whether the new cluster stays after the rehearsal.
         adaptations: the notes on how the manifests were changed for this cluster.
         is_audited: whether it was created with the audit log for drills of controllers.
@@ -164,7 +153,7 @@ def _get_cluster_with_images(
         ]
         cluster = _get_cluster(pool, needs, plan)
         connections.enter_context(pool.kept_open())
-        # Lock the cluster against other kubedrill commands. A dry run ends here.
+        # A dry run ends here.
         with lock_cluster(cluster.spec.name):
             dry_run.stop_before_change(
                 f"apply the application to {runner.describe_cluster(cluster)}, drain and "
@@ -247,8 +236,6 @@ def merge_cluster_needs(plan: RehearsalPlan, *, is_borrowed: bool, kept: bool) -
         # An existing cluster keeps its own settings. It only needs enough workers.
         settings = {"workers": 2}
     needs = Scenario(EVENTS_RUN_NAME, "", "", lambda _: None, settings)
-    # Merge in each drill's requirements. `without_preferred_settings` keeps only those that it
-    # cannot do without.
     for drill in plan.drills:
         wanted = drill.without_preferred_settings() if is_borrowed or drill.controllers else drill
         merged = wanted.within(needs.needs)

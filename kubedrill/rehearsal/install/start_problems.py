@@ -1,12 +1,4 @@
-"""Diagnose why an application does not start, and whether that is its own fault.
-
-While the `rehearse` command installs the user's application in a test cluster, `startup.py` polls
-the application's objects and passes them to `find_problems` and `find_crashes`. Each problem has a
-"patience": the seconds for which it may last before the rehearsal gives up.
-
-"The files" are the user's manifests or chart, and a "hook" is a Helm hook. A `Reference` is the
-kind, namespace and name of an object that a pod needs. This module does no I/O.
-"""
+"""Diagnose why an application does not start, and whether that is its own fault."""
 
 from __future__ import annotations
 

@@ -1,14 +1,4 @@
-"""Wait for the application to start in a rehearsal, and explain why if it does not.
-
-The `rehearse` command installs the user's application in a test cluster, and may upgrade it. After
-each such change, a `Startup` polls the application's objects until they are ready. It gives up
-early if a pod can never start, or keeps crashing.
-
-It also assigns the blame. If the application is at fault, it raises `NotRecovered`, a subclass of
-`Unmet`, and the run fails. If the cluster or a missing prerequisite is, it raises `Inconclusive`.
-`BrokenSource` means that kubedrill's own measurement broke, and is passed on unchanged. `lab` is
-the current run's handle on the cluster: it calls the API, waits, and logs progress.
-"""
+"""Wait for the application to start in a rehearsal, and explain why if it does not."""
 
 from __future__ import annotations
 
@@ -229,7 +219,6 @@ class Startup:
         for problem in start_problems.find_problems(items, refusals, missing, self._outlook):
             since = self._problem_since.get(problem.subject, now)
             current_problems[problem.subject] = since
-            # `limit` scales the seconds for slow nodes.
             if now - since >= self._lab.cluster.limit(problem.patience):
                 text = self._with_logs(problem.text, problem.pods)
                 raise _StartAbandoned(text, is_own_fault=problem.is_own_fault)

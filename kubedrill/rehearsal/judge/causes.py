@@ -1,16 +1,7 @@
 """Suggest why the requests to a Service failed during an event of a rehearsal.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
-line of the result table: a Service, route or workload that is measured. For a row that failed, this
-module writes the likely causes for the report. It never changes a verdict.
-
-Failed requests that are close in time form a "burst". Each burst has "symptoms" (how its requests
-failed) and "moments" (what the pods were doing). A cause is named only if it fits both. Causes come
-from "advice", the findings of the `checkup` rules in the manifests, or from the timing alone.
-
-A client row is measured by the user's own program, which reports only success or failure. This
-module does no I/O.
+A cause is named only if it fits both the symptoms of a burst and its moments. Causes never change a
+verdict.
 """
 
 from __future__ import annotations

@@ -1,12 +1,6 @@
 """Find and describe the containers that were killed or crashed during an event.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. Failed requests
-show only the clients' side. This module supplies the pods' side for the verdict: a container that
-is killed at the end of its grace period, or that crashes, may have lost work.
-
-A part of an event is one of its faults together with the recovery, such as the drain of one node.
-This module does no I/O.
+Such a container may have lost work, even if no request has failed.
 """
 
 from __future__ import annotations

@@ -1,13 +1,7 @@
 """Describe what the loss of a node costs a Service, as measured and as expected in production.
 
-The `rehearse` command kills nodes under the user's application, and measures its requests. To save
-time, its cluster marks a dead node NotReady within seconds, and kubedrill evicts the pods right
-away. This module adds two things to the report: the share of requests that failed until NotReady,
-and an estimate of the outage with Kubernetes' default timings.
-
-A row is one line of the result table: a Service, route or workload that is measured. A part of an
-event is one of its faults together with the recovery, such as the drain of one node. This module
-does no I/O.
+To save time, a rehearsal's cluster marks a dead node NotReady within seconds, and kubedrill evicts
+the pods right away. The outage with Kubernetes' default timings can therefore only be estimated.
 """
 
 from __future__ import annotations
@@ -37,7 +31,6 @@ def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> CrashLoss
     for part in parts:
         if part.eviction is None or not part.eviction.is_not_ready_time_known:
             continue
-        # There is one series of requests for new connections, and one for keep-alive connections.
         for series in measured.series:
             requests = series.select((part.start, part.eviction.not_ready))
             failed = select_failed(requests)

@@ -1,10 +1,4 @@
-"""Find out which other Services a Service depends on, from a rehearsal's measurements.
-
-In the `dependency` event, the `rehearse` command makes each Service of the application fail in
-turn: first it is down, then slow. Each such fault is one "part" of the event. A row is one line of
-the result table: a Service, route or workload that is measured. If a row's requests fail or slow
-down during a part, the row depends on that part's Service. This module does no I/O.
-"""
+"""Find out which other Services a Service depends on, from a rehearsal's measurements."""
 
 from __future__ import annotations
 
@@ -24,7 +18,6 @@ def list_parts_for(row: str, event: PlayedEvent) -> list[EventPart]:
 def find_impacts(measured: MeasuredRow, event: PlayedEvent) -> Iterator[tuple[Dependency, str]]:
     """Yield the faults of other Services that the clients of a row noticed, each with a note."""
     for part in list_parts_for(measured.row.name, event):
-        # `held` is the time span in which the fault was in place.
         requests = measured.list_requests_in(part.held)
         if part.dependency is None or not requests:
             continue

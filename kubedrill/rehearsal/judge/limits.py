@@ -1,20 +1,7 @@
 """Work out the limits that a rehearsal applies to each cell of its result table.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
-table with a row for each measured Service, route or workload, and a column for each event. A cell
-is the result of one row during one event. A cell's limits are a dict from the kind of limit to its
-value:
-
-- DOWNTIME: the seconds of the longest outage.
-- FAILURES: the percentage of failed requests.
-- LATENCY: the 99th percentile, in seconds.
-- RECOVERY_TIME: the seconds from a fault until requests stop failing.
-- RECOVERY: the seconds after a node became NotReady in which requests must succeed again.
-
-Limits come from the event's defaults and from `--within`. `--baseline` names an earlier rehearsal:
-a limit that was already missed there is widened, so that only a regression fails.
-`NO_RECOVERY_NEEDED` is a limit so high that it cannot be missed. This module does no I/O.
+A limit that the rehearsal of `--baseline` has already missed is widened, so that only a regression
+fails.
 """
 
 from __future__ import annotations
@@ -74,8 +61,8 @@ def list_effective_limits(limits: UserLimits, row: TableRow, event: EventKind) -
     # A slow request (`--slow`) takes seconds, so downtime means nothing. None may fail.
     if row.kind is RowKind.SLOW:
         return {FAILURES: 0} | wanted
-    # A PODS row (a workload without a Service) gets no default: only the user knows whether it
-    # matters that the workload briefly has no ready pod.
+    # A row of pods gets no default: only the user knows whether it matters that the workload
+    # briefly has no ready pod.
     if event.default_limit is None or row.kind is RowKind.PODS or judges_failures(wanted):
         return wanted
     wanted[DOWNTIME] = event.default_limit

@@ -1,12 +1,4 @@
-"""Gather the requests and the pods of each row of a rehearsal, ready for judging.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
-line of the result table: a Service, route or workload that is measured. A probe sends one request
-again and again from kubedrill's probe pod; each result is a sample. A row has one series of samples
-over new connections, and may have a second over keep-alive ("kept") connections. `run.lanes`
-describes the probes. This module does no I/O.
-"""
+"""Gather the requests and the pods of each row of a rehearsal, ready for judging."""
 
 from __future__ import annotations
 

@@ -1,18 +1,4 @@
-"""Check the requests of one row during one event of a rehearsal against their limits.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
-table with a row for each measured Service, route or workload, and a column for each event. A cell
-is the result of one row during one event. A part of an event is one of its faults together with the
-recovery, such as the drain of one node.
-
-`kubedrill.judge.limits` checks samples (the results of single requests) against one limit. This
-module chooses the samples and the time windows for it, and wraps each result in a `Claim`. A row
-has one "series" of samples over new connections, and may have a second over keep-alive connections.
-
-The baseline is the report of an earlier rehearsal (`--baseline`); a failure that it already had is
-"known" and does not fail the run. This module does no I/O.
-"""
+"""Check the requests of one row during one event of a rehearsal against their limits."""
 
 from __future__ import annotations
 
@@ -139,7 +125,7 @@ class RowJudge:
         nature = self._event.kind.nature
         if nature is EventCategory.DRILL:
             sampled = recoveries.clip_periods(self.measured.faults, part.end)
-            # A drill (a standalone failure scenario) is one part, but injects its own faults.
+            # A drill is one part, but injects its own faults.
             faults = [period for period in sampled if period.start >= part.start]
             if faults:
                 return faults

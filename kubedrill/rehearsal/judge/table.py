@@ -1,23 +1,7 @@
 """Build the result table of a rehearsal from its measurements.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
-table with a row for each measured Service, route or workload, and a column for each event. A cell
-is the result of one row during one event. Each cell has "claims": checks such as a downtime limit,
-each of which is met, not met, or undecided because of a "doubt" such as an overloaded host. The
-worst claim decides the cell's state. Causes are added afterwards, and never change a state.
-
-The states are:
-
-- ok, failed, undecided: as the claims say.
-- known: it failed, but so did the earlier rehearsal that `--baseline` names.
-- suffers: no limit is missed, but the fault of another Service affected the row.
-- no limit: requests failed, but no limit applies.
-- not hit, not measured, not played: the event did not affect the row's pods, the row cannot show
-  the event's effect, or the event did not run.
-
-Two extra rows hold "checks": that the event completed, and that the user's `--verify` command
-passed. This module does no I/O.
+Besides the measured rows, two rows hold "checks": that the event completed, and that the command of
+`--verify` passed.
 """
 
 from __future__ import annotations

@@ -1,11 +1,4 @@
-"""Decide the verdict of a rehearsal: passed, failed or inconclusive.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
-table with a row for each measured Service, route or workload, and a column for each event. A cell
-is the result of one row during one event. A rehearsal may consist of several runs: a release, the
-other events, and each drill. A drill is a standalone failure scenario with its own checks, which
-`--event` can add to a rehearsal. The worst run decides.
+"""Decide the verdict of a rehearsal, which is that of its worst run.
 
 `judge` does no I/O, so `report --again` gets the same result from the saved files.
 tests/unit/rehearsal/test_laws.py checks the properties that it must have.
@@ -83,7 +76,6 @@ def _merge_with_later_runs(
         later_controllers.update(outcome.controllers)
         left_out.update(outcome.left_out)
     worst = min([this_run, *evidence.later_runs], key=_rank_worst_first)
-    # `by_cells` says that the cells decided the verdict, so the reason is a count of their states.
     reason = _count_states(cells) if worst.by_cells else worst.reason
     return replace(
         notes.drop_failed_requests(run),
@@ -124,7 +116,6 @@ def _require_real_requests(
     it as a controller.
     """
     measured_services = {row.service for row in evidence.rows if row.kind in _REAL_REQUEST_KINDS}
-    # SHALLOW_KINDS maps each kind of row that sends no real request to what it measures instead.
     shallow_rows = [
         row
         for row in evidence.rows
@@ -193,7 +184,6 @@ def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunO
     if "failed" in states:
         return RunOutcome("failed", cause="", reason="", cells=cells, by_cells=True)
     if states & {"undecided", "not played"}:
-        # `undecided` is the kind of doubt about a claim, such as 'busy'; '' if there is no doubt.
         causes = {claim.requirement.undecided for item in judged for claim in item.claims} - {""}
         cause: Cause = "busy" if causes == {"busy"} else "other"
         return RunOutcome("inconclusive", cause, "", cells, by_cells=True)

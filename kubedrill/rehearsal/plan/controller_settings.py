@@ -1,10 +1,6 @@
 """Parse the keys `controllers` and `reactions` of rehearse.yaml, the settings of `rehearse`.
 
-Both keys are for drills of controllers: failure scenarios that disrupt the control plane, and then
-check that the user's Kubernetes controllers work again. `controllers` sets the limits. A "reaction"
-is a test of the user's: make a change, and wait for a controller to react to it.
-
-In the functions, `where` is the file and line, for error messages.
+In all functions, `where` is the file and line, for error messages.
 """
 
 from __future__ import annotations

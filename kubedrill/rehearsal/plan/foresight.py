@@ -1,12 +1,4 @@
-"""Predict from the manifests alone what would stop a rehearsal, for `rehearse --dry`.
-
-The `rehearse` command installs the user's application in a test cluster and disrupts it. A dry run
-creates no cluster, but lists what would fail: rejected objects, missing Secrets, or needs that the
-test cluster cannot meet.
-
-`plan.manifests` is the application, and `plan.prerequisites` come from `--needs`. A `Reference` is
-the kind, namespace and name of an object that a pod needs. This module does no I/O.
-"""
+"""Predict from the manifests alone what would stop a rehearsal, for `rehearse --dry`."""
 
 from __future__ import annotations
 
@@ -54,7 +46,6 @@ def list_obstacles(plan: RehearsalPlan, left_out: Sequence[Located]) -> Iterator
     Args:
         left_out: the custom resources that will be skipped because their CRD is missing.
     """
-    # The Ingress and HTTPRoute rules that cannot work in any cluster.
     yield from plan.routes.broken
     inventory = plan.manifests.inventory
     for item in inventory.everything:
@@ -166,7 +157,6 @@ def _list_missing_workers(workload: Workload, workers: int) -> Iterator[str]:
     for term in affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ()):
         is_per_node = term.get("topologyKey") == placement.HOST_LABEL
         separates_own_pods = is_per_node and placement.selects_own_pods(term, workload)
-        # `min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
         if separates_own_pods and workload.min_replicas > workers:
             yield (
                 f"the anti-affinity of {workload} needs {workload.min_replicas} nodes, "

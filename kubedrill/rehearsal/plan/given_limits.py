@@ -1,14 +1,4 @@
-"""Parse the options that say what a rehearsal should tolerate.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The result is a
-table with a row for each measured Service, route or workload, and a column for each event. A cell
-is the result of one row during one event.
-
-- `--within` sets a limit on the downtime, the failed requests or the latency of some rows.
-- `--accept` tolerates containers of a workload that are killed or crash.
-- `--baseline` names the report of an earlier rehearsal, whose failures are tolerated.
-"""
+"""Parse `--within`, `--accept` and `--baseline`, which say what a rehearsal tolerates."""
 
 from __future__ import annotations
 
@@ -53,8 +43,7 @@ def parse_within(
     Args:
         rows_by_name: for each name that the user may write, the rows that it stands for.
         events: the valid event names.
-        allow_unknown: whether an operator may still create Services, so that unknown ones are
-            allowed.
+        allow_unknown: see `RehearsalPlan.with_rows_for`.
     """
     limits = []
     for text in texts:
@@ -89,8 +78,7 @@ def parse_accept(
     Args:
         rows_by_workload: by NAMESPACE/NAME of each workload, the name of its row; '' if the
             workload is judged by the requests to its Service, and so has no row of its own.
-        allow_unknown: whether an operator may still create workloads, so that unknown ones are
-            allowed.
+        allow_unknown: whether an operator may still create workloads.
     """
     todo = ["write killed:NAMESPACE/NAME or crashed:NAMESPACE/NAME"]
     accepted = []
@@ -115,8 +103,8 @@ def read_baseline(path: Path) -> tuple[Cell, ...]:
 def read_controller_times(path: Path) -> dict[str, dict[str, float]]:
     """Return how long the controllers took to recover in a baseline report.
 
-    The result maps a drill (a failure scenario) to the seconds for each Kubernetes controller and
-    each of the user's `reactions`. Those that never recovered are omitted.
+    The result maps a drill to the seconds for each Kubernetes controller and each of the user's
+    `reactions`. Those that never recovered are omitted.
     """
     times: dict[str, dict[str, float]] = {}
     with _open_report(path) as report:

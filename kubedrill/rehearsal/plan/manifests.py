@@ -1,13 +1,4 @@
-"""Hold the user's manifests for a rehearsal, and derive what the rehearsal needs from them.
-
-The `rehearse` command installs these objects in a test cluster and disrupts them. It also runs the
-rules of the `checkup` command on them, to cite the findings as causes of downtime, and to try out
-their fixes.
-
-A `Located` is a Kubernetes object that knows its file and line. An inventory is the application's
-Kubernetes objects, with each workload linked to its pods, Services and PodDisruptionBudgets. This
-module does no I/O.
-"""
+"""Hold the user's manifests for a rehearsal, and derive what the rehearsal needs from them."""
 
 from __future__ import annotations
 
@@ -171,7 +162,6 @@ def stub(api_version: str, kind: str, name: str, namespace: str = "") -> Object:
 
 
 def make_stub(item: Object) -> Object:
-    """Return the `stub` of a whole object."""
     metadata = item["metadata"]
     return stub(item["apiVersion"], item["kind"], metadata["name"], metadata.get("namespace", ""))
 

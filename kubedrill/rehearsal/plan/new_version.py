@@ -1,11 +1,6 @@
 """Decide what a rehearsal can measure while it upgrades an application to a new version.
 
-With `--from`, the `rehearse` command installs the old version, upgrades it, and measures the
-downtime. A row is one line of the result table: a Service, route or workload that is measured. A
-probe is the request that is sent for a row again and again.
-
-The rows are planned for the old version. This module compares the manifests of both versions, and
-drops ("narrows" away) whatever exists in only one of them. This module does no I/O.
+The rows are planned for the old version, and then narrowed to what both versions have.
 """
 
 from __future__ import annotations
@@ -89,7 +84,7 @@ class Upgrade:
         A Service that is only renamed keeps its row: its old clients would notice.
         """
         new = self.manifests.inventory
-        # A PODS row measures a workload without a Service. Its `service` is the workload's name.
+        # In a row of pods, `service` is the workload's name.
         if row.kind is RowKind.PODS:
             workloads = [workload for workload in old.workloads if str(workload) == row.service]
         else:
@@ -139,7 +134,6 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
     new_workloads = set(map(str, new.workloads)) - set(map(str, old.workloads))
     clients = []
     for client in settings.clients:
-        # A client is a program of the user's that measures a Service or a workload.
         service_key = ("Service", *client.service.split("/"))
         has_service = service_key in old.by_key or service_key in new.by_key
         if has_service and not client.is_for_workload:

@@ -1,14 +1,4 @@
-"""Describe what a rehearsal would do, for `rehearse --dry`.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A dry run only
-prints the plan: the images, the installation, how the manifests would be adapted to the test
-cluster, what would be measured, and what would go wrong.
-
-A row is one line of the result table: a Service, route or workload that is measured.
-`plan.prerequisites` come from `--needs`. A drill is a standalone failure scenario with its own
-checks, which `--event` can add to a rehearsal.
-"""
+"""Describe what a rehearsal would do, for `rehearse --dry`."""
 
 from __future__ import annotations
 

@@ -1,17 +1,4 @@
-"""Read and validate all input of the `rehearse` command, before any cluster is created.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. `read` returns
-its `RehearsalPlan`. The terms are:
-
-- Row: one line of the result table: a Service, route or workload that is measured.
-- Probe: the request that is sent for a row again and again.
-- Client: a program of the user's that measures a row instead of a probe.
-- Route: a rule of an Ingress or HTTPRoute. Each route that works becomes a row.
-- Drill: a standalone failure scenario with its own checks, which `--event` can add.
-- Run: one installation and measurement. The upgrade from an old version (the release), the other
-  events, and each drill have a run of their own.
-"""
+"""Read and validate all input of the `rehearse` command, before any cluster is created."""
 
 from __future__ import annotations
 
@@ -55,7 +42,6 @@ class RehearsalPlan:
     """The valid input of a rehearsal.
 
     Args:
-        prerequisites: the objects of `--needs`. They are installed first, and are not judged.
         omissions: notes for the user on input that is skipped.
         drills: the drills that `--event` names.
         rows: the rows of the table. `with_routes` adds the rows of the routes later.

@@ -1,14 +1,7 @@
 """Plan how a rehearsal measures the application's Ingresses and HTTPRoutes.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A route
-(`PlannedRoute`) is one rule of an Ingress or HTTPRoute, with the ingress controller that serves it.
-That is the application's own controller if the manifests have one, or else a Traefik that kubedrill
-starts.
-
-Each route becomes a row of the result table. Its probe (a `UserService`) describes the request that
-is sent again and again. An inventory is the application's Kubernetes objects, with each workload
-linked to its pods, Services and PodDisruptionBudgets. This module does no I/O.
+A route is served by the application's own ingress controller if the manifests have one, or else by
+a Traefik that kubedrill starts.
 """
 
 from __future__ import annotations
@@ -202,7 +195,6 @@ def build_probe(route: PlannedRoute, settings: Settings, expected: int = 0) -> U
     """Return the probe of a route.
 
     Args:
-        settings: the rehearsal's settings, with the headers to send and the statuses to accept.
         expected: one more HTTP status that counts as a success; 0 for none.
     """
     good = settings.good or KUBELET_SUCCESS_CODES

@@ -1,15 +1,4 @@
-"""Plan the rows of a rehearsal's result table, and how each row is measured.
-
-The `rehearse` command disrupts the user's application in a test cluster, and measures the downtime.
-A row of its result table is a Service, route or workload. It is measured in one of three ways:
-
-- By a probe (a `UserService`): a request that kubedrill's probe pod sends again and again. It opens
-  a new connection each time; a second probe may reuse keep-alive connections.
-- By a client: a program of the user's that reports the result of each of its operations.
-- By its ready pods, if it is a workload without a Service (`RowKind.PODS`).
-
-The table lists routes first, then Services, then other workloads. This module does no I/O.
-"""
+"""Plan the rows of a rehearsal's result table, and how each row is measured."""
 
 from __future__ import annotations
 
@@ -36,7 +25,7 @@ class Rows:
     """What a rehearsal measures.
 
     Args:
-        all: the rows, in the order of the table.
+        all: the rows, in the order of the table: routes, Services, and then other workloads.
         probes: by row name. The probe of a client's row only names its Service, and sends nothing.
             A row of ready pods has no probe.
         workloads_by_client: by row name, the workloads that a client measures. A client that names
@@ -58,7 +47,6 @@ class Rows:
         return {row.name: self.probes[row.name] for row in sent}
 
     def filter_by_kind(self, kind: RowKind) -> list[TableRow]:
-        """Return the rows of one kind."""
         return [row for row in self.all if row.kind is kind]
 
     def build_keep_alive_probes(self) -> dict[str, UserService]:
@@ -75,7 +63,6 @@ class Rows:
 
     def with_keep_alive_probes(self, probes: Mapping[str, str]) -> Rows:
         """Return the rows with the names of their keep-alive probes, given by row name."""
-        # `kept_lane` is the stored field for that name.
         rows = [replace(row, kept_lane=probes.get(row.name, "")) for row in self.all]
         return replace(self, all=tuple(rows))
 
@@ -141,8 +128,6 @@ def plan_rows(
     """Return the rows of an application's Services, and of its workloads without one.
 
     Args:
-        allow_unknown: whether an operator may still create Services, so that unknown names are
-            allowed.
         prerequisite_services: the Services of the prerequisites that `--needs` installs.
     """
     probes, notes = service_probes.choose_probes(inventory, settings, allow_unknown=allow_unknown)
@@ -224,7 +209,6 @@ class _TableBuilder:
                 self.rows.append(_build_pods_row(workload, taken_names))
 
     def build(self, inventory: Inventory, notes: Sequence[str]) -> Rows:
-        """Return the finished table."""
         services = map(namespaced_name, inventory.services)
         return Rows(
             all=tuple(self.rows),
@@ -271,11 +255,7 @@ def _find_client_workloads(
     *,
     allow_unknown: bool,
 ) -> list[str] | None:
-    """Return the workloads that a client measures; None if it measures a Service instead.
-
-    Args:
-        prerequisite_services: the Services of the prerequisites that `--needs` installs.
-    """
+    """Return the workloads that a client measures; None if it measures a Service instead."""
     services = [] if client.is_for_workload else list(map(namespaced_name, inventory.services))
     workloads = list(map(str, inventory.workloads))
     if client.service in services:
@@ -306,7 +286,7 @@ def _build_row(name: str, probe: UserService, *, is_given: bool) -> TableRow:
     if is_given:
         short_url = redaction.shorten_url(f"http://{address.netloc}{path}")
         _, _, path = short_url.partition(address.netloc)
-    # `as_kubelet` marks a request that equals that of the readinessProbe.
+    # Such a request equals that of the readinessProbe.
     if probe.as_kubelet and address.path != "/":
         return TableRow(name, service, probe.probe_name, f"health check {path}", RowKind.HEALTH)
     return TableRow(name, service, probe.probe_name, f"{probe.method or 'GET'} {path}")

@@ -1,14 +1,4 @@
-"""Choose the request with which a rehearsal measures each Service.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A probe (a
-`UserService`) describes a request that kubedrill's probe pod sends to a Service again and again.
-Each probe becomes a row of the result table.
-
-The user can give a request with `--service`, or a long-running one with `--slow`. Otherwise it is
-derived from the manifests, usually from the readinessProbe. `own_service.add_service_url` resolves
-a probe's URL. This module does no I/O.
-"""
+"""Choose the request with which a rehearsal measures each Service."""
 
 from __future__ import annotations
 
@@ -46,13 +36,7 @@ def choose_probes(
     *,
     allow_unknown: bool,
 ) -> tuple[dict[str, UserService], list[str]]:
-    """Return the probes by the names of their rows, and a note for each Service that is left out.
-
-    Args:
-        inventory: the application's objects.
-        allow_unknown: whether an operator may still create Services, so that unknown ones are
-            allowed.
-    """
+    """Return the probes by the names of their rows, and a note for each skipped Service."""
     services = {namespaced_name(service): service for service in inventory.services}
     given_probes = parse_service_flags(settings)
     for probe in given_probes:
@@ -61,7 +45,6 @@ def choose_probes(
     notes = []
     for name, service in services.items():
         given_for_service = [probe for probe in given_probes if get_service_name(probe) == name]
-        # The TCP port that clients most likely use; None if the Service has no pods.
         port = inventory.best_port(service)
         if port and ports.list_tcp_ports(service["spec"]) != service["spec"]["ports"]:
             notes.append(f"{name} is probed only over TCP, and not on its other ports")

@@ -1,9 +1,4 @@
-"""Load and validate the settings of the `rehearse` command, from flags and from rehearse.yaml.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. Each flag can
-also be a key in the settings file, whose default name is `SETTINGS_FILE`. A flag overrides its key.
-"""
+"""Load and validate the settings of the `rehearse` command, from flags and from rehearse.yaml."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
 """Suggest why a background worker was down during a rehearsal.
 
-A worker here is a workload without a Service for clients, such as a queue consumer. The `checkup`
-command does not report a worker's single replica or missing readiness probe, because the manifests
-do not show whether anybody waits for the worker. The `rehearse` command can measure that. If it
-finds an outage, its report cites this advice as the cause. This module does no I/O.
+A worker here is a workload without a Service for clients, such as a queue consumer. A checkup does
+not report its single replica or missing readiness probe, because the manifests do not show whether
+anybody waits for it. A rehearsal can measure that.
 """
 
 from __future__ import annotations
@@ -47,7 +46,6 @@ def _list_weaknesses(workload: Workload) -> Iterator[_Weakness]:
         yield _Weakness(
             "all-at-once", problem, f"a rolling update with maxUnavailable: 0, {condition}"
         )
-    # `min_replicas` is the number of replicas, or the minimum of the workload's autoscaler.
     elif workload.min_replicas == 1:
         yield _Weakness("one-replica", "it has only one pod", f"a second pod, {condition}")
     containers = workload.template["containers"]

@@ -1,16 +1,4 @@
-"""Observe the user's application during a rehearsal: list its pods, and wait for its recovery.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The events use
-`Application` to choose their targets, and to wait until all is healthy again. If that takes too
-long, the `await_` methods raise `NotRecovered`.
-
-A row is one line of the result table: a Service, route or workload that is measured. Most rows are
-measured by a probe, a request that kubedrill's probe pod repeats; each result is a sample. An
-inventory is the application's Kubernetes objects, with each workload linked to its pods, Services
-and PodDisruptionBudgets. `lab` is the current run's handle on the cluster: it calls the API, waits,
-and logs progress.
-"""
+"""Observe the user's application during a rehearsal: list its pods, and wait for its recovery."""
 
 from __future__ import annotations
 
@@ -77,7 +65,6 @@ class Application:
 
     Args:
         timeout: seconds in which pods must get ready.
-        secrets: strings, such as tokens, that must be hidden in quoted logs.
 
     Attributes:
         sources: by row, the source of its samples if that is not the probe pod.

@@ -1,13 +1,7 @@
 """Measure a Service with the user's own client program during a rehearsal.
 
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. For a protocol
-such as SQL, the user can supply a client in rehearse.yaml. It runs in a pod on a node that no event
-disrupts, and prints a line that begins with 'ok' or 'fail' for each operation.
-
-This module reads those lines from the container's log files on the node, and turns them into
-samples: the start, end and outcome of each operation. They fill the client's row of the result
-table. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
+The client prints a line that begins with 'ok' or 'fail' for each operation. These lines are read
+from the container's log files on the node.
 """
 
 from __future__ import annotations
@@ -225,7 +219,6 @@ def run(
 
     Args:
         number: makes the pod's name unique.
-        secrets: strings that must be hidden when the client's output is quoted.
 
     Raises:
         Inconclusive: the client's Secret is missing, or it fails even before any fault.

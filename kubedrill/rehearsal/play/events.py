@@ -1,14 +1,4 @@
-"""The disruptive events of a rehearsal, in the order in which they run ("are played").
-
-The `rehearse` command installs the user's application in a test cluster, plays these events, and
-measures the downtime. A row is one line of the result table: a Service, route or workload that is
-measured. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
-progress. `lab.fault` injects a fault for the time of a `with` block.
-
-To add an event, write a generator with `@event`. Its docstring is shown to the user when it begins.
-Before each fault it yields an `EventPart`, the record of that fault, so that the record exists even
-if the event is aborted. The part's `hit` lists the rows that the fault affects.
-"""
+"""The events of a rehearsal, in the order in which they are played."""
 
 from __future__ import annotations
 
@@ -85,11 +75,9 @@ def event(
 ) -> Callable[[Player], Player]:
     """Return a decorator that registers an event in `EVENTS`.
 
-    Args:
-        nature: how the event is judged.
-        default_limit: the longest outage that passes, in seconds. With 0, no request may fail.
-        disruption: selects the `checkup` findings that may explain a failure in this event.
-        kernel: the kernel features that its faults need.
+    The event is a generator, whose docstring is shown to the user when it begins. Before each fault
+    it yields an `EventPart`, so that the record exists even if the event is aborted. `EventKind`
+    and `Event` describe the arguments.
     """
     if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", name):
         raise ValueError(f"the event '{name}' needs a name of lowercase words with hyphens")
@@ -222,7 +210,7 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
 @event("node-failure", nature=EventCategory.CRASH, default_limit=5, disruption=Disruption.NODE_LOSS)
 def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Kill workers, one at a time: for each workload, the one with most of its pods."""
-    # `pick_places` chooses among groups of nodes. Here each worker is a group of its own.
+    # Each worker is a place of its own.
     places = {name: [name] for name in names(lab.workers())}
     for node in node_loss.pick_places(app, places):
         yield from node_loss.lose_nodes(lab, app, f"{node} is dead", [node], [KillNode(node)])

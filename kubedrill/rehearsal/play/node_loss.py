@@ -1,15 +1,4 @@
-"""Carry out the node and zone failures of a rehearsal.
-
-The `rehearse` command measures the downtime of the user's application while it loses nodes.
-`lose_nodes` kills or partitions the nodes, waits until they are NotReady, evicts their pods, waits
-for replacements, and restores the nodes. It evicts the pods itself, because Kubernetes would wait
-for minutes, and it records how much time that has saved.
-
-A row is one line of the result table: a Service, route or workload that is measured. A "place" is a
-node or a zone. `lab` is the current run's handle on the cluster: it calls the API, waits, and logs
-progress. `lab.hold` sleeps while measuring goes on. On slow nodes, `lab.hold` and
-`lab.cluster.limit` multiply seconds by `lab.cluster.slowdown`.
-"""
+"""Carry out the node and zone failures of a rehearsal."""
 
 from __future__ import annotations
 
@@ -110,7 +99,7 @@ def lose_nodes(
         lost: the names of the nodes.
     """
     pods_by_row = app.pods_by_row()
-    # This cluster's seconds until a silent node is NotReady. NODE_GRACE is Kubernetes' default.
+    # The seconds until a silent node of this cluster is NotReady.
     grace = recovery.node_grace(lab)
     hit, wiped = _find_affected_rows(pods_by_row, lost)
     part = EventPart(situation, lab.now(), hit, wiped, lost_nodes=tuple(lost))

@@ -1,19 +1,4 @@
-"""Run ("play") the events of a rehearsal, and record what happened. Nothing is judged here.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. `play` is
-called once the application is ready. It plays either the plan's events or one drill. A drill is a
-standalone failure scenario with its own checks, which `--event` can add to a rehearsal.
-
-A row is one line of the result table: a Service, route or workload that is measured. A probe sends
-one request again and again from kubedrill's probe pod; each result is a sample. A part of an event
-is one of its faults together with the recovery, such as the drain of one node.
-
-`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
-`lab.hold` sleeps while sampling goes on, and `lab.cluster.slowdown` is the factor by which slow
-nodes stretch all times. Raising `Unmet` fails the run; raising `Inconclusive` ends it without
-blaming the application.
-"""
+"""Play the events of a rehearsal, and record what happened. Nothing is judged here."""
 
 from __future__ import annotations
 
@@ -103,7 +88,6 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         if drill is None and application.rows.probe_pod_requests:
             # Let the requests in flight end: the probe pod logs a request only then.
             lab.hold(_REQUEST_TIMEOUT_SECONDS)
-        # End the sampling phase of the run, and collect its samples.
         lab.verify()
         pods = tuple(application.list_pod_histories())
         unwatched = tuple(application.history.list_unwatched(lab.now()))
@@ -323,7 +307,6 @@ def _summarize_event(
     event: Event, parts: Sequence[EventPart], failure: Unmet | None
 ) -> tuple[PlayedEvent, bool]:
     """Return the record of an event, and whether another one can follow."""
-    # `problem` says in words why the event did not complete, and `setback` stores the kind.
     played = PlayedEvent(event.kind, tuple(parts))
     if isinstance(failure, NotRecovered):
         played = replace(

@@ -1,9 +1,4 @@
-"""Record the history of the application's pods during a rehearsal.
-
-The `rehearse` command disrupts the user's application and measures its downtime. Meanwhile a watch
-on the API records when each pod was ready, when it stopped, and how its containers ended. This
-module turns that into `PodLife` values, from which failed requests are explained.
-"""
+"""Record the history of the application's pods during a rehearsal."""
 
 from __future__ import annotations
 

@@ -1,11 +1,4 @@
-"""Read the probe pod's newest results while a rehearsal is running.
-
-The probe pod sends requests to the application's Services again and again, and logs the result (a
-sample) of each. One repeated request is a probe. The `rehearse` command reads the end of that log
-from the pod's node, to decide whether the application has recovered from a fault.
-
-`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
-"""
+"""Read the probe pod's newest results while a rehearsal is running."""
 
 from __future__ import annotations
 
@@ -31,7 +24,6 @@ FIRST_VERSION_WITH_METHODS = 2
 def _read_log_tail(lab: Lab) -> str:
     """Return the last lines of the probe pod's newest log file."""
     logs = f"{in_pod.POD_LOGS_DIRECTORY}/{manifest.NAMESPACE}_{POD}[_-]*/probe/*.log"
-    # `monitor.own_services` has the probes of the user's Services.
     line_count = _LINES_PER_PROBE * len(lab.monitor.own_services)
     newest_log = f"$(ls -t {logs} | head -n 1)"
     tail = f"tail -n {line_count} {newest_log}"

@@ -1,9 +1,4 @@
-"""Tell whether all pods of an application are up to date and ready.
-
-The `rehearse` command polls this after it has installed the application, and after each disruption.
-An `Inventory` holds the application's workloads with their pods; its `unowned_pods` belong to no
-workload. A `CheckResult` is a boolean with a description of the state. This module does no I/O.
-"""
+"""Tell whether all pods of an application are up to date and ready."""
 
 from __future__ import annotations
 
@@ -71,8 +66,7 @@ def _is_ready(workload: Workload) -> bool:
 def _count_wanted_pods(workload: Workload) -> int:
     """Return how many pods a workload should have.
 
-    An autoscaler raises the number to its minimum (`min_replicas`), unless the workload is scaled
-    to zero.
+    An autoscaler raises the number to its minimum, unless the workload is scaled to zero.
     """
     return max(workload.replicas, workload.min_replicas) if workload.replicas else 0
 

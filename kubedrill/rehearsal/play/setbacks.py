@@ -1,8 +1,4 @@
-"""The errors that end an event of a rehearsal early.
-
-The `rehearse` command disrupts the user's application with events such as a rollout, a drain or a
-node failure, and measures the downtime.
-"""
+"""The errors that end an event of a rehearsal early."""
 
 from __future__ import annotations
 

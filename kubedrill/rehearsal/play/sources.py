@@ -1,13 +1,4 @@
-"""Sources of measurements other than the probe pod, for the rows of a rehearsal.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. A row is one
-line of the result table: a Service, route or workload that is measured. Most rows get their samples
-(timed successes and failures) from requests of kubedrill's probe pod. The other rows have a
-`SampleSource`. This module defines that interface, and implements it for workloads without a
-Service by polling whether they have a ready pod. `clients.py` implements it for the user's own
-client programs.
-"""
+"""Sources of measurements other than the probe pod, for the rows of a rehearsal."""
 
 from __future__ import annotations
 
@@ -90,7 +81,6 @@ class _ReadyPodSource:
 @contextlib.contextmanager
 def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
     """Poll whether a workload has a ready pod, in the background during a `with` block."""
-    # Slow nodes get a longer interval, and `cluster.limit` lengthens their timeout alike.
     interval = _INTERVAL_SECONDS * lab.cluster.slowdown
     description = ProbeInfo(
         row.probe_name,

@@ -1,11 +1,4 @@
-"""Run the user's own shell commands against the cluster of a rehearsal.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. The user can
-add two kinds of checks. `--verify` runs before and after each event, for example to check that no
-data was lost. A "reaction" in rehearse.yaml tests a Kubernetes controller with two commands: one
-makes a change, and the other succeeds once the controller has reacted.
-"""
+"""Run the user's shell commands, of `--verify` and `reactions`, against a rehearsal's cluster."""
 
 from __future__ import annotations
 

@@ -1,13 +1,4 @@
-"""Carry out the `webhook-failure` event of a rehearsal.
-
-The `rehearse` command removes all pods of the application's admission webhooks at the same time,
-and checks that they come back. A webhook that must admit its own pods blocks their creation
-forever: a deadlock. In that case the webhook configurations are deleted, to leave the cluster
-usable.
-
-`lab` is the current run's handle on the cluster: it calls the API, waits, and logs progress.
-`NotRecovered` reports that the application did not recover.
-"""
+"""Carry out the `webhook-failure` event of a rehearsal."""
 
 from __future__ import annotations
 
@@ -48,7 +39,6 @@ def remove_webhook_pods(
     # Freeze the pods before deleting them. A pod that is shutting down gracefully would still admit
     # its own replacement.
     freezes = [FreezePod(pod["spec"]["nodeName"], *_namespace_and_name(pod)) for pod in pods]
-    # The journal lets the `heal` command run the undo even if this process is killed.
     with adjustments.apply_with_undo(lab, Script(node.name, f"touch {_DOWN_MARKER}", undo)):
         try:
             with lab.fault(*freezes, role="serves a webhook"):
@@ -111,7 +101,7 @@ def _blame_webhooks(error: NotRecovered, webhooks: Sequence[Webhook]) -> NotReco
 
 def _start_test_pod(lab: Lab, app: Application) -> None:
     """Start a pod outside the application, which the webhooks may have to admit."""
-    # The pod runs the sample application `hello`. The scheduler picks its node.
+    # The scheduler picks the pod's node.
     pod = adjustments.build_helper_pod(_NEW_POD_NAME, "", {"name": "hello", "image": HELLO})
     create = partial(lab.kubectl, "create", "--filename=-", stdin=adjustments.as_yaml([pod]))
     obstacle = objects.Obstacle()

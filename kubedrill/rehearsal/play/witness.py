@@ -1,10 +1,4 @@
-"""Collect errors from the pods' logs while requests fail during a release.
-
-The `rehearse` command can upgrade an application while it measures its Services. A row is one line
-of the result table: a Service, route or workload that is measured. If a row's requests fail, the
-report quotes an error that the row's pods logged at that time, such as one that a database
-migration has caused.
-"""
+"""Collect errors from the pods' logs while requests fail during a release."""
 
 from __future__ import annotations
 

@@ -1,11 +1,4 @@
-"""Judge a saved rehearsal again and rewrite its report, for `report --again`.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. Its directory
-keeps the run (report.json), the result of each request (the samples), and the other facts for the
-verdict (the evidence, in rehearsal.json). So the verdict and the result table can be computed again
-without a cluster.
-"""
+"""Judge a saved rehearsal again and rewrite its report, for `report --again`."""
 
 from __future__ import annotations
 
@@ -41,8 +34,8 @@ def judge_again(directory: Path) -> tuple[Run, Run]:
     missing = [row.name for row in evidence.rows if row.probe_name not in samples]
     if missing and evidence.played.events:
         raise KubedrillError(problem, evidence=[f"the samples of {missing[0]} are missing"])
-    # Drop the requirements (checks) of the table's cells, which `verdict.judge` makes again. Keep
-    # those of a failure scenario that `--event` added, and recalculate them.
+    # Drop the requirements of the table's cells, which are made again. Keep those of a drill that
+    # `--event` added, and recalculate them.
     drill_requirements = tuple(
         requirement for requirement in saved.requirements if not table.belongs_to_cell(requirement)
     )

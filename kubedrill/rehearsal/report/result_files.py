@@ -1,14 +1,4 @@
-"""Write the report files of a rehearsal, its suggested fixes, and the copy for `--out`.
-
-A rehearsal (the `rehearse` command) installs the user's application in a test cluster, disrupts it
-with events such as a rollout, a drain or a node failure, and measures the downtime. It may consist
-of several runs, each with its own directory. `save_run` saves one run, `link_later_runs` links the
-later runs to the first, and `finish_report` completes the report.
-
-The "fixes" are patches for the `checkup` findings, written as a kustomize component. With
-`--with-fixes`, the events are run a second time on the patched manifests. "Adaptations" are the
-changes that made the manifests fit the test cluster.
-"""
+"""Write the report files of a rehearsal, its suggested fixes, and the copy for `--out`."""
 
 from __future__ import annotations
 
@@ -48,7 +38,7 @@ class RehearsalResult:
 
     Args:
         old_version_failed: whether the old version of `--from` did not start.
-        adaptations: the notes that describe the adaptations.
+        adaptations: the notes on how the manifests were changed to fit the cluster.
         original: the run's own directory, if `directory` is the copy in `--out`.
     """
 

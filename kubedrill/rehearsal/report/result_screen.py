@@ -1,10 +1,4 @@
-"""Print the result of the `rehearse` command in the terminal.
-
-The result is a table with a row for each measured Service, route or workload, and a column for each
-event. A cell is the result of one row during one event. The summary shows the table and the
-verdict. `--verbose` adds every cause, limit and note. `run.with_fixes` holds the cells of the
-second run that `--with-fixes` makes on the patched manifests.
-"""
+"""Print the result of the `rehearse` command in the terminal."""
 
 from __future__ import annotations
 
