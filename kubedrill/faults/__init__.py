@@ -1,11 +1,11 @@
 """Faults: changes that break a cluster on purpose, and that are undone whatever happens.
 
-Drills (kubedrill's failure tests) inject these faults. A fault is a frozen dataclass with a name
-and a plan: the commands that inject it, the commands that undo it, and the checks that must pass
-before and afterwards. This package builds on `kubedrill.clusters`. `node/nodes.py` has the simplest
-faults, and docs/contributing.md explains how to add one.
+A fault is a frozen dataclass that runs nothing itself. It returns a `Plan`, whose *steps* are
+*actions*, which change something, and *checks*, which only test. A *mark* is the random ID of one
+injection.
 
-This file only keeps old imports working, such as `from kubedrill.faults import KillNode`.
+Begin with model.py and injection.py. node/nodes.py has the simplest faults, and
+docs/contributing.md explains how to add one.
 """
 
 from typing import TYPE_CHECKING

@@ -1,10 +1,8 @@
 """Refuse a network fault that would have no effect with the cluster's network plugin.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. Network faults are netfilter rules. Cilium, and Calico in eBPF mode, forward pod traffic
-without netfilter, so a drill would pass although nothing was broken. With these plugins, pod
-traffic passes netfilter only inside a tunnel between nodes. `require_effect` is called before a
-fault is injected.
+Network faults are netfilter rules. Cilium, and Calico in eBPF mode, forward pod traffic without
+netfilter, so a drill would pass although nothing was broken. With these plugins, pod traffic passes
+netfilter only inside a tunnel between nodes.
 """
 
 from __future__ import annotations

@@ -1,15 +1,4 @@
-"""General-purpose faults: edit a file or a Kubernetes object, run a script, or apply a manifest.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. The exercises of the course use these faults, too. A fault class runs nothing itself. It
-returns a `Plan`: preconditions (`before`), the commands that make the change (`inject`), the
-commands that revert it (`undo`), and checks that must pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`safe_fields` are validated as plain names, because they become part of shell commands. `mark` is a
-random ID of one injection. `KeepEdits` is an undo step that merges edits made since the injection
-into the saved copy, so that restoring the copy keeps them.
-"""
+"""General-purpose faults: edit a file or a Kubernetes object, run a script, or apply a manifest."""
 
 from __future__ import annotations
 

@@ -1,12 +1,5 @@
 """Faults that add network latency: between nodes, or on the way to a Service.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`). `mark` is a random ID of one injection. `until_boot=True` says that
-a reboot ends the fault, so the step is skipped on a stopped node. `needs` lists the capabilities
-that are tested on a node before the injection.
-
 iptables rules send packets to an NFQUEUE, where the daemon kubedrill-delay holds them (its source
 is in images/components/network-policies). Only one direction is delayed, so each round trip takes
 the delay once. A packet that leaves a queue skips the remaining rules of its table. The rules are
@@ -79,7 +72,6 @@ class SlowNetwork(OnNodes):
         if not addresses:
             raise ValueError(f"{self.subject} cannot be far from itself")
         rules = []
-        # `ipv6.address` gives the IPv6 address of the node that has an IPv4 address.
         for address in (*addresses, *map(ipv6.address, addresses)):
             rules.append(_build_node_rule(address))
         return (_plan_delay(senders, rules, self.milliseconds, self.jitter, mark),)
@@ -143,7 +135,6 @@ class SlowService(Described):
 
     @property
     def subject(self) -> str:
-        """Name of the Service."""
         return self.service
 
     def __str__(self) -> str:
@@ -220,7 +211,7 @@ def _plan_delay(
         undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
         healed=tuple(Command.shell(node, is_undone, until_boot=True) for node in nodes),
         needs=tuple((node, "delay") for node in nodes),
-        at_once=True,  # undo on all nodes in parallel
+        at_once=True,
     )
 
 

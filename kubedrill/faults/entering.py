@@ -1,9 +1,6 @@
 """Detect a mistake in a drill: calling `lab.fault(...)` without a `with` statement.
 
-A drill is a failure test, and it breaks its cluster with `with lab.fault(...):`. Without `with`,
-the call injects nothing, and the drill would pass without having tested anything. So such functions
-are decorated with `must_be_entered`. The drill runner collects their calls with `recording`, and
-afterwards looks for calls whose context manager was never entered.
+Such a call injects nothing, so the drill would pass without having tested anything.
 """
 
 from __future__ import annotations

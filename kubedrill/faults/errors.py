@@ -1,12 +1,4 @@
-"""Exceptions for faults that are refused, or that cannot be undone.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. To "heal" a fault is to run its undo. The journal is a directory on the user's machine
-that stores the undo of every active fault, so that `invoke heal` can run it after a crash.
-
-Like every KubedrillError, these have a one-line message (`what`), lines of detail (`evidence`), and
-suggested next steps (`todo`).
-"""
+"""Exceptions for faults that are refused, or that cannot be undone."""
 
 from __future__ import annotations
 
@@ -27,7 +19,6 @@ class Unsupported(FaultRefused):
     """The nodes, or their future kernel, lack what a fault needs; nothing was changed."""
 
     def __init__(self, what: str, lacks: Sequence[Lack], *, todo: Sequence[str]) -> None:
-        # A `Lack` is one missing capability of a node. List each reason once, in order.
         reasons = dict.fromkeys(lack.reason for lack in lacks)
         super().__init__(what, evidence=list(reasons), todo=todo)
         self.lacks = tuple(lacks)

@@ -1,12 +1,5 @@
 """Inject a fault, and make sure that it is undone whatever happens in between.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. It provides one or more alternative `Plan`s, each with preconditions (`before`),
-commands (`inject`, `undo`), and checks that must pass after the undo (`healed`). To "heal" a fault
-is to run its undo. The journal is a directory on the user's machine that stores the undo of every
-active fault, so that `invoke heal` can run it after a crash. An entry is written before the first
-command runs. `mark` is a random ID of one injection.
-
 How each kind of interruption is handled:
 - An exception, Ctrl-C, or an injection that fails half-way: the undo runs, then the exception
   propagates.
@@ -91,12 +84,11 @@ def inject(
     mark = secrets.token_hex(4)
     plan = _choose_plan(fault, cluster, mark, is_nested=not journal.is_empty())
     _require_no_data_loss(fault, cluster, plan)
-    # Do not start a fault if a termination signal has already arrived.
     endings.raise_if_requested()
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
     skips_undo = False
     block_error = None
-    with endings.raising_interrupts():  # termination signals raise an exception in this block
+    with endings.raising_interrupts():
         try:
             journal.write(entry)
             _run_injection(cluster, plan)
@@ -122,19 +114,12 @@ def inject(
 def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -> Iterator[Entry]:
     """Allow a change of the whole cluster for as long as the block runs, then undo the change.
 
+    This yields and raises as `inject` does.
+
     Args:
         whole: describes the undo, such as restoring a checkpoint. It is written to the journal, so
             that `invoke heal` can run it if this process is killed.
         back: the function that runs the same undo in this process, at the end of the block.
-
-    Yields:
-        The journal entry.
-
-    Raises:
-        FaultRefused: a killed run left something in the journal; nothing was written.
-        Busy: another running process is breaking this cluster.
-        HealFailed: the undo failed, and is still in the journal. If the block ended with an error,
-            that error is `during`.
     """
     endings.raise_if_requested()
     _require_no_leftovers(journal)
@@ -296,7 +281,6 @@ def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: b
         Unsupported: no plan is possible.
         FaultRefused: the target is broken already, or a setting of the user's is in the way.
     """
-    # A `Lack` is a capability, such as a kernel feature, that a plan needs and a node is missing.
     lacks: list[needs.Lack] = []
     for plan in _list_plans_or_refuse(fault, cluster, mark):
         _require_intact_target(fault, cluster, plan)
@@ -389,7 +373,7 @@ def _try_undo(
     """
 
     def undo(action: Action) -> None:
-        notice = mend(cluster, action)  # retries the action until it succeeds
+        notice = mend(cluster, action)
         if notice:
             note(notice)
 

@@ -1,12 +1,6 @@
 """The data model of faults: the `Fault` protocol, its base classes, `Plan`, and a plan's steps.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault runs nothing itself: it returns a `Plan` made of actions (which change
-something) and checks (which only test). perform.py executes them.
-
-Actions and checks are plain data, because they are stored as JSON. The journal is a directory on
-the user's machine that stores the undo of every active fault, so that `invoke heal` can run it
-after a crash. To "heal" a fault is to run its undo.
+Actions and checks are plain data, because the journal stores them as JSON.
 """
 
 from __future__ import annotations
@@ -128,12 +122,8 @@ Check = StateIs | Command | RunsAsWritten
 
 @dataclass(frozen=True)
 class PutBack:
-    """Cluster-wide undo: restore a checkpoint (a saved copy of all nodes), then delete it.
+    """Cluster-wide undo: restore a checkpoint, then delete it."""
 
-    The string form describes the change that this undoes, because logs show it as the fault.
-    """
-
-    # A drill may do this to a user's own cluster only if the user allows it.
     needs_consent = True
     checkpoint: str
 
@@ -143,10 +133,7 @@ class PutBack:
 
 @dataclass(frozen=True)
 class ShrinkBack:
-    """Cluster-wide undo: remove nodes until the cluster has its old size.
-
-    The string form describes the change that this undoes, because logs show it as the fault.
-    """
+    """Cluster-wide undo: remove nodes until the cluster has its old size."""
 
     needs_consent = True
     control_planes: int
@@ -156,7 +143,8 @@ class ShrinkBack:
         return f"grow the cluster beyond {self.control_planes}+{self.workers}"
 
 
-# Undos that need more than actions on nodes. kubedrill.faults.undo.whole_cluster runs them.
+# Undos that need more than actions on nodes. Their string form describes the change that they undo,
+# because logs show it as the fault. `needs_consent` is as for a `Fault`.
 ClusterUndo = PutBack | ShrinkBack
 
 
@@ -288,7 +276,6 @@ class OnNode(Described):
 
     @property
     def subject(self) -> str:
-        """Name of the node."""
         return join_names(self.node)
 
     def plan(self, node: str) -> Plan:
@@ -296,7 +283,6 @@ class OnNode(Described):
         raise NotImplementedError(f"{type(self).__name__} has neither plan() nor plans()")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return the plan for the node (see `Fault`)."""
         return (self.plan(node_name(cluster, self.node)),)
 
 
@@ -308,7 +294,6 @@ class OnNodes(Described):
 
     @property
     def subject(self) -> str:
-        """Names of the nodes."""
         return join_names(*self.nodes)
 
 
@@ -316,6 +301,9 @@ class Fault(Protocol):
     """A way to break a cluster, and to undo the damage.
 
     The fault as a string is a sentence without a subject, such as 'kill the node x'.
+
+    A risky fault sets `needs_consent`: a drill may then inject it into a user's own cluster only if
+    the user allows it.
     """
 
     @property
@@ -383,12 +371,10 @@ def from_data(data: Any) -> Action | Check:
 
 
 def parse_actions(data: Any) -> tuple[Action, ...]:
-    """Convert a list from JSON to actions."""
     return tuple(_parse(action, Power, Command, *STEPS) for action in _require_list(data))
 
 
 def parse_checks(data: Any) -> tuple[Check, ...]:
-    """Convert a list from JSON to checks."""
     return tuple(_parse(check, StateIs, Command, RunsAsWritten) for check in _require_list(data))
 
 
@@ -427,21 +413,18 @@ def _require_list(data: Any) -> list[Any]:
 class NotUndone:
     """Wrap a fault so that it is not undone at the end of its `with` block.
 
-    This is for negative controls: variants of a drill that must fail, to prove that the drill can
-    detect a failure. The fault stays in the journal until `invoke heal`. If the injection fails
-    half-way, the undo runs immediately, as for any other fault.
+    This is for negative controls. The fault stays in the journal until `invoke heal`. If the
+    injection fails half-way, the undo runs immediately, as for any other fault.
     """
 
     fault: Fault
 
     @property
     def name(self) -> str:
-        """Short name of the fault."""
         return self.fault.name
 
     @property
     def subject(self) -> str:
-        """Names of the affected nodes or objects."""
         return self.fault.subject
 
     def __str__(self) -> str:

@@ -1,13 +1,9 @@
 """Test whether nodes have the capabilities that a fault needs, such as nftables or netem.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A "need" is the name of one capability, and a `Lack` is a need that is not met. A drill,
-or an event of a rehearsal, declares its needs as `kernel=[...]`.
-
-Needs are tested in two ways. Before a cluster exists, the features of the host's kernel may show
-that a need cannot be met. Once there are nodes, a "trial" decides: a short script that uses the
-capability inside a node. Only the trial is reliable, because a VM or a pod has another kernel and
-other binaries than the host.
+A "need" is the name of one capability. Before a cluster exists, the features of the host's kernel
+may show that a need cannot be met. Once there are nodes, a "trial" decides: a short script that
+uses the capability inside a node. Only the trial is reliable, because a VM or a pod has another
+kernel and other binaries than the host.
 """
 
 from __future__ import annotations
@@ -85,7 +81,6 @@ KERNEL_FEATURES_BY_NEED = {
     "delay": ("nfqueue",),
     "close_sockets": ("inet_diag_destroy",),
 }
-# Advice for an error message.
 OTHER_KERNEL_ADVICE = "use a host with another kernel, such as that of Debian or Ubuntu"
 
 

@@ -1,17 +1,7 @@
 """Network faults: partitions, packet loss, dropped forwarding, and silenced API connections.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`mark` is a random ID of one injection. `needs` lists the capabilities that are tested on a node
-before the injection.
-
 Most of these faults add an nftables table of their own. A 'drop' in any table is final, whatever
-the rules of kube-proxy and flannel accept, and neither of them touches foreign rules. The rules do
-not survive a reboot, so the undo is skipped on a stopped node (`until_boot=True`).
+the rules of kube-proxy and flannel accept, and neither of them touches foreign rules.
 """
 
 from __future__ import annotations

@@ -1,13 +1,4 @@
-"""Execute the steps of a fault's plan on the nodes of a cluster.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. Its plan consists of actions, which change something, and checks, which only test.
-`perform` runs an action once, and `mend` retries an undo action until it succeeds. `holds`
-evaluates a check once, and `verify` waits until it passes.
-
-A step's `node` is a node's name, or one of ANY_CONTROL_PLANE, ANY_MEMBER (of etcd) and
-CONTROL_PLANES (all of them).
-"""
+"""Execute the steps of a fault's plan on the nodes of a cluster."""
 
 from __future__ import annotations
 

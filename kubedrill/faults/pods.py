@@ -1,16 +1,4 @@
-"""Faults of pods: remove or add a static pod, kill a container, or freeze a pod.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`safe_fields` are validated as plain names, because they become part of shell commands. `mark` is a
-random ID of one injection. `until_boot=True` says that a reboot ends the fault, so the step is
-skipped on a stopped node. `KeepEdits` is an undo step that merges edits made since the injection
-into the saved copy, so that restoring the copy keeps them.
-"""
+"""Faults of pods: remove or add a static pod, kill a container, or freeze a pod."""
 
 from __future__ import annotations
 
@@ -54,10 +42,9 @@ class RemoveStaticPod(OnNode):
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the result of `plan`, with a first undo step that protects a new manifest."""
-        (plan,) = super().plans(cluster, mark)  # calls `plan` below
-        node = cluster.node(self.subject)  # `subject` is the node's name
-        # Called only for its exception: it raises SettingsClash if a second file in the directory
-        # defines the same pod, which would then keep running.
+        (plan,) = super().plans(cluster, mark)
+        node = cluster.node(self.subject)
+        # Refuse a second file that defines the same pod, which would then keep running.
         static_manifest.find(node, self.component)
         manifest = static_manifest.path_of(self.component)
         moved_manifest = f"{REMOVED}/{self.component}.yaml"

@@ -1,16 +1,6 @@
 """The fault that makes a Service unreachable, without touching its pods or their data.
 
-To clients it looks like a restart of the server. A fault is a change that a drill (a failure test)
-makes to a cluster on purpose, and undoes afterwards. A fault class runs nothing itself. It returns
-a `Plan`: preconditions (`before`), the commands that make the change (`inject`), the commands that
-revert it (`undo`), and checks that must pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`mark` is a random ID of one injection. `until_boot=True` says that a reboot ends the fault, so the
-step is skipped on a stopped node. `needs` lists the capabilities that are tested on a node before
-the injection.
-
-FOR_EACH_IPTABLES opens a shell loop that sets $ipt to iptables, and then to ip6tables.
+To clients it looks like a restart of the server.
 """
 
 from __future__ import annotations
@@ -47,7 +37,7 @@ class ServiceDown(Described):
 
     Args:
         service: NAMESPACE/NAME.
-        nodes: all Kubernetes nodes; a client's packets may enter at any of them.
+        nodes: as for `SlowService`.
         at: the addresses and ports of the Service.
     """
 
@@ -60,11 +50,7 @@ class ServiceDown(Described):
 
     @classmethod
     def of(cls, cluster: ClusterNodes, service: str) -> ServiceDown:
-        """Return the fault for the Service NAMESPACE/NAME, as the API has it now.
-
-        Raises:
-            NoTarget: there is no such Service, or it has no address.
-        """
+        """Look the Service up as `SlowService.of` does."""
         nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES_ROLES)
         return cls(service, nodes, targets.service(cluster, service))
 
@@ -73,7 +59,6 @@ class ServiceDown(Described):
         chain = f"KUBEDRILL-DOWN-{mark}"
         inject = [_run_in_parallel(nodes, _build_refuse_script(self.at, chain))]
         # Close open connections only after all nodes refuse new ones, or clients would reconnect.
-        # `listeners` are the pod IPs and TCP ports behind the Service.
         if self.at.listeners:
             inject.append(_run_in_parallel(nodes, _build_close_script(self.at)))
         undo = _build_undo_script(chain)
@@ -84,7 +69,7 @@ class ServiceDown(Described):
             needs=((nodes[0], "close_sockets"),),
             undo=tuple(Command.shell(node, undo, until_boot=True) for node in nodes),
             healed=tuple(Command.shell(node, chains_are_gone, until_boot=True) for node in nodes),
-            at_once=True,  # undo on all nodes in parallel
+            at_once=True,
         )
         return (plan,)
 

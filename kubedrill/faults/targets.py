@@ -1,9 +1,4 @@
-"""Find what a fault should hit: etcd's leader, a Lease's holder, a zone's nodes, a Service.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. These functions query the running cluster. Most return a `Target`: a node's name, the
-role for which it was chosen, and the source of that information. The report shows all three.
-"""
+"""Find what a fault should hit: etcd's leader, a Lease's holder, a zone's nodes, a Service."""
 
 from __future__ import annotations
 
@@ -57,7 +52,6 @@ def etcd_leader(cluster: ClusterNodes) -> Target:
             failures.append(f"{node.name}: {error.what}")
             continue
         address = leader_address(result.stdout)
-        # The address is '' if the members report no leader.
         leaders = [other for other in cluster.nodes if address and other.address == address]
         if leaders:
             return Target(leaders[0].name, "etcd leader", f"etcdctl endpoint status on {node.name}")

@@ -1,13 +1,7 @@
 """Faults that only clean up after a drill: a temporary directory, image or registry.
 
-A drill is a failure test, and a fault is a change that it makes to a cluster. The faults here break
-nothing. They exist because a fault's undo is guaranteed to run, even after a crash. "Visiting"
-means present only for the duration of the fault.
-
-A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the commands that
-make the change (`inject`), the commands that revert it (`undo`), and checks that must pass after
-the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text` fills in
-the fault's fields.
+These faults break nothing. They exist because a fault's undo is guaranteed to run, even after a
+crash. "Visiting" means present only for the duration of the fault.
 """
 
 from __future__ import annotations

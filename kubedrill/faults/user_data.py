@@ -1,11 +1,7 @@
 """Keep drills from deleting the data of a user's pods.
 
-A drill is a failure test, and it may run on an existing cluster that has the user's own workloads.
-Two of its actions can destroy data. Evicting pods deletes their emptyDir volumes, and pods without
-a controller ("lone pods") never come back. Restoring a checkpoint, a saved copy of all nodes, rolls
-back every volume. This module finds such data beforehand, and words the refusal.
-
-A `Survey` is a listing of the cluster's pods and volumes, read from the API.
+Evicting pods deletes their emptyDir volumes, and pods without a controller ("lone pods") never come
+back. Restoring a checkpoint rolls back every volume.
 """
 
 from __future__ import annotations

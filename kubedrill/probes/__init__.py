@@ -1,6 +1,8 @@
-"""Send test requests to a cluster during a drill (a planned failure), and record each result.
+"""The probes: send requests to a cluster, and record each result.
 
-A *probe* sends one kind of request, such as a read of the API. A *sampler* calls the probe on a
-fixed schedule, usually ten times a second. Each request with its result is a *sample*. A
-`ProbeInfo` holds a probe's name, title and interval.
+A *sampler* calls a probe on a fixed schedule. To *ask* is to send a request and read its response,
+the *answer*. A *login* is the user's credentials. Probes inside the cluster are run by the Go
+program `probe` (cmd/probe), in the *probe pod*.
+
+Begin with `Probe` in base.py, and with sampler.py.
 """

@@ -1,8 +1,4 @@
-"""Derive from a kubeconfig the address and credentials with which probes call the API.
-
-A probe is a test request that kubedrill repeats during a drill to measure downtime. Probes use
-their own HTTP client (`http.py`), not kubectl or a Kubernetes client library.
-"""
+"""Derive from a kubeconfig the address and credentials with which probes call the API."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """Define the probes that use the API as controllers do: from a pod, via the Service `kubernetes`.
 
-A probe is a test request that kubedrill repeats during a drill (a planned failure) to measure
-downtime. Pods bypass the API's load balancer, so they can see other outages than outside clients.
-The probes here are only definitions; a Go program in kubedrill's probe pod runs them.
+Pods bypass the API's load balancer, so they can see other outages than outside clients.
 """
 
 from __future__ import annotations

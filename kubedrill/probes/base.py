@@ -1,8 +1,4 @@
-"""The protocol of a probe, and functions that all probes share.
-
-A *probe* sends one kind of test request to a cluster. During a drill (a planned failure), a
-*sampler* calls it about ten times a second, and records each result to measure downtime.
-"""
+"""The protocol of a probe, and functions that all probes share."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Record the host's CPU usage once a second during a drill (a planned failure).
+"""Record the host's CPU usage once a second, to tell later whether an overload caused a delay.
 
-The judge uses the record to tell whether an overloaded host caused a delay. The recorder poses as a
-`Probe`, normally a test request, so that the same scheduler (`Sampler`) can call it.
+The recorder poses as a `Probe`, so that a `Sampler` can call it.
 """
 
 from __future__ import annotations
@@ -20,7 +19,6 @@ class CpuProbe(Probe):
         self._cpu_log = diary
 
     def ask(self, timeout: float) -> ProbeResult:
-        """Append a reading to the log."""
         self._cpu_log.note()
         return "ok", ""
 

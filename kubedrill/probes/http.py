@@ -1,11 +1,7 @@
 """A minimal HTTP/1.1 client that enforces one deadline for a whole request.
 
-Probes, the test requests with which kubedrill measures downtime, use this client. The standard
-http.client does not fit: its timeout restarts with each read, so a slow response can outlast it,
-and it does not tell whether a failed request was sent. h11 parses the responses.
-
-A `Link` is one connection. To "ask" is to send a request and read its response (the "answer"), and
-a "login" is the user's credentials.
+The standard http.client does not fit: its timeout restarts with each read, so a slow response can
+outlast it, and it does not tell whether a failed request was sent.
 """
 
 from __future__ import annotations
@@ -95,7 +91,6 @@ class SocketAddress:
 
     @classmethod
     def of(cls, url: str, tls: ssl.SSLContext | None = None) -> SocketAddress:
-        """Return the endpoint of a URL."""
         parts = urlsplit(url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ValueError(f"'{url}' is no http or https URL")
@@ -295,7 +290,6 @@ class _Parser:
         self._connection.receive_data(data)
 
     def next(self) -> object:
-        """Return h11's next event."""
         try:
             return self._connection.next_event()
         except h11.RemoteProtocolError as error:

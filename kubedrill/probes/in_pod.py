@@ -1,13 +1,11 @@
 """Build the probe pod, and parse the samples in its log.
 
-A *probe* is a test request that kubedrill repeats during a drill (a planned failure), and a
-*sample* is one such request with its result. To see the cluster from the inside, a pod runs the Go
-program `probe` (cmd/probe), which prints each sample as a line of JSON. That JSON calls a probe a
-'lane'. The program is part of the node image, so older clusters have older versions.
+The program `probe` prints each sample as a line of JSON, in which a probe is called a 'lane'. The
+program is part of the node image, so older clusters have older versions.
 
 The pod's log is a file on its node, so it can be read while the API is down, and after the pod has
 been deleted. The program reads its node's wall clock once at startup, and uses a monotonic clock
-from then on. `convert_times` maps those times to seconds since the start of the run.
+from then on.
 """
 
 from __future__ import annotations
@@ -183,9 +181,7 @@ def pod_manifest(
 
     Args:
         timeout: seconds for each request.
-        image: must contain the program `probe`. The default, the image of the sample application
-            `hello`, does.
-        comfort: settings that help the pod send its requests on time.
+        image: must contain the program `probe`, as the image of `hello` does.
     """
     tuning = comfort or ProbePodTuning()
     container = {

@@ -1,8 +1,4 @@
-"""The namespace and the ConfigMap that kubedrill's probes need in a cluster.
-
-A probe is a test request that kubedrill repeats during a drill (a planned failure) to measure
-downtime. The probes of the API read and write ConfigMaps in this namespace.
-"""
+"""The namespace and the ConfigMap that kubedrill's probes need in a cluster."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """Record the API reads and writes of a drill, for the linearizability checker.
 
-During a drill (a planned failure), test clients append unique numbers to lists in ConfigMaps, and
-read those lists. Afterwards, a checker verifies that some sequential order of the operations
-explains every response. `key` is the name of a ConfigMap, and `client` the name of the test client.
+Probes append unique numbers to lists in ConfigMaps, and read those lists. `key` is the name of a
+ConfigMap, and `client` the name of a probe.
 """
 
 from __future__ import annotations

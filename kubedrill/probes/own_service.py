@@ -1,10 +1,4 @@
-"""Describe the user's own services as targets of test requests, and call them from the host.
-
-With `--url` or `--service`, the user names a service whose downtime a drill (a planned failure)
-should measure. `parse_url_flag`, `parse_service_flag` and `build_from_request` build a
-`UserService`. A *probe* then repeats the request: `UserUrlProbe` calls a URL from this host, and
-the Go program `probe` calls a Service from a pod.
-"""
+"""Describe the user's own services as targets of test requests, and call them from the host."""
 
 from __future__ import annotations
 
@@ -114,7 +108,6 @@ class UserService:
 
     @property
     def title(self) -> str:
-        """Title of the probe."""
         return f"{self.name} from {'pods' if self.inside else 'your machine'}"
 
     def is_called(self, name: str) -> bool:
@@ -126,7 +119,6 @@ class UserService:
         return name in (self.text, urlsplit(self.url).hostname)
 
     def is_good(self, status: int) -> bool:
-        """Return whether a status code counts as a good answer."""
         return any(first <= status <= last for first, last in self.good)
 
     def question(self) -> str:
@@ -238,7 +230,6 @@ def build_from_request(
 
 
 def read_namespace_and_name(service: UserService) -> tuple[str, str]:
-    """Return the namespace and the name of a Service of the cluster."""
     parts = _split_service(service)
     return parts["namespace"], parts["name"]
 
@@ -317,7 +308,6 @@ class UserUrlProbe(Probe):
         self._endpoint, self._path = _find_endpoint_and_path(service)
 
     def ask(self, timeout: float) -> ProbeResult:
-        """Send one request. See `Probe.ask`."""
         headers = dict(self._service.headers)
         try:
             response = ask_once(self._endpoint, "GET", self._path, timeout, headers)

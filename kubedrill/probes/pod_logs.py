@@ -1,9 +1,7 @@
 """Collect the logs of probe pods through the API while a drill is running.
 
-A *probe* is a test request that kubedrill repeats during a drill (a planned failure). Some probes
-run in pods, and print each result (a *sample*) to their log. A log disappears with its pod, so it
-is read every few seconds. The node's clock may differ from this host's, so the offset between them
-is estimated too.
+A log disappears with its pod, so it is read every few seconds. The node's clock may differ from the
+host's, so the offset between them is estimated, too.
 """
 
 from __future__ import annotations
@@ -65,8 +63,6 @@ class _Progress(NamedTuple):
 def _parse_log(log: _Log, started: float, run: RunClock | None) -> PodSamples:
     """Return the samples of one pod, with their times in seconds of the run."""
     # If this host slept or its clock was set during the run, a constant offset is not enough.
-    # `build_converter_if_same_host` then returns a conversion for pods that share this host's
-    # clock, or None.
     to_run_time = None
     if run and run.jumps():
         to_run_time = run.build_converter_if_same_host(list(in_pod.list_log_times(log.lines)))
@@ -102,7 +98,6 @@ class PodLogs:
         self._thread = threading.Thread(target=self._run, name="pod-logs", daemon=True)
 
     def start(self) -> None:
-        """Start reading."""
         self._thread.start()
 
     def stop(self) -> None:
@@ -111,7 +106,6 @@ class PodLogs:
         self._thread.join()
 
     def look(self) -> None:
-        """Read the new lines of all pods."""
         with self._lock:
             for pod in self._list_pods():
                 self._read_new_lines(self._logs.setdefault(pod, _Log()), pod)

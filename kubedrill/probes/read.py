@@ -1,9 +1,4 @@
-"""Probes that read from the API, or call a test Service from outside the cluster.
-
-A *probe* sends one test request each time its method `ask` is called. During a drill (a planned
-failure), a sampler calls it about ten times a second, from several threads. `ask` returns an
-outcome ('ok', 'failed' or 'unknown') and a detail text. A `Link` is an HTTP connection.
-"""
+"""Probes that read from the API, or call a test Service from outside the cluster."""
 
 from __future__ import annotations
 
@@ -63,7 +58,6 @@ class ApiRead(Probe):
 
     @repeated_after_login
     def ask(self, timeout: float) -> ProbeResult:
-        """Read the next object. See `Probe.ask`."""
         with self._names_lock:
             name = next(self._names)
         path = f"{CONFIG_MAPS}/{name}"
@@ -76,8 +70,6 @@ class ApiRead(Probe):
             is_unwritten_list = answer.status == 404 and self._history
             if answer.status != 200 and not is_unwritten_list:
                 return "failed", f"returned {answer.status}: {shorten_body(answer.body)}"
-            # `parse_content` also validates the body, and raises a subclass of Unanswered if it is
-            # wrong.
             list_content = parse_content(answer)
         except Unanswered as error:
             return classify_unanswered_read(error)
@@ -86,7 +78,6 @@ class ApiRead(Probe):
         return "ok", ""
 
     def close(self) -> None:
-        """Close the kept connection."""
         with self._lock:
             if self._link is not None:
                 self._link.close()
@@ -120,7 +111,7 @@ class ApiPing(Probe):
         self._endpoints = itertools.cycle(endpoints)
 
     def ask(self, timeout: float) -> ProbeResult:
-        """Any response shows that the request has reached a server. See `Probe.ask`."""
+        """Any response shows that the request has reached a server."""
         try:
             ask_once(next(self._endpoints), "GET", "/livez/ping", timeout)
         except Unanswered as error:
@@ -129,7 +120,7 @@ class ApiPing(Probe):
 
 
 class HttpService(Probe):
-    """A probe that calls the Service of kubedrill's sample application `hello` from outside.
+    """A probe that calls the Service of `hello` from outside.
 
     Each request opens its own connection, so that each may reach a different pod. The detail of a
     successful request is the name of the pod that responded.
@@ -151,7 +142,6 @@ class HttpService(Probe):
         self._lock = threading.Lock()
 
     def ask(self, timeout: float) -> ProbeResult:
-        """Call the next URL. See `Probe.ask`."""
         with self._lock:
             endpoint, path = next(self._targets)
         outcome, detail = _call_hello(endpoint, path, timeout)

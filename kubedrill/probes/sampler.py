@@ -1,15 +1,10 @@
 """Call one probe on a fixed schedule, and record the result of every request.
 
-A *probe* sends one kind of test request to a cluster, and a *sample* is one request with its result
-and its times. During a drill (a planned failure), each probe has its own `Sampler`.
-
 The schedule is absolute: request n is due n intervals after the start, however long the responses
-take. Worker threads send the requests, so a request that hangs does not delay the next. There are
-enough workers for all requests that can be in flight within the timeout.
+take. Worker threads send the requests, so a request that hangs does not delay the next.
 
 If no worker is free, or the sampler itself wakes up late, the request is skipped. Skipped requests
-are never sent later in a burst. `outages.compute_figures` reports the longest resulting pause as
-`stalled`.
+are never sent later in a burst.
 """
 
 from __future__ import annotations
@@ -70,7 +65,6 @@ class RunPace:
     now: Callable[[], float]
 
     def wait(self, stop: threading.Event, seconds: float) -> bool:
-        """Wait in real time. Return whether `stop` is set."""
         return stop.wait(seconds) if seconds > 0 else stop.is_set()
 
 

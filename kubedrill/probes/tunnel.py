@@ -1,7 +1,6 @@
 """Open a TCP connection within one deadline, directly or through an HTTP proxy.
 
-kubedrill's test requests use this to measure downtime about ten times a second. Unlike
-`socket.create_connection`, the deadline here also covers DNS and the proxy's CONNECT.
+Unlike with `socket.create_connection`, the deadline also covers DNS and the proxy's CONNECT.
 """
 
 from __future__ import annotations

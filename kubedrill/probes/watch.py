@@ -1,8 +1,6 @@
 """A probe that checks whether a watch on the API delivers new writes in time.
 
-A *probe* is a test that kubedrill repeats about ten times a second during a drill (a planned
-failure). Another probe, `ApiWrite`, keeps writing numbers to ConfigMaps, and this one watches them.
-Each check looks at the newest acknowledged write (an `Ack`), and has one of three outcomes:
+Each check looks at the newest write that `ApiWrite` has had acknowledged. The outcomes are:
 
 - ok: an event with that write's number arrived within the timeout after the acknowledgement.
 - failed: no such event arrived in time.
@@ -86,7 +84,7 @@ class Watch(Probe):
         self._reader.start()
 
     def ask(self, timeout: float) -> ProbeResult:
-        """Check that the newest acknowledged write was reported. See `Probe.ask`.
+        """Check that the newest acknowledged write was reported.
 
         Raises:
             KubedrillError: the thread that reads the watch has died.
@@ -127,11 +125,9 @@ class Watch(Probe):
             old_link.shutdown()
 
     def own_cpu(self) -> float:
-        """Return the seconds of CPU that reading the watch took."""
         return self._cpu_seconds
 
     def close(self) -> None:
-        """End the watch."""
         self._stop_requested.set()
         link = self._link
         if link is not None:
@@ -169,7 +165,6 @@ class Watch(Probe):
                 # first reports all existing objects, so no write is missed.
                 self._resource_version = ""
                 if head.status == 401:
-                    # This renews expired credentials, and then raises LoginRenewed.
                     link.refused()
                 raise ValueError(f"{head.status}: {shorten_body(body)}")
             self._set_state("connected")

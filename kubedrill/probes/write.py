@@ -1,8 +1,7 @@
 """A probe that writes numbers to the API, so that a lost or reordered write is detected.
 
-A *probe* is a test request that kubedrill repeats about ten times a second during a drill (a
-planned failure). Each write appends a unique number to a *list* in a ConfigMap, on the condition
-(resourceVersion) that the ConfigMap has not changed since it was read. The reasons for this design:
+Each write appends a unique number to a *list* in a ConfigMap, on the condition (resourceVersion)
+that the ConfigMap has not changed since it was read. The reasons for this design:
 
 - The list keeps the history. If etcd ("the store") reverts to an earlier state, numbers stay
   missing from the list. With a single value, the next write would hide the loss.
@@ -13,9 +12,6 @@ planned failure). Each write appends a unique number to a *list* in a ConfigMap,
   and a whole run creates about 15 objects instead of thousands.
 - Each acknowledgement carries etcd's revision, which orders writes across lists. A write that began
   after another was acknowledged must have a greater revision.
-
-Each recorded result (a *sample*) has the number and the revision in its detail text, so `ledger`
-can rebuild the log of all writes from saved samples.
 """
 
 from __future__ import annotations
@@ -120,9 +116,10 @@ class ApiWrite(Probe):
 
     @repeated_after_login
     def ask(self, timeout: float) -> ProbeResult:
-        """Write the next number. See `Probe.ask`.
+        """Write the next number.
 
-        The detail of the sample is '#NUMBER @REVISION' or '#NUMBER: what went wrong'.
+        The detail of the sample is '#NUMBER @REVISION' or '#NUMBER: what went wrong'. From these
+        details, `ledger` rebuilds the log of all writes.
 
         Raises:
             KubedrillError: lists of another run with the same name exist, so the result would prove

@@ -1,15 +1,4 @@
-"""The fault that installs the add-on manager for the duration of a drill.
-
-The add-on manager is a static pod on each control plane. It keeps applying a directory of manifests
-(CoreDNS, kube-proxy, metrics-server), and so reverts manual changes. The drill `addon-manager`
-tests it.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`). `needs_consent` marks a risky fault, which a drill may inject into a
-user's own cluster only if the user allows it.
-"""
+"""The fault that installs the add-on manager for the duration of a drill."""
 
 from __future__ import annotations
 
@@ -74,8 +63,7 @@ class ManageAddOns:
         control_planes: all control planes.
         files: (file name, text) of each manifest for the manager's directory.
         found: YAML of the objects that the manager takes over, as they were before the fault.
-        managed: False applies the manifests once and starts no manager. A drill uses this to prove
-            that it fails without the manager.
+        managed: False applies the manifests once and starts no manager, for a negative control.
     """
 
     needs_consent = True
@@ -86,12 +74,10 @@ class ManageAddOns:
 
     @property
     def name(self) -> str:
-        """Short name of the fault."""
         return "add-on manager" if self.managed else "add-ons"
 
     @property
     def subject(self) -> str:
-        """Names of the affected nodes."""
         return join_names(*self.control_planes)
 
     def __str__(self) -> str:
@@ -119,8 +105,6 @@ class ManageAddOns:
         for node in nodes:
             for name, text in self.files:
                 steps.append(_write_file(node, f"{manifests.DIRECTORY}/{name}", text))
-        # CREDENTIALS is a script that creates the manager's kubeconfig. The binding grants that
-        # user its permissions.
         steps.extend(_run_on_each_node(nodes, CREDENTIALS))
         steps.append(_kubectl("apply -f -", to_yaml([manifests.binding()])))
         if self.managed:
@@ -137,13 +121,11 @@ class ManageAddOns:
         original_objects = self.found
         return (
             *_run_on_each_node(nodes, f"rm -f {manifests.STATIC_POD}"),
-            # Wait until the manager has exited (an undo retries each action until it succeeds). A
-            # running manager would recreate what the next actions delete.
+            # Wait until the manager has exited, or it would recreate what the next actions delete.
             *_run_on_each_node(nodes, f"! pgrep -x {manifests.NAME}"),
             # The APIService goes first: without its Service, it blocks the deletion of namespaces.
             _kubectl(f"{delete} apiservice {metrics_server.API_SERVICE}"),
             _kubectl(f"{delete} -f -", created_objects),
-            # Save a copy of each object that was edited since, before it is overwritten.
             KeepObjects(ANY_CONTROL_PLANE, original_objects),
             Command.shell(ANY_CONTROL_PLANE, _CREATE_OR_REPLACE_OBJECTS, stdin=original_objects),
             *_run_on_each_node(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),

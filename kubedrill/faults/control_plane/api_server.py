@@ -1,15 +1,4 @@
-"""The fault that restarts API servers with additional flags, such as those for an audit log.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`mark` is a random ID of one injection. `KeepEdits` is an undo step that merges edits made since the
-injection into the saved copy, so that restoring the copy keeps them. `needs_consent` marks a risky
-fault, which a drill may inject into a user's own cluster only if the user allows it.
-"""
+"""The fault that restarts API servers with additional flags, such as those for an audit log."""
 
 from __future__ import annotations
 
@@ -83,7 +72,6 @@ class ApiServerFlags(OnNodes):
         file_writes = [Command.shell(node, write_file, stdin=self.file) for node in nodes]
         rewrites = [self._build_rewrite(manifest) for manifest in manifests]
         directories_are_gone = [Command(node, ("test", "!", "-e", directory)) for node in nodes]
-        # Each API server is healthy, and runs with the flags of its restored manifest.
         servers_are_restored = [RunsAsWritten(node, _API_SERVER) for node in nodes]
         plan = Plan(
             before=tuple(StateIs(node, "running") for node in nodes),
@@ -106,7 +94,7 @@ class ApiServerFlags(OnNodes):
     def _read_manifests(self, cluster: ClusterView) -> list[Manifest]:
         manifests = []
         for node_ref in self.nodes:
-            node_name = join_names(node_ref)  # accepts a name or a Target
+            node_name = join_names(node_ref)
             manifests.append(static_manifest.read(cluster.node(node_name), _API_SERVER))
         return manifests
 
@@ -157,7 +145,6 @@ class ApiServerFlags(OnNodes):
         directory = mounted_directory(self.purpose)
         new_text = manifest.with_flags(self.flags).with_directory(self.purpose, directory).text
         is_unchanged = text_files.build_content_test(_MANIFEST, manifest.text)
-        # Each script from `build_write_script` writes its standard input to a path.
         script = f"""set -e
 {is_unchanged} || {{ echo {_MANIFEST} has just changed; exit 1; }}
 cp -p {_MANIFEST} {saved}.new

@@ -1,15 +1,5 @@
 """Faults for the drill `certificates`: short-lived certificates, and a bootstrap token.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`mark` is a random ID of one injection. `needs_consent` marks a risky fault, which a drill may
-inject into a user's own cluster only if the user allows it. REMOVED is the directory on a node in
-which faults keep files for their undo.
-
 No clock is changed: the certificates are issued with a short validity. See
 https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/ (certificateValidityPeriod)
 and https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/
@@ -88,10 +78,7 @@ class RenewCertificates(OnNode):
     the static pods.
 
     Args:
-        config: YAML with kubeadm's InitConfiguration of the node, and the ClusterConfiguration.
-        load_balancer: name of the load balancer's node, or '' if there is none. The fault stops new
-            connections to this control plane. The drill may allow them again once the API server is
-            ready; the undo always does.
+        config, load_balancer: as for `Reconfigure`.
     """
 
     needs_consent = True
@@ -109,15 +96,12 @@ class RenewCertificates(OnNode):
         none_expires_soon = Command.shell(node, f"{_DEFINE_LONG_LIVED_CHECK}\nlong")
         api_serves = Command.shell(node, serving(cluster.node(node).address))
         renew = ("kubeadm", "certs", "renew", "all", "--config", "/dev/stdin")
-        # Steps that take the node out of the load balancer, and put it back. Both are empty if the
-        # cluster has no load balancer.
         drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
 
         undo = [Command.shell(node, restore_script, timeout=120)]
         if self.load_balancer:
-            # Wait for the API server before the load balancer uses it again. The check can serve as
-            # a wait, because an undo retries each action until it succeeds.
+            # Wait for the API server before the load balancer uses it again.
             undo += [api_serves, *readmit]
         plan = Plan(
             before=(StateIs(node, "running"), none_expires_soon),

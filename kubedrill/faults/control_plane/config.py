@@ -1,17 +1,4 @@
-"""Faults that change configuration: a ConfigMap, a replica count, or control plane flags.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`safe_fields` are validated as plain names, because they become part of shell commands. `mark` is a
-random ID of one injection. `KeepEdits` is an undo step that merges edits made since the injection
-into the saved copy, so that restoring the copy keeps them. `needs_consent` marks a risky fault,
-which a drill may inject into a user's own cluster only if the user allows it. REMOVED is the
-directory on a node in which faults keep files for their undo.
-"""
+"""Faults that change configuration: a ConfigMap, a replica count, or control plane flags."""
 
 from __future__ import annotations
 
@@ -180,20 +167,16 @@ class Reconfigure(OnNode):
         node = node_name(cluster, self.node)
         manifest = f"{MANIFESTS}/{self.component}.yaml"
         saved_copy = saved_manifest(self.component, mark)
-        # Called only for its exception: it raises SettingsClash if a second file in the directory
-        # defines the same pod. The kubelet might run that file and ignore the change.
+        # Refuse a second file that defines the same pod: the kubelet might run it instead.
         static_manifest.find(cluster.node(node), self.component)
 
-        # Steps that take the node out of the load balancer, and put it back. Both are empty if the
-        # cluster has no load balancer.
         drain = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain"))
         readmit = at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready"))
         runs_as_written = RunsAsWritten(node, self.component)
 
         undo: list[Action] = [*drain, *self._list_restore_steps(node, manifest, mark)]
         if self.load_balancer:
-            # Wait for the component before the load balancer uses this node again. The check can
-            # serve as a wait, because an undo retries each action until it succeeds.
+            # Wait for the component before the load balancer uses this node again.
             undo += [runs_as_written, *readmit]
         plan = Plan(
             before=(StateIs(node, "running"), Command(node, ("test", "-e", manifest))),

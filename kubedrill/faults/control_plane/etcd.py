@@ -1,13 +1,5 @@
 """Faults of etcd: take a snapshot, lose a member, lose the quorum, and restore the snapshot.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
-fills in the fault's fields. `needs_consent` marks a risky fault, which a drill may inject into a
-user's own cluster only if the user allows it. An undo retries each of its steps until it succeeds,
-and may be run again from the start, so every script here is safe to repeat.
-
 A member that has lost its data cannot return under its old ID: it is removed, and a new member is
 added. Without a quorum no member can be added. Then one member forms a new cluster from a snapshot,
 and the others join it. See https://etcd.io/docs/v3.6/op-guide/recovery/ and
@@ -19,7 +11,6 @@ undo writes the current members into the manifest, as `kubeadm join` would. That
 ignores the flag once it has data, and reverting it would cause another restart.
 
 The data directory is read from the member's manifest, and nothing is deleted outside it.
-`data.quote(NAME)` is the shell-quoted path of a file in that directory.
 """
 
 from __future__ import annotations
@@ -174,7 +165,6 @@ class LoseQuorum(Described):
 
     @property
     def subject(self) -> str:
-        """Names of the affected nodes."""
         return join_names(*self.lost)
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
@@ -226,7 +216,6 @@ class RestoreSnapshot(LoseQuorum):
 
     @property
     def subject(self) -> str:
-        """Names of the affected nodes."""
         return join_names(self.survivor, *self.lost)
 
 
@@ -399,9 +388,8 @@ def _build_replace_script(node: str, address: str) -> str:
 def renewed(cluster: ClusterView, undo: Sequence[Action]) -> tuple[Action, ...]:
     """Return a stored undo, with the `rejoin` steps of an older kubedrill release replaced.
 
-    Undos are stored on disk, so `invoke heal` may find one from an older release. Those steps
-    deleted a hard-coded path, and some started the new member with kubeadm's manifest, which may
-    form a second, empty cluster.
+    Those steps deleted a hard-coded path, and some started the new member with kubeadm's manifest,
+    which may form a second, empty cluster.
     """
     # In older versions, the third of the four steps of `rejoin` began in one of these ways.
     old_beginnings = (

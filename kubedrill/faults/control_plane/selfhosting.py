@@ -1,22 +1,10 @@
 """The fault behind the drill `selfhosting`, which moves the control plane into DaemonSets.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`). `mark` is a random ID of one injection. `KeepEdits` is an undo step
-that merges edits made since the injection into the saved copy, so that restoring the copy keeps
-them. `needs_consent` marks a risky fault, which a drill may inject into a user's own cluster only
-if the user allows it.
-
 The drill does the move itself. This fault saves the static pod manifests beforehand, and its undo
 restores them. Each control plane keeps these files in HOME/as-found:
 - COMPONENT.yaml: the original manifest.
-- COMPONENT.shared: the same with the flag SHARE, which lets two processes share a port.
+- COMPONENT.shared: the same with the flag SHARE.
 - kubelet.conf: the kubelet's original kubeconfig.
-
-The agent is a script on each control plane, which the systemd timer TIMER runs. It starts a
-component from a saved pod spec (its checkpoint) if no DaemonSet pod runs. `AGENT static-serves
-COMPONENT` succeeds if the component's static pod responds.
 """
 
 from __future__ import annotations
@@ -52,6 +40,8 @@ from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import loadbalancer, static_manifest
 from kubedrill.providers import text_files
 
+# The checkpoint script of selfhosting_manifests.py. With the arguments `static-serves COMPONENT`,
+# it succeeds if the component's static pod responds.
 _AGENT = "/usr/local/sbin/kubedrill-selfhosted"
 _COMPONENT_NAMES = " ".join(COMPONENTS)
 # A manifest that contains this text was written by the agent, and is no edit by the user.

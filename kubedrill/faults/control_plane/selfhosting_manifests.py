@@ -1,12 +1,11 @@
 """Convert the static pod manifests of the control plane into DaemonSets, without side effects.
 
-The drill `selfhosting` uses these functions to let Kubernetes run its own API server, scheduler and
-controller manager. While one process of a component takes over from another, both listen on the
-same port (--permit-port-sharing, SO_REUSEPORT), so the API stays available.
+While one process of a component takes over from another, both listen on the same port
+(--permit-port-sharing, SO_REUSEPORT), so the API stays available.
 
-The "checkpoint" is a script on each control plane, which the systemd timer TIMER runs. It starts a
-component as a static pod if no DaemonSet pod can run, such as after a cold boot, and removes that
-static pod afterwards. See images/files/usr/local/sbin/kubedrill-selfhosted.
+The "checkpoint" here is a script on each control plane, which the systemd timer TIMER runs. It
+starts a component as a static pod if no DaemonSet pod can run, such as after a cold boot, and
+removes that static pod afterwards. See images/files/usr/local/sbin/kubedrill-selfhosted.
 """
 
 from __future__ import annotations
@@ -124,7 +123,6 @@ fi"""
 
 
 def daemon_set_name(component: str) -> str:
-    """Return the name of a component's DaemonSet."""
     return f"self-hosted-{component}"
 
 
@@ -171,7 +169,6 @@ def daemon_set(manifest: str) -> dict[str, Any]:
 def _adapt_container(container: dict[str, Any], manifest: Manifest) -> None:
     """Change a static pod's container in place, so that it works on every control plane."""
     component = manifest.component
-    # `words` is the manifest's `command` followed by its `args`.
     container["command"] = manifest.words
     container.pop("args", None)
     if SHARE not in container["command"]:

@@ -1,12 +1,4 @@
-"""The fault that simulates a slow disk under etcd, by delaying its sync calls with strace.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
-fills in the fault's fields. `until_boot=True` says that a reboot ends the fault, so the step is
-skipped on a stopped node.
-"""
+"""The fault that simulates a slow disk under etcd, by delaying its sync calls with strace."""
 
 from __future__ import annotations
 

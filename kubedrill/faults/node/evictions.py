@@ -1,10 +1,4 @@
-"""Run `kubectl drain` for the fault `Drain`, and explain a drain that does not finish.
-
-A drill (a failure test) drains a node to see how applications cope. This module derives the drain's
-timeout from the pods. It also separates two kinds of failure: the application keeps its pods on the
-node (a PodDisruptionBudget, a finalizer, a long grace period), or something else went wrong. A
-"budget" is a PodDisruptionBudget.
-"""
+"""Run `kubectl drain` for the fault `Drain`, and explain a drain that does not finish."""
 
 from __future__ import annotations
 
@@ -51,7 +45,6 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
     argv = ["kubectl", "drain", node, *evictions.flags, f"--timeout={limit:g}s"]
     kill_after_seconds = limit + speed.stretch_timeout(_EXIT_SECONDS, cluster.slow)
     try:
-        # Show a "waiting for ..." status line in the terminal meanwhile.
         with live_line.waiting_for(f"the pods to leave {node}, for up to {limit:g} s"):
             _run_drain(control_planes, argv, timeout=kill_after_seconds)
     except CommandFailed as error:

@@ -1,11 +1,7 @@
 """The fault that simulates the death of hollow nodes.
 
 A hollow node is a Node object without a machine: the simulator kwok sends its heartbeats and the
-status of its pods. A fault is a change that a drill (a failure test) makes to a cluster on purpose,
-and undoes afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions
-(`before`), the commands that make the change (`inject`), the commands that revert it (`undo`), and
-checks that must pass after the undo (`healed`). `name` and `sentence` describe the fault in logs
-and reports; `Text` fills in the fault's fields.
+status of its pods.
 """
 
 from __future__ import annotations

@@ -1,14 +1,4 @@
-"""The fault that fills a node's memory, so that its kubelet evicts pods.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`mark` is a random ID of one injection. `until_boot=True` says that a reboot ends the fault, so the
-step is skipped on a stopped node.
-"""
+"""The fault that fills a node's memory, so that its kubelet evicts pods."""
 
 from __future__ import annotations
 
@@ -99,6 +89,6 @@ class FillMemory(OnNode):
                 inject=(Command.shell(node, start, stdin=_FILL_MEMORY),),
                 undo=(Command.shell(node, stop, until_boot=True),),
                 healed=(Command.shell(node, f"! {is_active}", until_boot=True),),
-                evicts=node,  # refuse the fault if evictions would delete a user's data
+                evicts=node,
             ),
         )

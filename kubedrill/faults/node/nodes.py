@@ -1,14 +1,4 @@
-"""Faults of whole nodes: kill, stop or pause a node, power off several, or stop Docker.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-A node is a container or a VM, and a `Power` action changes its state through Docker or the
-hypervisor. `name` and `sentence` describe the fault in logs and reports; `Text` fills in the
-fault's fields. `mark` is a random ID of one injection.
-"""
+"""Faults of whole nodes: kill, stop or pause a node, power off several, or stop Docker."""
 
 from __future__ import annotations
 
@@ -103,8 +93,7 @@ class PauseNode(OnNode):
         node = node_name(cluster, self.node)
         pause = self.plan(node)
         isolate = plan_isolation(node, mark)
-        vm_plan = replace(pause, needs=((node, OWN_MACHINE),))  # possible only on a VM
-        # Start from the plan that drops packets, and add the pause to its steps.
+        vm_plan = replace(pause, needs=((node, OWN_MACHINE),))
         container_plan = replace(
             isolate,
             inject=isolate.inject + pause.inject,
@@ -129,12 +118,10 @@ class PowerOff:
 
     @property
     def name(self) -> str:
-        """Short name of the fault."""
         return "power off" if self.orderly else "power cut"
 
     @property
     def subject(self) -> str:
-        """Names of the affected nodes."""
         return join_names(*chain.from_iterable(self.groups))
 
     def __str__(self) -> str:

@@ -1,14 +1,4 @@
-"""Faults of a node's systemd units and processes: stop, kill, freeze, or disable at boot.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`).
-
-`name` and `sentence` describe the fault in logs and reports; `Text` fills in the fault's fields.
-`safe_fields` are validated as plain names, because they become part of shell commands.
-`until_boot=True` says that a reboot ends the fault, so the step is skipped on a stopped node.
-"""
+"""Faults of a node's systemd units and processes: stop, kill, freeze, or disable at boot."""
 
 from __future__ import annotations
 

@@ -1,15 +1,4 @@
-"""Faults that use Kubernetes' own node operations: cordon, taint and drain.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
-fills in the fault's fields.
-
-A plan's `evicts` names a node that loses all its pods. Such a fault is refused if the evictions
-would delete a user's data. kubedrill's "probe pod" measures downtime from inside the cluster, so a
-drain leaves it alone.
-"""
+"""Faults that use Kubernetes' own node operations: cordon, taint and drain."""
 
 from __future__ import annotations
 

@@ -1,15 +1,4 @@
-"""Faults that need a VM: a wrong clock, a full disk, a real power cut, and a kernel panic.
-
-A container shares clock, disk and kernel with its host. So each fault here declares the need
-OWN_MACHINE, and is refused on a container.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. A fault class runs nothing itself. It returns a `Plan`: preconditions (`before`), the
-commands that make the change (`inject`), the commands that revert it (`undo`), and checks that must
-pass after the undo (`healed`). `name` and `sentence` describe the fault in logs and reports; `Text`
-fills in the fault's fields. `mark` is a random ID of one injection. `until_boot=True` says that a
-reboot ends the fault, so the step is skipped on a stopped node.
-"""
+"""Faults that need a VM: a wrong clock, a full disk, a real power cut, and a kernel panic."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Undo faults, the changes that a drill (a failure test) makes to a cluster on purpose.
+"""Undoing faults: the journal, and the undos that need more than shell commands.
 
-journal.py stores each undo on disk. steps.py and merge.py restore files without losing later edits,
-and whole_cluster.py restores checkpoints or removes added nodes.
+Later edits by a user survive an undo. For that, three versions are compared: `before` the fault, as
+`written` by the fault, and the `current` one.
 """

@@ -1,10 +1,7 @@
 """The journal: the undo of every active fault, stored on the user's machine.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. Its undo is written here before the fault is injected, and removed once the undo has
-succeeded. So if kubedrill is killed, `invoke heal` can still repair the cluster.
-
-Each fault has its own file, journal/CLUSTER/NUMBER-MARK.json, in kubedrill's state directory.
+Each fault has its own file, journal/CLUSTER/NUMBER-MARK.json, in kubedrill's state directory. The
+file is written before the injection, and removed only once the undo has succeeded.
 """
 
 from __future__ import annotations
@@ -41,15 +38,11 @@ class Entry:
 
     Args:
         number: position in the order of the cluster's faults.
-        mark: a random ID of the injection (eight hexadecimal digits).
         fault: the fault in words.
-        means: the technique in words, such as 'netem', if the fault has several.
-        undo: the actions that revert the fault, in order.
-        healed: checks that must hold after the undo.
+        means, undo, healed: as in `Plan`.
         owner: the kubedrill process that injected the fault.
         at: when the entry was made, as a Unix timestamp.
-        whole: a cluster-wide undo, such as restoring a checkpoint, for changes that actions on
-            nodes cannot revert.
+        whole: the undo of a change that actions on nodes cannot revert.
     """
 
     number: int
@@ -68,7 +61,6 @@ class Entry:
         return f"{self.number:04d}-{self.mark}"
 
     def to_json(self) -> str:
-        """Return the text of the entry's file."""
         data = asdict(self)
         data["undo"] = [to_data(action) for action in self.undo]
         data["healed"] = [to_data(check) for check in self.healed]
@@ -77,7 +69,6 @@ class Entry:
 
     @classmethod
     def from_json(cls, text: str) -> Entry:
-        """Read an entry from the text of its file."""
         data: Any = json.loads(text)
         try:
             process = data["owner"]

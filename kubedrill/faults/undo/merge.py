@@ -1,12 +1,6 @@
 """A three-way merge that reverts a fault's change of a text, and keeps later edits by others.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. If a user has edited the same file or ConfigMap meanwhile, simply restoring the old text
-would lose those edits.
-
-There are three versions: `before` the fault, as `written` by the fault, and the `current` one. The
-result is the current version without the difference between the first two. If a value that the
-fault wrote has been replaced since, the newer value stays. No function here has side effects.
+If a value that the fault wrote has been replaced since, the newer value stays.
 """
 
 from __future__ import annotations

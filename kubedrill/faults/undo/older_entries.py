@@ -1,12 +1,7 @@
 """Update a stored undo that an older release of kubedrill wrote, before it is run.
 
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. The journal is a directory on the user's machine that stores the undo of every active
-fault, so that `invoke heal` can run it after a crash. After an upgrade of kubedrill, the journal
-may still hold shell commands with known bugs. This module recognizes them by their script, which is
-the last argument of `sh -c SCRIPT`, and substitutes the current steps:
-- `KeepEdits` saves a file that was edited since the fault, before the undo overwrites it.
-- `RunsAsWritten` checks that a component is healthy and runs with the flags of its manifest.
+Such an undo may hold shell commands with known bugs. They are recognized by their script, which is
+the last argument of `sh -c SCRIPT`.
 """
 
 from __future__ import annotations
@@ -33,13 +28,9 @@ _Step = TypeVar("_Step", Action, Check)
 
 
 def update_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[Action]:
-    """Return the actions of a stored undo, with outdated ones replaced or made safe.
-
-    `mark` is the ID of the fault's injection, which becomes part of the names of saved files.
-    """
+    """Return the actions of a stored undo, with outdated ones replaced or made safe."""
     actions: list[Action] = []
     lacks_keep_edits = not any(isinstance(action, KeepEdits) for action in undo)
-    # `etcd.renewed` replaces outdated steps that add a member to etcd.
     for action in etcd.renewed(cluster, undo):
         old_restore = _match_script(_OLD_RESTORE, action)
         if old_restore and lacks_keep_edits:

@@ -1,14 +1,4 @@
-"""Undo steps that run as Python code, because they must parse a file or an object.
-
-A fault is a change that a drill (a failure test) makes to a cluster on purpose, and undoes
-afterwards. Most undo steps are shell commands. Like those, the steps here are stored on disk (so
-that `invoke heal` can run them after a crash), are retried until they succeed, and must be safe to
-run twice.
-
-Most of these steps protect edits that a user has made while the fault was active. They compare
-three versions: `before` the fault, as `written` by the fault, and the `current` one.
-`NodeCommandRunner` is any node that can run commands.
-"""
+"""Undo steps that run as Python code, because they must parse a file or an object."""
 
 from __future__ import annotations
 
@@ -67,7 +57,6 @@ class RunsAsWritten(FaultStep):
         return f"{self.component} on {self.node} runs as its manifest says, and is healthy"
 
     def perform(self, node: NodeCommandRunner) -> str:
-        """Raise NotYet unless the check holds."""
         for check in (static_manifest.runs_as_written, static_manifest.is_healthy):
             holds, reason = check(node, self.component)
             if not holds:
@@ -87,7 +76,7 @@ class KeepEdits(FaultStep):
         saved: path of the copy from before the fault. It does not exist if the fault created the
             file.
         written: path of a copy of what the fault wrote; '' if the fault removed the file.
-        mark: ID of the injection, which is appended to the file's name in KEPT_DIRECTORY.
+        mark: is appended to the file's name in KEPT_DIRECTORY.
         read: for a Kubernetes object, a script that prints its current version.
         own_mark: text that identifies a version as written by kubedrill, and so not as an edit.
         merges: False never merges, so that the original is restored exactly. Course exercises use
@@ -142,7 +131,6 @@ class KeepEdits(FaultStep):
         return f"{location} is as before; your edited version is in {self._kept_path}"
 
     def _is_written_by_kubedrill(self, content: bytes) -> bool:
-        """Return whether kubedrill itself wrote this version."""
         return bool(self.own_mark) and self.own_mark.encode() in content
 
     def _carry_edits_over(
@@ -254,8 +242,8 @@ class KeepObjects(FaultStep):
 class StartMember(FaultStep):
     """Start an etcd member that has no data, by putting its manifest back.
 
-    An empty member can join only if --initial-cluster lists exactly the current members. So the
-    step asks the other members for that list, and corrects the flag if necessary.
+    The step asks the other members for the current member list, and corrects --initial-cluster if
+    necessary.
 
     Args:
         moved_to: the path to which the fault moved the manifest.

@@ -1,11 +1,7 @@
 """Undo a cluster-wide change, by restoring a checkpoint or by removing added nodes.
 
-Drills (failure tests) that upgrade or grow a cluster cannot be undone by commands on its nodes.
-Their undo needs the `Platform`, which creates and removes containers or VMs. A checkpoint is a
-saved copy of all nodes of a cluster, and `name` is always the cluster's name.
-
-A drill runs its undo itself. If the drill was killed, `invoke heal` runs the undo from the journal,
-where pending undos are stored. Each undo may run twice, and continues wherever it was interrupted.
+Each undo may run twice, and continues wherever it was interrupted. `name` is always the cluster's
+name.
 """
 
 from __future__ import annotations
@@ -25,7 +21,7 @@ from kubedrill.terminal.console import Reporter
 
 
 def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:
-    """Return the function that undoes changes of a whole cluster. `injection.heal` takes it."""
+    """Return the function that undoes changes of a whole cluster."""
 
     def run_undo(undo: ClusterUndo) -> None:
         platform = cluster.local_platform(console)
