@@ -1,17 +1,6 @@
 """Define the interfaces of nodes and providers, and the data types that they exchange.
 
-A node is one machine of a cluster: a container, a VM or a pod. A provider is the backend that
-creates nodes of one of these kinds. The rest of kubedrill works with machines through the protocols
-`Node` and `Provider`. The protocols marked `runtime_checkable` are optional features of a provider,
-which callers detect with `isinstance`.
-
-Terms:
-- Metadata: key-value strings that the provider stores with a cluster's network. They hold the
-  cluster's settings and state (see `record.py`).
-- Image store: a read-only volume or disk with the container images of one Kubernetes version. Nodes
-  mount it, so that they need not pull these images.
-- Checkpoint: a named copy of the disks of all nodes, from which the cluster can be restored.
-- Lost node: a node that was removed outside kubedrill, for example by `docker system prune`.
+The protocols marked `runtime_checkable` are optional features of a provider.
 """
 
 from __future__ import annotations
@@ -105,9 +94,7 @@ class Node(Protocol):
         ...
 
     @property
-    def role(self) -> Role:
-        """Role of the node in the cluster."""
-        ...
+    def role(self) -> Role: ...
 
     @property
     def address(self) -> str:
@@ -215,7 +202,6 @@ class Node(Protocol):
 
 
 def names(nodes: Sequence[Node]) -> list[str]:
-    """Return the names of nodes."""
     return [node.name for node in nodes]
 
 
@@ -233,17 +219,14 @@ class NamedNode:
 
     @property
     def name(self) -> str:
-        """Host name of the node."""
         return self._name
 
     @property
     def role(self) -> Role:
-        """Role of the node in the cluster."""
         return self._role
 
     @property
     def address(self) -> str:
-        """IPv4 address in the cluster's network."""
         return self._address
 
     def _build_state_error(self, state: str) -> KubedrillError:
@@ -268,9 +251,7 @@ class Provider(Protocol):
         """Return the names of all clusters, including partly created and partly removed ones."""
         ...
 
-    def create_network(self, cluster: str, network: NetworkSpec) -> None:
-        """Create the cluster's network."""
-        ...
+    def create_network(self, cluster: str, network: NetworkSpec) -> None: ...
 
     def network(self, cluster: str) -> NetworkSpec | None:
         """Return the cluster's network, or None if it is missing."""
@@ -435,10 +416,7 @@ class DiskKeeper(Protocol):
 
 
 class ClusterNodes(Protocol):
-    """Nodes of a cluster, for code that works on them.
-
-    `Cluster` in clusters/cluster.py implements this protocol.
-    """
+    """Nodes of a cluster, as `Cluster` in clusters/cluster.py offers them."""
 
     @property
     def nodes(self) -> Sequence[Node]:

@@ -1,11 +1,7 @@
 """Present the providers of containers, VMs and pods as a single provider.
 
-A provider is the backend that creates the nodes of a cluster (see `base.py`, which also documents
-each method in full). Commands use `AllProviders`, so they need not know what a cluster's nodes are
-made of. If a cluster's provider lacks an optional feature, such as checkpoints (saved copies of all
-disks), a read returns an empty result and a change raises an error.
-
-Methods marked `dry_run.forbidden` change something, and raise if they are reached under `--dry`.
+If a cluster's provider lacks an optional feature, such as checkpoints, a read returns an empty
+result and a change raises an error.
 """
 
 from __future__ import annotations
@@ -29,7 +25,7 @@ from kubedrill.providers.base import (
 )
 from kubedrill.system import dry_run
 
-# Key in a cluster's metadata (the strings stored with its network) that names its provider.
+# Key in a cluster's metadata that names its provider.
 KIND = "provider"
 
 
@@ -56,7 +52,6 @@ class AllProviders:
         self._docker_provider.check()
 
     def check_for(self, spec: ClusterSpec) -> None:
-        """Raise if this machine lacks something that the nodes of a cluster need."""
         provider = self._provider_named(spec.provider)
         if isinstance(provider, ProviderHooks):
             provider.check_for(spec)
@@ -73,16 +68,11 @@ class AllProviders:
         return {KIND: spec.provider, **settings}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the volumes or disks with container images that a cluster's nodes mount."""
         provider = self._provider_of(cluster)
         return provider.stores(cluster) if isinstance(provider, ProviderHooks) else {}
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all clusters, including partly created and partly removed ones.
-
-        Clusters whose nodes are pods come first, before the local clusters that may be hosting
-        those pods.
-        """
+        """List clusters of pods first, before the local clusters that may be hosting those pods."""
         pod_provider = self._other_providers.get(PODS)
         in_pods = pod_provider.clusters() if pod_provider else ()
         local = {*self._other_providers[VMS].clusters(), *self._docker_provider.clusters()}
@@ -95,15 +85,12 @@ class AllProviders:
         self._provider_named(kind).create_network(cluster, network)
 
     def network(self, cluster: str) -> NetworkSpec | None:
-        """Return the cluster's network, or None if it is missing."""
         return self._provider_of(cluster).network(cluster)
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the cluster's nodes are."""
         return self._provider_of(cluster).slowness(cluster)
 
     def used_subnets(self) -> Sequence[str]:
-        """Return the subnets of all networks."""
         subnets = list(self._docker_provider.used_subnets())
         for provider in self._other_providers.values():
             subnets += provider.used_subnets()
@@ -111,7 +98,6 @@ class AllProviders:
 
     @contextlib.contextmanager
     def kept_open(self) -> Iterator[None]:
-        """Keep connections to nodes open during this context."""
         with contextlib.ExitStack() as stack:
             for provider in (self._docker_provider, *self._other_providers.values()):
                 stack.enter_context(provider.kept_open())
@@ -119,21 +105,17 @@ class AllProviders:
 
     @dry_run.forbidden
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
-        """Create a node with the cluster's provider, and start it."""
         return self._provider_of(cluster).create_node(cluster, spec)
 
     def nodes(self, cluster: str) -> Sequence[Node]:
-        """Return the cluster's nodes, running or not."""
         return self._provider_of(cluster).nodes(cluster)
 
     @dry_run.forbidden
     def remove_cluster(self, cluster: str) -> Sequence[str]:
-        """Remove everything that belongs to a cluster."""
         return self._provider_of(cluster).remove_cluster(cluster)
 
     @dry_run.forbidden
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
-        """Replace all metadata of a cluster."""
         provider = self._provider_of(cluster)
         if not isinstance(provider, Resizable):
             raise KubedrillError(
@@ -144,32 +126,26 @@ class AllProviders:
 
     @dry_run.forbidden
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
-        """Save a cluster as a checkpoint."""
         return self._checkpoint_store_of(cluster).save(cluster, checkpoint)
 
     @dry_run.forbidden
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Restore a checkpoint: replace the cluster's nodes with the saved nodes."""
         self._checkpoint_store_of(cluster).put_back(cluster, checkpoint)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
-        """Return the checkpoints of a cluster; none if its provider has no checkpoints."""
         provider = self._provider_of(cluster)
         return provider.saved(cluster) if isinstance(provider, CheckpointStore) else ()
 
     @dry_run.forbidden
     def forget(self, cluster: str, checkpoint: str) -> bool:
-        """Remove a checkpoint."""
         return self._checkpoint_store_of(cluster).forget(cluster, checkpoint)
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
-        """Return the disks left by nodes that were removed outside kubedrill, by host name."""
         provider = self._provider_of(cluster)
         return provider.lost_disks(cluster) if isinstance(provider, DiskKeeper) else {}
 
     @dry_run.forbidden
     def set_aside(self, cluster: str, node: str) -> str:
-        """Rename the disk that a removed node left, so that a new node gets an empty disk."""
         provider = self._provider_of(cluster)
         if not isinstance(provider, DiskKeeper):
             raise NotFound(f"{node} has left no disk")

@@ -1,7 +1,6 @@
 """Find a cluster's running control plane nodes, and run a command on whichever one works.
 
-kubedrill breaks nodes on purpose, so callers cannot rely on one particular control plane node to
-run a command such as kubectl.
+kubedrill breaks nodes on purpose, so no command can rely on one particular node.
 """
 
 from __future__ import annotations

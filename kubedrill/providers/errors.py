@@ -1,4 +1,4 @@
-"""Define the errors that providers (the backends that create nodes) raise for callers to catch."""
+"""Errors that providers raise for callers to catch."""
 
 from __future__ import annotations
 

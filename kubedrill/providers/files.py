@@ -1,7 +1,6 @@
 """Pack files into tar archives, and unpack them.
 
-Files travel to and from nodes as tar archives, which is also the format of Docker's API. Large
-archives are handled as "pieces": an iterator of byte chunks.
+Large archives are handled as "pieces": an iterator of byte chunks.
 """
 
 from __future__ import annotations

@@ -1,10 +1,6 @@
 """Define the marker files that record a node's progress, and report an interrupted restore.
 
-kubedrill writes marker files into nodes while it creates a cluster. A later command reads them to
-learn how far an earlier, perhaps interrupted, run got.
-
-A restore replaces a cluster's nodes with those of a checkpoint (a saved copy). If it is
-interrupted, the cluster is unusable until the restore is run again.
+A later command reads the marker files to learn how far an earlier, perhaps interrupted, one got.
 """
 
 from __future__ import annotations

@@ -12,12 +12,10 @@ _API_PORT = 6443
 
 
 def filter_by_role(nodes: Iterable[Node], *roles: Role) -> list[Node]:
-    """Return the nodes that have one of these roles."""
     return [node for node in nodes if node.role in roles]
 
 
 def sort_by_role_and_number(nodes: Iterable[Node]) -> list[Node]:
-    """Return nodes in the order of their roles and numbers."""
     # Comparing the length of names first puts worker-2 before worker-10.
     return sorted(nodes, key=lambda node: (ROLES.index(node.role), len(node.name), node.name))
 

@@ -1,13 +1,7 @@
 """Read and write the record of a cluster: its settings, API endpoint and unfinished tasks.
 
-Later commands learn everything about a cluster from its record. The provider (the backend that
-creates the nodes) stores the record as key-value strings with the cluster's network, for example as
-Docker labels. `ClusterRecord` is the typed view of those strings. All releases use the same keys
-and values, so older clusters need no migration.
-
-A "task" is a long operation, such as an upgrade. It is recorded before it begins and cleared when
-it ends, so that an interruption is noticed. Its "subject" is what it works on: a checkpoint, a
-version or a node.
+The record is stored as the cluster's metadata. All releases use the same keys and values, so older
+clusters need no migration.
 """
 
 from __future__ import annotations
@@ -22,6 +16,8 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
 from kubedrill.providers.base import Provider, Resizable
 
+# A long operation. It is recorded before it begins and cleared when it ends, so that an
+# interruption is noticed. Its "subject" is what it works on: a checkpoint, a version or a node.
 Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
 
 # Keys of the stored strings.

@@ -1,11 +1,6 @@
 """Measure how slow a node or host is, and stretch timeouts accordingly.
 
-The "slowdown" (parameter `slow`) says how many times slower than real hardware a CPU is. Emulated
-VMs have a slowdown of 12 to 27, at which normal timeouts would expire. A slowdown that Kubernetes'
-default timeouts tolerate is reported as 1.
-
-There are two benchmarks: a shell loop for nodes and remote Docker hosts, and a Python loop for this
-machine.
+Emulated VMs have a slowdown of 12 to 27, at which normal timeouts would expire.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Read several small files of a running node with one command, and replace a file atomically.
-
-Both work through shell scripts that run in the node, such as for editing a static pod manifest.
-"""
+"""Read several small files of a running node with one command, and replace a file atomically."""
 
 from __future__ import annotations
 
@@ -32,9 +29,7 @@ class NodeCommandRunner(Protocol):
     """The subset of the `Node` protocol that this module needs: a name, and running commands."""
 
     @property
-    def name(self) -> str:
-        """Host name."""
-        ...
+    def name(self) -> str: ...
 
     def run(
         self,
@@ -44,9 +39,7 @@ class NodeCommandRunner(Protocol):
         check: bool = True,
         timeout: float | None = None,
         show: bool = True,
-    ) -> Result:
-        """Run a command in the node, and wait until it ends."""
-        ...
+    ) -> Result: ...
 
 
 def read(node: NodeCommandRunner, *paths: str) -> dict[str, bytes]:

@@ -1,8 +1,4 @@
-"""Check the HTTP proxy through which this machine reaches a cluster's nodes.
-
-A cluster has such a proxy if its nodes are pods of another cluster, or containers on a remote
-Docker host. The `proxy` arguments are the proxy's URL.
-"""
+"""Check the HTTP proxy through which this machine reaches a cluster's nodes, given its URL."""
 
 from __future__ import annotations
 

@@ -1,7 +1,11 @@
 """Create nodes as containers.
 
-Start with `provider.py`. All calls to Docker go through `docker_client.py`, which builds on `sdk/`.
-`commands/` runs commands in containers, and `storage/` holds disks, mounts and checkpoints.
+A cluster consists of a bridge network, a privileged container for each node, and a volume for each
+node's /var (its "disk"). Start with `provider.py`. All calls to Docker go through
+`docker_client.py`.
+
+A "guest" is a container of the user that uses a cluster's network or one of its volumes. A
+parameter named `host` holds the keyword arguments of Docker's HostConfig, not a host name.
 """
 
 from typing import TYPE_CHECKING

@@ -1,8 +1,4 @@
-"""Read and choose the settings of Docker bridge networks.
-
-Each cluster of containers gets its own bridge network with a /24 subnet. The functions here are
-pure: their `networks` and `bridges` arguments are network objects as Docker's API returns them.
-"""
+"""Read and choose the settings of bridge networks, in the form that Docker's API returns."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """Find out where the Docker daemon runs, and read the properties of that host.
 
-Nodes are containers, so their kernel, memory and devices are those of Docker's host. If Docker runs
-on this machine, kubedrill reads /proc and /sys directly. If Docker is remote (on another host, or
-in a VM as with Docker Desktop), a temporary container copies those files to a local directory. In
-both cases, a `DockerHost` reads the files.
+If Docker is remote (on another host, or in a VM as with Docker Desktop), a temporary container
+copies the host's files from /proc and /sys to a local directory.
 """
 
 from __future__ import annotations

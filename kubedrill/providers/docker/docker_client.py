@@ -1,10 +1,4 @@
-"""Wrap the Docker SDK's calls for networks, volumes and containers.
-
-The class `Docker` is kubedrill's client of the Docker daemon. Its base classes provide the
-connection (`self._api`, the SDK's low-level client) and the calls for images (sdk/image_calls.py).
-
-A parameter named `host` holds the keyword arguments of Docker's HostConfig, not a host name.
-"""
+"""Wrap the Docker SDK's calls for networks, volumes and containers."""
 
 from __future__ import annotations
 
@@ -60,7 +54,6 @@ class Docker(ImageCalls):
             return list(self._api.networks(filters={"label": label}))
 
     def has_network(self, name: str) -> bool:
-        """Return whether Docker has a network with this name."""
         with translating_errors():
             return any(network["Name"] == name for network in self._api.networks())
 
@@ -115,7 +108,6 @@ class Docker(ImageCalls):
             return list(self._api.volumes(filters=filters)["Volumes"] or [])
 
     def create_volume(self, name: str, labels: Mapping[str, str]) -> None:
-        """Create a volume."""
         with translating_errors():
             self._api.create_volume(name, labels=dict(labels))
 
@@ -192,8 +184,7 @@ class Docker(ImageCalls):
 
         Args:
             argv: replaces the entrypoint of the image.
-            host: arguments of Docker's HostConfig. Without a network_mode, the container has no
-                network.
+            host: without a network_mode, the container has no network.
             archives: tars to unpack in the container before it starts: (directory, tar or open
                 file).
             fetch: a path to copy out of the container if the command succeeds.
@@ -277,7 +268,6 @@ class Docker(ImageCalls):
                 self.remove_container(container["Id"])
 
     def inspect_container(self, name: str) -> Mapping[str, Any]:
-        """Return everything that Docker knows of a container."""
         with translating_errors():
             return dict(self._api.inspect_container(name))
 

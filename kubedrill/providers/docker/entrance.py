@@ -1,12 +1,6 @@
 """Run an HTTP proxy in a cluster's network, for a host that cannot reach that network directly.
 
-If Docker runs in a VM or on another host, this machine cannot connect to the addresses of nodes.
-The cluster then gets one extra container, which runs kubedrill's proxy program `entrance`
-(images/components/entrance) and publishes its port. Clusters whose nodes are pods use the same
-program.
-
-Docker publishes the port on the address `location.publish` of its host, and this machine connects
-to it at `location.host`.
+The proxy is one extra container with a published port. Its program is images/components/entrance.
 """
 
 from __future__ import annotations
@@ -25,8 +19,7 @@ from kubedrill.providers.docker import refusals
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import dry_run
 
-# Label of the proxy's container, with the cluster's name as its value. The container is not a node,
-# so it does not carry the label of nodes.
+# The proxy's container is not a node, so it does not carry the label of nodes.
 LABEL = docker_labels.ENTRANCE
 _PROGRAM = "entrance"
 _PORT = 3128
@@ -66,7 +59,6 @@ def ensure(
         evidence=[location.why],
         todo=[f"let your machine reach port {proxy_url.port} of {proxy_url.hostname}"],
     )
-    # Wait until the port accepts connections. On timeout, `unreachable` explains the failure.
     way.require_open(proxy, unreachable)
 
 
@@ -109,7 +101,6 @@ def restart_if_stopped(docker: Docker, cluster: str) -> bool:
     for container in containers:
         if container["State"] == "running":
             continue
-        # Under `--dry`, the command ends here.
         dry_run.stop_before_change(details=[f"first it would start the proxy of {cluster}"])
         try:
             docker.act("start", container["Id"])

@@ -1,8 +1,7 @@
 """Find the user's own containers that use a cluster's Docker network or one of its volumes.
 
-This module calls such containers "guests". A guest can occupy a node's IP address, or block the
-removal of a network or volume. kubedrill reports guests and may disconnect them, but never removes
-them.
+A guest can occupy a node's IP address, or block the removal of a network or volume. kubedrill
+reports guests and may disconnect them, but never removes them.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Choose the security, runtime and network options of the containers that kubedrill creates.
 
-There are two kinds of containers. A node runs systemd and a kubelet, and needs extensive
-privileges. A build container is a temporary container that, for example, compiles or downloads a
-component. The options are arguments of Docker's HostConfig, in the spelling of the Docker SDK.
+The options are arguments of Docker's HostConfig, in the spelling of the Docker SDK.
 """
 
 from __future__ import annotations
@@ -47,8 +45,7 @@ def choose_network(
     """Choose the network mode of a build container, and its HTTP proxy variables.
 
     Args:
-        host: arguments of Docker's HostConfig. Without a network_mode, the container gets no
-            network and no proxy.
+        host: without a network_mode, the container gets no network and no proxy.
         docker_info: returns what `docker info` shows.
 
     Returns:

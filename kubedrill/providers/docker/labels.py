@@ -1,11 +1,9 @@
 """Name and label the Docker objects of a cluster, and store the cluster's metadata in labels.
 
-kubedrill finds a cluster's containers, volumes and network by their Docker labels. The metadata
-(key-value strings with the cluster's settings and state) start as labels of the network.
-
-Docker labels are immutable. So each change of the metadata creates a new, empty "change volume"
-that carries all metadata as labels. The change volume with the highest number is the current one,
-which makes a change atomic even if kubedrill is interrupted.
+The metadata start as labels of the network, but Docker labels are immutable. So each change of the
+metadata creates a new, empty "change volume" that carries all metadata as labels. The change volume
+with the highest number is the current one, which makes a change atomic even if kubedrill is
+interrupted.
 """
 
 from __future__ import annotations
@@ -29,10 +27,9 @@ ADDRESS = "kubedrill.address"
 ADDRESS6 = "kubedrill.address6"
 # Prefix of the labels that hold a cluster's metadata.
 META = "kubedrill.meta."
-# Label of the volumes and images of a checkpoint (a saved copy of a cluster): its name.
+# Label of the volumes and images of a checkpoint: its name.
 CHECKPOINT = "kubedrill.checkpoint"
-# Label of a volume that preserves the disk of a node that was removed outside kubedrill: the node's
-# host name.
+# Label of a volume that preserves the disk of a lost node: the node's host name.
 LOST = "kubedrill.lost"
 # Label of the volume with the layers of container images that were loaded into a cluster.
 IMAGES = "kubedrill.images"
@@ -139,7 +136,6 @@ def loaded_images(cluster: str) -> str:
 
 
 def volume_names(docker: Docker, cluster: str) -> list[str]:
-    """Return the names of all volumes of a cluster."""
     return [volume["Name"] for volume in docker.volumes(f"{CLUSTER}={cluster}")]
 
 

@@ -1,8 +1,4 @@
-"""Translate a node's memory and CPU limits into settings of its Docker container.
-
-The user may set these limits in the cluster's configuration. The `info` arguments are the output of
-`docker info`. Nothing here calls Docker.
-"""
+"""Translate a node's memory and CPU limits into settings of its Docker container."""
 
 from __future__ import annotations
 
@@ -29,7 +25,7 @@ class Limits:
         return Limits(min(self.memory, host_memory), min(self.cpus, info["NCPU"]))
 
     def unenforced(self, info: Mapping[str, Any]) -> list[str]:
-        """Return the limits that Docker would ignore for lack of a cgroup controller."""
+        """Return the limits that Docker would ignore: `docker info` shows no cgroup controller."""
         ignored = []
         if self.memory and not info.get("MemoryLimit", True):
             ignored.append("memory")

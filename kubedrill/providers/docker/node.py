@@ -1,11 +1,6 @@
-"""Implement the `Node` protocol (providers/base.py) for a Docker container.
+"""Implement the `Node` protocol for a Docker container.
 
-The container runs systemd and acts as one machine of a cluster. Its disk is a Docker volume that is
-mounted at /var. A command runs through a pooled, long-lived shell (`Shells`) if one is available,
-because that is faster, and through Docker's exec API otherwise. Pooled shells do not survive a stop
-or pause, so they are closed first.
-
-Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
+Pooled shells do not survive a stop or pause, so they are closed first.
 """
 
 from __future__ import annotations
@@ -48,12 +43,6 @@ _UNPLUG_NETWORK_SCRIPT = (
 
 
 class DockerNode(NamedNode):
-    """Node that is a Docker container.
-
-    Args:
-        observer: callback that logs each command for --show-commands.
-    """
-
     @old_parameters(engine="docker")
     def __init__(
         self,
@@ -69,7 +58,6 @@ class DockerNode(NamedNode):
         super().__init__(name, role, address, observer)
 
     def state(self) -> State:
-        """Return whether the node is running, paused or stopped."""
         container_state = self._docker.inspect_container(self._name)["State"]
         if container_state["Paused"]:
             return "paused"
@@ -84,7 +72,6 @@ class DockerNode(NamedNode):
         timeout: float | None = None,
         show: bool = True,
     ) -> Result:
-        """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self._name, argv, stdin)
         command = with_timeout(argv, timeout)
@@ -147,7 +134,6 @@ class DockerNode(NamedNode):
 
     @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing directories."""
         files = [file for file in files if self._may_write(file.path, is_needed=file.is_needed)]
         archive = tar_of({file.path: (file.content.encode(), file.mode) for file in files})
         unpack = ["tar", "--extract", "--file", "-", "--directory", "/"]
@@ -161,7 +147,6 @@ class DockerNode(NamedNode):
 
     @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
-        """Copy a file of any size from this machine into the node."""
         self._may_write(path, is_needed=True)  # raises if the path is inside a user's mount
         self._docker.put_archive(self._name, "/", tar_stream(source, path))
 
@@ -189,7 +174,6 @@ class DockerNode(NamedNode):
         return True
 
     def journal(self) -> str:
-        """Return the journal of the node's services as text. Works on a stopped node too."""
         command = [
             "journalctl",
             "--no-pager",
@@ -213,22 +197,18 @@ class DockerNode(NamedNode):
         return self._docker.logs(self._name)
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or directory in the node. Works on a stopped node too."""
         return self._docker.get_archive(self._name, path)
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
-        """Yield the tar of `read_tree` in pieces."""
         return self._docker.stream_archive(self._name, path)
 
     @dry_run.forbidden
     def stop(self) -> None:
-        """Shut the node down cleanly."""
         self._shells.close_shells_of(self._name)
         self._docker.act("stop", self._name, timeout=_STOP_SECONDS)
 
     @dry_run.forbidden
     def start(self) -> None:
-        """Start the node again after `stop` or `kill`."""
         self._shells.close_shells_of(self._name)
         container = self._docker.inspect_container(self._name)
         mounts_by_node = {self._name: mounts.read_user_mounts(container["HostConfig"])}
@@ -244,10 +224,6 @@ class DockerNode(NamedNode):
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node immediately, as a power cut would.
-
-        The node sends no more packets, not even to close a connection.
-        """
         if self.state() == "paused":
             self.resume()
         with contextlib.suppress(NotFound):  # a rebooting node has no network to take down
@@ -257,30 +233,25 @@ class DockerNode(NamedNode):
 
     @dry_run.forbidden
     def pause(self) -> None:
-        """Freeze every process in the node."""
         self._shells.close_shells_of(self._name)
         self._docker.act("pause", self._name)
 
     @dry_run.forbidden
     def resume(self) -> None:
-        """Let the processes of a paused node continue."""
         self._docker.act("unpause", self._name)
 
     @dry_run.forbidden
     def remove(self) -> None:
-        """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._shells.close_shells_of(self._name)
         self._docker.remove_container(self._name)
         self._docker.remove_volume(docker_labels.disk(self._name))
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the local command that runs `command` in the node, with a terminal."""
         settings = [f"--env={key}={value}" for key, value in self._environment().items()]
         return ["docker", "exec", "--interactive", "--tty", *settings, self._name, *command]
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams. Return its exit status."""
         return attached.run(
             docker_socket.local_socket(),
             self._name,

@@ -1,13 +1,4 @@
-"""Decide on which address of Docker's host a cluster's ports are published.
-
-The user can publish ports of nodes in the cluster's configuration. If Docker is remote, the cluster
-also has an HTTP proxy with a published port, through which kubedrill reaches the nodes. If Docker
-is reached by ssh://, these ports are forwarded to this machine through an ssh tunnel.
-
-`location.publish` is the address on which Docker's host listens, and `location.host` is the address
-to which this machine connects. `metadata` are the strings stored with a cluster; `metadata[PROXY]`
-is the URL of its proxy.
-"""
+"""Decide on which address of Docker's host a cluster's ports are published."""
 
 from __future__ import annotations
 

@@ -1,17 +1,4 @@
-"""Implement the `Provider` protocol (providers/base.py) with Docker containers as nodes.
-
-This is the default backend of `up` and `down`. A cluster consists of a bridge network, a privileged
-container for each node, and a volume for each node's /var (its "disk"). Docker labels tie them
-together.
-
-Terms:
-- Metadata: key-value strings with the cluster's settings and state, stored as Docker labels.
-- Image store: a read-only volume with the container images of one Kubernetes version.
-- Proxy (module `entrance`): an extra container through which this machine reaches the nodes if
-  Docker runs in a VM or on another host.
-- Checkpoint: a saved copy of all nodes, from which the cluster can be restored.
-- Guest: a container of the user that uses the cluster's network or one of its volumes.
-"""
+"""Implement the `Provider` protocol with Docker containers as nodes."""
 
 from __future__ import annotations
 
@@ -55,8 +42,7 @@ from kubedrill.system.wait import until
 
 # Directory in a node under which the image stores are mounted.
 STORES = "/opt/kubedrill/stores"
-# Metadata key that is set only on a slow (emulated) host: how many times slower than real hardware
-# the host is. Timeouts are stretched accordingly.
+# Metadata key of the host's slowness. It is set only on an emulated host.
 SLOWNESS = "slowness"
 # Metadata key of clusters whose network has IPv6, too.
 IPV6 = "ipv6"
@@ -71,12 +57,7 @@ _REMOVE_SECONDS = 60
 
 
 class DockerProvider:
-    """Provider of clusters of containers.
-
-    Args:
-        missing: Linux capabilities that the Docker daemon lacks, and so cannot give to a node.
-        observer: callback that logs each command in a node for --show-commands.
-    """
+    """Provider of containers. `missing` names the capabilities that the Docker daemon lacks."""
 
     @old_parameters(engine="docker")
     def __init__(
@@ -132,7 +113,6 @@ class DockerProvider:
         return metadata
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the image stores that a cluster's nodes mount, as {Kubernetes version: volume}."""
         stores: dict[str, str] = {}
         for name in docker_labels.nodes(self._docker, cluster):
             stores |= stores_of(self._docker, name)
@@ -194,25 +174,21 @@ class DockerProvider:
         return network
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
-        """Replace all metadata of a cluster."""
         docker_labels.change(self._docker, cluster, metadata)
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the host was at cluster creation."""
+        """Return the slowness that was measured when the cluster was created."""
         if cluster not in self._slowness:
             self.network(cluster)  # fills the cache from the cluster's metadata
         return self._slowness.get(cluster, 1.0)
 
     def used_subnets(self) -> Sequence[str]:
-        """Return the subnets of all Docker's networks."""
         return self._docker.all_subnets()
 
     def kept_open(self) -> contextlib.AbstractContextManager[None]:
-        """Return a context in which commands in nodes reuse open shells, which is faster."""
         return self._shells.keeping_open()
 
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
-        """Create a container and start it."""
         limits = Limits()
         if spec.memory or spec.cpus:
             limits = Limits(spec.memory, spec.cpus).capped_to_host(self._docker.info())
@@ -299,7 +275,6 @@ class DockerProvider:
             return network.metadata
 
     def nodes(self, cluster: str) -> Sequence[Node]:
-        """Return the cluster's nodes, running or not, in the order of their roles and numbers."""
         nodes = []
         for name, container in docker_labels.nodes(self._docker, cluster).items():
             labels = container["Labels"]
@@ -326,7 +301,6 @@ class DockerProvider:
             every=0.3,
             what=f"the removal of {cluster}",
         )
-        # Close the cluster's ssh tunnel, if Docker is reached by ssh://.
         ssh_address = daemon_host.locate(self._docker).ssh
         if ssh_address:
             ssh_ports.stop_tunnel(ssh_address, cluster)
@@ -340,27 +314,21 @@ class DockerProvider:
         return removed
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
-        """Return the volumes of nodes that had joined but lost their containers, by host name."""
         return self._disks.lost(cluster)
 
     def set_aside(self, cluster: str, node: str) -> str:
-        """Move the data of a removed node to another volume, so a new node gets an empty disk."""
         return self._disks.set_aside(cluster, node)
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
-        """Save the disks of a stopped cluster, as volumes and images."""
         return self._checkpoints.save(cluster, checkpoint)
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Restore a checkpoint: replace all nodes of a cluster with the saved nodes."""
         self._checkpoints.put_back(cluster, checkpoint)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
-        """Return the checkpoints of a cluster, oldest first."""
         return self._checkpoints.saved(cluster)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
-        """Remove a checkpoint."""
         return self._checkpoints.forget(cluster, checkpoint)
 
     def _remove_all(self, cluster: str, removed: list[str]) -> list[str]:
@@ -474,7 +442,6 @@ def _list_binds(spec: NodeSpec, docker_host: DockerHost) -> list[str]:
     for version, volume in spec.stores.items():
         binds.append(f"{volume}:{STORES}/{version}:ro")
     mounted_by_user = {node_paths.normalize(node_path) for _, node_path, _ in spec.mounts}
-    # Mount the host directories that every node needs, such as /lib/modules.
     for path in mounts.STANDARD_HOST_PATHS:
         if docker_host.has(path) and path not in mounted_by_user:
             binds.append(f"{path}:{path}:ro")

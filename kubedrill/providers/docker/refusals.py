@@ -1,9 +1,4 @@
-"""Turn Docker's refusal to create or start a cluster's container into an error with advice.
-
-Docker's own messages rarely say what to do, so this module matches them against known causes. A
-"guest" is a container of the user that is attached to the cluster's network; it may have taken the
-static IP address of a node.
-"""
+"""Turn Docker's refusal to create or start a cluster's container into an error with advice."""
 
 from __future__ import annotations
 

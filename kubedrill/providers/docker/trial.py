@@ -1,8 +1,7 @@
 """Test whether Docker would start a container with the privileges or the mounts of a node.
 
-A daemon that responds may still refuse such a container. The test gives the user a clear error
-before a cluster is half created. It starts a container from an empty image, so nothing is
-downloaded and nothing actually runs.
+A daemon that responds may still refuse such a container, which would leave a cluster half created.
+The test uses an empty image, so nothing is downloaded and nothing actually runs.
 """
 
 from __future__ import annotations
@@ -30,9 +29,6 @@ def why_privileges_refused(docker: Docker, missing: frozenset[str]) -> str:
     """Return why Docker refuses containers with the privileges of a node; '' if it starts them.
 
     The reason may be a company's policy, or a proxy that filters the requests to Docker's socket.
-
-    Args:
-        missing: Linux capabilities that the daemon lacks, which are therefore not requested.
     """
     try:
         return _try_container(docker, daemon_host.node_privileges(docker, missing))

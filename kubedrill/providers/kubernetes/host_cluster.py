@@ -1,12 +1,4 @@
-"""Run kubectl against the existing cluster that hosts a kubedrill cluster as pods.
-
-With `--provider kubernetes`, each node is a pod in an existing Kubernetes cluster, the "host
-cluster". The nested cluster occupies one namespace. This machine reaches its nodes through an HTTP
-proxy behind a NodePort Service.
-
-`HostCluster` holds the access to a host cluster, and `ClusterLocation` adds the namespace of one
-nested cluster.
-"""
+"""Run kubectl against the existing cluster that hosts a kubedrill cluster as pods."""
 
 from __future__ import annotations
 
@@ -81,7 +73,6 @@ class HostCluster:
         check: bool = True,
         timeout: float | None = 90,
     ) -> Result:
-        """Run kubectl."""
         return shell.run(
             self.argv(*arguments), env=self.environment(), stdin=stdin, check=check, timeout=timeout
         )
@@ -161,7 +152,7 @@ class ClusterLocation:
     """Host cluster, namespace and subnet of a nested cluster, saved in a file on this machine.
 
     Args:
-        slow: how many times slower than real hardware the nodes are; 0 until that is measured.
+        slow: the slowness of the nodes; 0 until it is measured.
     """
 
     host: HostCluster
@@ -171,7 +162,6 @@ class ClusterLocation:
 
     @property
     def is_speed_measured(self) -> bool:
-        """Whether `slow` holds a measurement."""
         return bool(self.slow)
 
     def kubectl(

@@ -1,12 +1,6 @@
-"""Implement the `Node` protocol (providers/base.py) for a node that runs inside a pod.
+"""Implement the `Node` protocol for a node that runs inside a pod.
 
-With `--provider kubernetes`, each node of a cluster lives in a privileged pod of another, existing
-cluster. The script images/pod/computer.sh boots the node inside the pod, and has subcommands such
-as `state`, `run`, `stop` and `kill`. The pod keeps running while the node is stopped. Commands
-arrive by `kubectl exec`, and run either in the pod itself or, through `computer.sh run`, inside the
-node.
-
-Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
+A command runs either in the pod itself or, through `computer.sh run`, inside the node.
 """
 
 from __future__ import annotations
@@ -53,13 +47,6 @@ _EXIT_CODE_LINE = "command terminated with exit code {}\n"
 
 
 class PodNode(NamedNode):
-    """Node that runs inside a pod.
-
-    Args:
-        lab: the host cluster and namespace of the pod.
-        observer: callback that logs each command for --show-commands.
-    """
-
     def __init__(
         self, lab: ClusterLocation, name: str, role: Role, address: str, observer: Observer
     ) -> None:
@@ -67,10 +54,7 @@ class PodNode(NamedNode):
         super().__init__(name, role, address, observer)
 
     def state(self) -> State:
-        """Return whether the node is running, paused or stopped.
-
-        A node whose pod does not run is stopped.
-        """
+        """Return the node's state. A node whose pod does not run is stopped."""
         try:
             return cast(State, self._run_in_pod([*_COMPUTER_SH, "state"]).stdout.strip())
         except NoAnswer:
@@ -85,7 +69,6 @@ class PodNode(NamedNode):
         timeout: float | None = None,
         show: bool = True,
     ) -> Result:
-        """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self._name, argv, stdin)
         began = time.monotonic()
@@ -103,20 +86,17 @@ class PodNode(NamedNode):
 
     @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing directories."""
         archive = tar_of({file.path: (file.content.encode(), file.mode) for file in files})
         unpack = "base64 --decode | tar --extract --directory / --no-overwrite-dir"
         self.run(["sh", "-c", unpack], stdin=base64.b64encode(archive).decode(), show=False)
 
     @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
-        """Copy a file of any size from this machine into the node."""
         directory = str(PurePosixPath(path).parent)
         receive = ["sh", "-c", 'mkdir -p "$1" && cat >"$2"', "sh", directory, path]
         self._pipe(self._inside_node(receive), source=source)
 
     def journal(self) -> str:
-        """Return the journal of the node's services as text. Works on a stopped node too."""
         command = [
             "journalctl",
             "--no-pager",
@@ -126,18 +106,15 @@ class PodNode(NamedNode):
         return self._run_in_pod(command, check=False).stdout
 
     def console(self) -> str:
-        """Return what the node printed before its journal began."""
         result = self._location.kubectl("logs", self._name, check=False)
         if result.status != 0:
             raise self._build_kubectl_error(result)
         return result.stdout
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or directory in the node. Works on a stopped node too."""
         return b"".join(self.stream_tree(path))
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
-        """Yield the tar of `read_tree` in pieces."""
         tree = PurePosixPath(path)
         # After a restart of the pod's container, the node's disk is not mounted for a moment. The
         # script reports that with a status of its own, to tell it apart from a missing path.
@@ -157,46 +134,35 @@ class PodNode(NamedNode):
 
     @dry_run.forbidden
     def stop(self) -> None:
-        """Shut the node down cleanly."""
         # In the script, "$@" is the action itself: stop first, and unplug the network afterwards.
         self._run_action("stop", script=f'"$@" && {_UNPLUG_NETWORK_SCRIPT}')
 
     @dry_run.forbidden
     def start(self) -> None:
-        """Start the node again after `stop` or `kill`."""
         self._run_action("start")
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node immediately, as a power cut would.
-
-        The node sends no more packets, not even to close a connection.
-        """
         # Unplug the network first. In the script, "$@" is the action itself.
         self._run_action("kill", script=f'{_UNPLUG_NETWORK_SCRIPT} && "$@"')
 
     @dry_run.forbidden
     def pause(self) -> None:
-        """Freeze every process in the node."""
         self._run_action("pause")
 
     @dry_run.forbidden
     def resume(self) -> None:
-        """Let the processes of a paused node continue."""
         self._run_action("resume")
 
     @dry_run.forbidden
     def remove(self) -> None:
-        """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._location.delete_pod(self._name)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the local command that runs `command` in the node, with a terminal."""
         return self._exec_argv(["--stdin", "--tty"], self._inside_node(command))
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams. Return its exit status."""
         if terminal:
             return shell.attached(self.shell_argv(command))
         argv = self._exec_argv(["--stdin"], self._inside_node(command))
@@ -247,7 +213,6 @@ class PodNode(NamedNode):
         check: bool = True,
         timeout: float | None = None,
     ) -> Result:
-        """Run a command in the node's pod."""
         flags = ["--stdin"] if stdin is not None else []
         result = self._location.kubectl(
             "exec", *flags, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout

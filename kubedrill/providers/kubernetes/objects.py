@@ -1,15 +1,4 @@
-"""Build and interpret the Kubernetes objects of a cluster whose nodes are pods.
-
-With `--provider kubernetes`, each node is a privileged pod in an existing cluster, the "host
-cluster". The nested cluster has a namespace there, which contains:
-
-- the nodes' pods;
-- an HTTP proxy named `entrance`, through which users reach the nodes;
-- a ConfigMap with the nested cluster's metadata (its stored settings);
-- a ConfigMap with the script computer.sh, which is the entrypoint of all these pods.
-
-The functions here do not call the API.
-"""
+"""Build and interpret the Kubernetes objects of a cluster whose nodes are pods."""
 
 from __future__ import annotations
 

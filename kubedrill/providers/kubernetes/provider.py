@@ -1,12 +1,4 @@
-"""Implement the `Provider` protocol (providers/base.py) with pods as nodes.
-
-With `--provider kubernetes`, `up` creates each node as a privileged pod in an existing cluster, the
-"host cluster". Each nested cluster has its own namespace there. This machine reaches the nodes
-through an HTTP proxy, the Deployment `entrance`.
-
-A nested cluster's metadata (key-value strings with its settings and state) are stored in a
-ConfigMap. A small JSON file on this machine records its location: host cluster and namespace.
-"""
+"""Implement the `Provider` protocol with pods as nodes."""
 
 from __future__ import annotations
 
@@ -68,7 +60,6 @@ class KubernetesProvider:
     """Provider of clusters whose nodes are pods of another cluster.
 
     Args:
-        observer: callback that logs each command in a node for --show-commands.
         home: the directory that holds the JSON file of each cluster.
         host: the default host cluster, for nested clusters whose metadata name none.
         files: function that returns the paths of the user's kubeconfigs.
@@ -166,14 +157,12 @@ class KubernetesProvider:
             self.remove_cluster(cluster)
 
     def network(self, cluster: str) -> NetworkSpec | None:
-        """Return the cluster's network, or None if it is missing."""
         if cluster not in self.clusters():
             return None
         config_maps = self._load(cluster).get("configmap", objects.NETWORK)
         return objects.parse_network_config_map(config_maps[0]) if config_maps else None
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
-        """Replace all metadata of a cluster."""
         network = self.network(cluster)
         if network is None:
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
@@ -181,14 +170,13 @@ class KubernetesProvider:
         self._load(cluster).kubectl("replace", "--filename=-", stdin=json.dumps(config_map))
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the cluster's first node was."""
+        """Return the slowness that was measured on the cluster's first node."""
         if cluster not in self.clusters():
             return 1.0
         location = self._load(cluster)
         return location.slow if location.is_speed_measured else 1.0
 
     def used_subnets(self) -> Sequence[str]:
-        """Return the subnets of all nested clusters."""
         subnets = []
         for cluster in self.clusters():
             with contextlib.suppress(NotFound):  # removed meanwhile
@@ -256,7 +244,6 @@ class KubernetesProvider:
         return node
 
     def nodes(self, cluster: str) -> Sequence[Node]:
-        """Return the nodes, running or not, in the order of their roles and numbers."""
         if cluster not in self.clusters():
             return []
         location = self._load(cluster)

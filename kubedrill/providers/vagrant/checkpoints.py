@@ -1,9 +1,7 @@
 """Save and restore the checkpoints of a cluster of VMs.
 
-A checkpoint is a named copy of a stopped cluster; the commands `checkpoint` and `restore` use this
-module. It lives in the cluster's Vagrant directory, and consists of a subdirectory with a copy of
-each VM's disk, and a JSON "index" that says how the VMs were created. The index is written last:
-without it, the checkpoint does not exist.
+A checkpoint consists of a subdirectory with a copy of each VM's disk, and a JSON "index" that says
+how the VMs were created. The index is written last: without it, the checkpoint does not exist.
 
 The hypervisor's own snapshots are not used, because they would be lost with their VM.
 """
@@ -121,8 +119,6 @@ class CheckpointFiles:
                 evidence=[f"checkpoints: {', '.join(names) or 'none'}"],
                 todo=[f"create it: invoke checkpoint {self.name} --name {cluster}"],
             )
-        # Each VM needs its saved disk, its Vagrant box, and its disks with container images
-        # ("stores").
         needed = set()
         for vm in self.cluster().vms:
             box = (self.cluster_directory / f"{vm.box}.box").resolve()

@@ -1,11 +1,6 @@
 """Define the operations that kubedrill needs from a hypervisor.
 
-Vagrant creates the VMs that serve as nodes. For what Vagrant does slowly or not at all, such as
-cutting the power or copying a disk, kubedrill calls the hypervisor directly: libvirt (virsh.py) or
-VirtualBox (virtualbox.py).
-
-A VM's "own disk" is its writable root disk, as opposed to the read-only disks with container images
-that VMs share.
+Vagrant does these slowly or not at all, such as cutting the power or copying a disk.
 """
 
 from __future__ import annotations
@@ -20,7 +15,7 @@ Verb = Literal["start", "destroy", "suspend", "resume"]
 
 
 class Hypervisor(Protocol):
-    """Hypervisor of this machine. As in libvirt, a `domain` is the name of a VM."""
+    """Hypervisor of this machine."""
 
     def state(self, domain: str) -> State:
         """Return whether a VM is running, paused or stopped.

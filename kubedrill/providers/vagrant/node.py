@@ -1,11 +1,6 @@
-"""Implement the `Node` protocol (providers/base.py) for a VM that Vagrant created.
-
-Commands and file transfers use ssh. Starting, pausing and powering off go directly to the
-hypervisor (libvirt or VirtualBox), where the VM's name is its `domain`, and 'destroy' means "power
-off". Files of a stopped VM are read from a copy of its disk.
+"""Implement the `Node` protocol for a VM that Vagrant created.
 
 All commands share one ssh connection, which must be closed whenever the VM goes down.
-Methods marked `dry_run.forbidden` change the node, and raise if they are reached under `--dry`.
 """
 
 from __future__ import annotations
@@ -46,12 +41,7 @@ SET_CLOCK_FROM_RTC = 'date --utc --set "@$(cat /sys/class/rtc/rtc0/since_epoch)"
 
 
 class VagrantNode(NamedNode):
-    """Node that is a VM.
-
-    Args:
-        folder: the cluster's Vagrant directory, with its ssh keys and the state file.
-        observer: callback that logs each command for --show-commands.
-    """
+    """Node that is a VM. `folder` is the cluster's directory."""
 
     def __init__(self, folder: Path, vm: Vm, hypervisor: Hypervisor, observer: Observer) -> None:
         super().__init__(vm.name, vm.role, vm.address, observer)
@@ -65,7 +55,6 @@ class VagrantNode(NamedNode):
         self._console = SerialConsole(folder, vm.name, hypervisor)
 
     def state(self) -> State:
-        """Return whether the node is running, paused or stopped."""
         return self._hypervisor.state(self._vm.domain)
 
     def run(
@@ -77,7 +66,6 @@ class VagrantNode(NamedNode):
         timeout: float | None = None,
         show: bool = True,
     ) -> Result:
-        """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self.name, argv, stdin)
         self._require_running()
@@ -97,7 +85,7 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, create missing directories, and sync the disk."""
+        """Write the files, and sync the disk."""
         self._require_running()
         with tempfile.NamedTemporaryFile() as archive:
             entries = {file.path: (file.content.encode(), file.mode) for file in files}
@@ -111,17 +99,13 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
-        """Copy a file of any size from this machine into the node."""
         self._require_running()
         target = shlex.quote(path)
         directory = shlex.quote(str(PurePosixPath(path).parent))
         self._copy_in(source, f"mkdir -p {directory} && cat >{target} && sync -f /")
 
     def journal(self) -> str:
-        """Return the journal of the node's services as text. Works on a stopped node too.
-
-        A running node first syncs its journal to the disk.
-        """
+        """Return the journal. A running node first syncs it to the disk."""
         if self.state() == "running":
             script = 'journalctl --sync; exec journalctl "$@"'
             command = ["sh", "-c", script, "sh", *_JOURNAL_FLAGS]
@@ -134,11 +118,9 @@ class VagrantNode(NamedNode):
         return self._console.read()
 
     def read_tree(self, path: str) -> bytes:
-        """Return a tar of a file or directory in the node. Works on a stopped node too."""
         return b"".join(self.stream_tree(path))
 
     def stream_tree(self, path: str) -> Iterator[bytes]:
-        """Yield the tar of `read_tree` in pieces."""
         if self.state() == "stopped":
             yield from self._offline_disk().stream_tree(path)
             return
@@ -198,7 +180,6 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def pause(self) -> None:
-        """Freeze the node."""
         self._require_existing()
         self._hypervisor.act("suspend", self._vm.domain)
 
@@ -212,7 +193,6 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def remove(self) -> None:
-        """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._ssh.disconnect()
         if self._hypervisor.exists(self._vm.domain):
             # Vagrant may be missing, or may not know the VM any more. The next steps remove what
@@ -228,12 +208,10 @@ class VagrantNode(NamedNode):
             (self._directory / f"{self.name}.{suffix}").unlink(missing_ok=True)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the local command that runs `command` in the node, with a terminal."""
         return self._ssh.terminal(command, self._environment())
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams. Return its exit status."""
         return shell.attached(self._ssh.attached(command, self._environment(), terminal=terminal))
 
     def apply_identity(self, environment: Mapping[str, str]) -> None:

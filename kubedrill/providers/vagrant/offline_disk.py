@@ -1,8 +1,7 @@
 """Read files from the disk of a VM that is not running.
 
-kubedrill needs logs and marker files even from a node that is stopped or has crashed. Nothing is
-mounted: qemu-img extracts the ext4 partition into a raw file, e2fsck replays its journal, and
-debugfs copies files out of it.
+Nothing is mounted: qemu-img extracts the ext4 partition into a raw file, e2fsck replays its
+journal, and debugfs copies files out of it.
 """
 
 from __future__ import annotations

@@ -1,13 +1,4 @@
-"""Implement the `Provider` protocol (providers/base.py) with VMs as nodes.
-
-With `--provider vagrant`, `up` has Vagrant create one VM per node from a box that kubedrill builds.
-Each cluster has its own directory, which holds the Vagrantfile, the ssh keys, the checkpoints
-(saved copies of all disks) and a JSON file that describes the cluster. The module `state` reads and
-writes that file, including the cluster's "metadata": key-value strings with its settings and state.
-
-The "driver" says what runs the VMs: libvirt with KVM, libvirt with QEMU's software emulation, or
-VirtualBox. A VM's name in the hypervisor is its `domain`.
-"""
+"""Implement the `Provider` protocol with VMs as nodes."""
 
 from __future__ import annotations
 
@@ -53,10 +44,7 @@ class VagrantProvider:
     """Provider of clusters of VMs.
 
     Args:
-        observer: callback that logs each command in a node for --show-commands.
         home: the directory that holds the directories of all clusters.
-        virsh: the client of libvirt.
-        vbox: the client of VirtualBox.
         kvm: function that tests whether KVM works.
     """
 
@@ -88,7 +76,6 @@ class VagrantProvider:
         return {DRIVER: vm_drivers.resolve_driver(spec.vm.driver)}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the read-only disks with container images that the VMs use, by version."""
         stores: dict[str, str] = {}
         for vm in state.load(self._home / cluster).vms:
             stores.update(vm.stores)
@@ -130,14 +117,12 @@ class VagrantProvider:
                 )
 
     def network(self, cluster: str) -> NetworkSpec | None:
-        """Return the cluster's network, or None if it is missing."""
         if not state.exists(self._home / cluster):
             return None
         vm_cluster = state.load(self._home / cluster)
         return NetworkSpec(vm_cluster.subnet, vm_cluster.metadata)
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
-        """Replace all metadata of a cluster."""
         directory = self._home / cluster
         if not state.exists(directory):
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
@@ -145,12 +130,11 @@ class VagrantProvider:
             stored.replace_metadata(metadata)
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the cluster's first node was."""
+        """Return the slowness that was measured on the cluster's first node."""
         file = self._home / cluster / "slowness"
         return float(file.read_text()) if file.exists() else 1.0
 
     def used_subnets(self) -> Sequence[str]:
-        """Return the subnets of all clusters of VMs."""
         return [state.load(self._home / name).subnet for name in self.clusters()]
 
     def kept_open(self) -> contextlib.AbstractContextManager[None]:
@@ -183,7 +167,6 @@ class VagrantProvider:
         return node
 
     def nodes(self, cluster: str) -> Sequence[Node]:
-        """Return the nodes, running or not: load balancer, control planes, workers."""
         directory = self._home / cluster
         if not state.exists(directory):
             return []
@@ -214,14 +197,12 @@ class VagrantProvider:
         return removed
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
-        """Save the disks of a stopped cluster."""
         directory = self._home / cluster
         vm_cluster = state.load(directory)
         files = checkpoints.CheckpointFiles(directory, checkpoint)
         return files.save(vm_cluster, self._hypervisor(vm_cluster))
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Restore a checkpoint: replace all nodes of a cluster by those of the checkpoint."""
         directory = self._home / cluster
         files = checkpoints.CheckpointFiles(directory, checkpoint)
         files.require_restorable()
@@ -250,16 +231,10 @@ class VagrantProvider:
         self.change(cluster, saved.metadata)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
-        """Return the checkpoints of a cluster, oldest first."""
         return checkpoints.list_checkpoints(self._home / cluster)
 
     def forget(self, cluster: str, checkpoint: str) -> bool:
-        """Remove a checkpoint, or what is left of an incomplete one.
-
-        Raises:
-            KubedrillError: a restore from this checkpoint was interrupted. The checkpoint is then
-                the only complete copy of the cluster.
-        """
+        """Remove a checkpoint, unless an interrupted restore makes it the only complete copy."""
         network = self.network(cluster)
         if network and network.metadata.get(RESTORING) == checkpoint:
             require_no_unfinished_restore(cluster, checkpoint)  # always raises here

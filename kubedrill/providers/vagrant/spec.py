@@ -1,8 +1,6 @@
 """Describe a cluster of VMs, and generate its Vagrant settings and its libvirt network.
 
-kubedrill's Vagrantfile is generic: it reads everything about the VMs from the file cluster.json,
-which `to_json` generates. The same file stores the cluster's description under the key "kept", from
-which `from_json` reads it back. The functions here do no I/O.
+kubedrill's Vagrantfile is generic: it reads everything about the VMs from cluster.json.
 """
 
 from __future__ import annotations
@@ -75,7 +73,6 @@ class VmCluster:
 
     Args:
         driver: kvm, qemu for software emulation, or virtualbox.
-        metadata: key-value strings with the cluster's settings and state.
     """
 
     name: str
@@ -95,7 +92,6 @@ class VmCluster:
         return "virtualbox" if self.driver == "virtualbox" else "libvirt"
 
     def with_vm(self, vm: Vm) -> VmCluster:
-        """Return the cluster with an additional VM."""
         return replace(self, vms=(*self.vms, vm))
 
     def without(self, name: str) -> VmCluster:

@@ -1,9 +1,4 @@
-"""Read and update cluster.json, the file that describes a cluster of VMs.
-
-Each cluster has a Vagrant directory (the `folder` arguments) that is named after it. The file in
-that directory holds a `VmCluster`: the subnet, the VMs, and the metadata (key-value strings with
-the cluster's settings and state). The Vagrantfile reads the same file. Writes are atomic.
-"""
+"""Read and update cluster.json, the file that describes a cluster of VMs."""
 
 from __future__ import annotations
 
@@ -25,14 +20,13 @@ def exists(folder: Path) -> bool:
 
 
 def load(folder: Path) -> VmCluster:
-    """Return the stored description of a cluster."""
     if not exists(folder):
         raise KubedrillError(f"there is no network of {folder.name}")
     return from_json((folder / FILE).read_text())
 
 
 def save(folder: Path, cluster: VmCluster) -> None:
-    """Store the description of a cluster."""
+    """Store the description of a cluster atomically."""
     temporary = folder / f".{FILE}.new"
     temporary.write_text(to_json(cluster, folder))
     temporary.replace(folder / FILE)
@@ -45,7 +39,6 @@ class StoredCluster:
         self.cluster = cluster
 
     def add(self, vm: Vm) -> None:
-        """Add a VM."""
         if IPv4Address(vm.address) not in IPv4Network(self.cluster.subnet):
             raise KubedrillError(f"{vm.address} is not in the network {self.cluster.subnet}")
         for other in self.cluster.vms:
@@ -57,7 +50,6 @@ class StoredCluster:
         self.cluster = self.cluster.with_vm(vm)
 
     def replace_metadata(self, metadata: Mapping[str, str]) -> None:
-        """Replace all metadata."""
         self.cluster = replace(self.cluster, metadata=dict(metadata))
 
     def drop(self, name: str) -> None:

@@ -1,8 +1,4 @@
-"""Run `vagrant up` and `vagrant destroy` for single VMs, through python-vagrant.
-
-This is the only module that imports that library. Vagrant only creates and removes the VMs that
-serve as nodes; everything else goes directly to the hypervisor or over ssh.
-"""
+"""Run `vagrant up` and `vagrant destroy` for single VMs, through python-vagrant."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
-"""Implement the `Hypervisor` protocol (hypervisor.py) for libvirt, by running virsh.
+"""Implement the `Hypervisor` protocol for libvirt, by running virsh.
 
-Vagrant creates the VMs that serve as nodes. kubedrill then uses this class to power them on and
-off, copy their disks, and manage their network. A `domain` is the name of a VM. A VM's "own disk"
-is its writable root disk, a qcow2 overlay on the Vagrant box, in the storage pool `POOL`.
+A VM's own disk is a qcow2 overlay on the Vagrant box, in the storage pool `POOL`.
 """
 
 from __future__ import annotations
@@ -47,22 +45,18 @@ class Virsh:
         self._run = run
 
     def state(self, domain: str) -> State:
-        """Return whether a VM is running, paused or stopped."""
         state = self._virsh("domstate", domain).stdout.strip()
         if state not in _STATES:
             raise KubedrillError(f"libvirt reports an unknown state of {domain}: '{state}'")
         return _STATES[state]
 
     def exists(self, domain: str) -> bool:
-        """Return whether there is a VM with this name."""
         return domain in self._virsh("list", "--all", "--name").stdout.split()
 
     def act(self, what: Verb, domain: str) -> None:
-        """Start, switch off, suspend or resume a VM."""
         self._virsh(what, domain)
 
     def disk(self, domain: str) -> Path:
-        """Return the file of a VM's own disk."""
         for line in self._virsh("domblklist", domain).stdout.splitlines():
             columns = line.split(maxsplit=1)
             if len(columns) != 2:
@@ -106,7 +100,6 @@ class Virsh:
         )
 
     def remove(self, domain: str) -> None:
-        """Remove a VM and its own disk, whatever the VM's state. A missing VM is no error."""
         if not self.exists(domain):
             return
         disk = self.disk(domain)
@@ -143,7 +136,6 @@ class Virsh:
             self._virsh("net-start", name)
 
     def remove_network(self, name: str) -> bool:
-        """Remove a network. Return whether the network existed."""
         if name not in self.networks():
             return False
         if name in self._list_active_networks():

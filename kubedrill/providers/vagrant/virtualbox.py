@@ -1,8 +1,4 @@
-"""Implement the `Hypervisor` protocol (hypervisor.py) for VirtualBox, by running VBoxManage.
-
-Vagrant creates the VMs that serve as nodes. kubedrill then uses this module to power them on and
-off, and to copy their disks. The terms are libvirt's: a `domain` is the name of a VM, and 'destroy'
-means "power off". A VM's "own disk" is its writable root disk.
+"""Implement the `Hypervisor` protocol for VirtualBox, by running VBoxManage.
 
 This code follows VirtualBox's manual. This project's CI never runs it.
 """
@@ -79,22 +75,18 @@ class VBox:
         self._run = run
 
     def state(self, domain: str) -> State:
-        """Return whether a VM is running, paused or stopped."""
         state = self._read_vm_field(domain, "VMState")
         if state not in _STATES:
             raise KubedrillError(f"VirtualBox reports an unknown state of {domain}: '{state}'")
         return _STATES[state]
 
     def exists(self, domain: str) -> bool:
-        """Return whether there is a VM with this name."""
         return f'"{domain}"' in self._vboxmanage("list", "vms").stdout
 
     def act(self, what: Verb, domain: str) -> None:
-        """Start, switch off, suspend or resume a VM."""
         self._vboxmanage(*(word.format(domain) for word in _ARGUMENTS_BY_ACTION[what]))
 
     def disk(self, domain: str) -> Path:
-        """Return the file of a VM's own disk."""
         return Path(self._read_vm_field(domain, "SATA Controller-0-0"))
 
     def save_disk(self, domain: str, copy: Path) -> None:
@@ -126,7 +118,6 @@ class VBox:
         self._vboxmanage("closemedium", "disk", str(old_disk), "--delete")
 
     def remove(self, domain: str) -> None:
-        """Remove a VM and its own disk, whatever the VM's state. A missing VM is no error."""
         if not self.exists(domain):
             return
         if self.state(domain) != "stopped":

@@ -1,9 +1,5 @@
 """Run a command in a container on this process's standard streams, as `docker exec` does.
 
-It serves interactive commands, such as a shell in a node. `run` is the entry point: it creates an
-exec instance, takes over the HTTP connection as a raw socket, and lets `Relay` copy data in both
-directions.
-
 This module uses Docker's API, so the `docker` command need not be installed.
 """
 
@@ -110,8 +106,8 @@ class Relay:
             self._end_input()
         while time.monotonic() < self._deadline:
             reads = [self._stream.fileno()]
-            # Read more input only after the previous input was sent. `may_read` is False while this
-            # process is a background job, which would be stopped if it read the terminal.
+            # Read more input only after the previous input was sent. A background job would be
+            # stopped if it read the terminal.
             if self._source is not None and not self._unsent and may_read(self._source):
                 reads.append(self._source)
             writes = [self._stream] if self._unsent else []

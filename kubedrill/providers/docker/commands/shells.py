@@ -1,9 +1,5 @@
 """Run commands through long-lived shells in containers, which is cheaper than `docker exec`.
 
-Creating a cluster runs many short commands in its nodes, which are containers. `Shell` is one bash
-process that stays open in a container and runs one command at a time. `Shells` is a pool of them.
-If no shell is available, the caller falls back to `docker exec`.
-
 For each `docker exec`, Docker starts four extra processes. Running `true` took 44 ms of CPU time
 that way, and 2 to 3 ms through an open shell; writing a one-byte file took 60 ms and 8 ms (40 and
 200 runs in an idle node, measured with /proc/stat). If all cores are busy, that overhead delays

@@ -1,7 +1,6 @@
 """Split the multiplexed output of a command in a container into stdout and stderr.
 
-For a command without a terminal, Docker's API sends both streams over one connection, as a sequence
-of frames. The functions here are pure.
+Docker multiplexes the two streams only if the command has no terminal.
 """
 
 from __future__ import annotations
@@ -61,5 +60,4 @@ def frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
 
 
 def decode_result(status: int, stdout: bytes | bytearray, stderr: bytes | bytearray) -> Result:
-    """Return the result of a command from its raw output."""
     return Result(status, stdout.decode(errors="replace"), stderr.decode(errors="replace"))

@@ -1,9 +1,4 @@
-"""Connect to the Docker daemon through the Docker SDK, on first use.
-
-`Connection` is the base class of kubedrill's Docker client, `Docker` in `docker_client.py`. The
-connection also enforces `--dry`: in a dry run, a request that would change something raises an
-error.
-"""
+"""Connect to the Docker daemon through the Docker SDK, on first use."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """Convert the exceptions of the Docker SDK into kubedrill's errors.
 
-Every call to the SDK runs inside `translating_errors()`, so no other code has to know the SDK's
-exceptions. A kubedrill error has a headline (`what`), lines of detail (`evidence`) and suggestions
-for the user (`todo`).
+Every call to the SDK must run inside `translating_errors()`, so that no other code has to know the
+SDK's exceptions.
 """
 
 from __future__ import annotations

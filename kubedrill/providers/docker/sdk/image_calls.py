@@ -1,10 +1,6 @@
 """Wrap the Docker SDK's calls that build, pull, push, import and remove images.
 
-`ImageCalls` is a base class of kubedrill's Docker client, `Docker` in `docker_client.py`.
-`self._api` is the SDK's low-level client. A parameter named `tag` is a full image reference, such
-as 'kubedrill/node:abc'.
-
-If the user's registry login could not be read, the error of a pull or push also says why.
+A parameter named `tag` is a full image reference, such as 'kubedrill/node:abc'.
 """
 
 from __future__ import annotations
@@ -38,10 +34,7 @@ _DIGEST = re.compile(r"[Dd]igest: (sha256:[0-9a-f]{64})")
 
 
 class ImageCalls(Connection):
-    """Image-related methods of the Docker client."""
-
     def has_image(self, tag: str) -> bool:
-        """Return whether Docker has an image with this name."""
         with contextlib.suppress(NotFound), translating_errors():
             self._api.inspect_image(tag)
             return True
@@ -271,7 +264,6 @@ class ImageCalls(Connection):
             yield from self._client.images.get(tag).save(named=True)
 
     def image_labels(self, tag: str) -> Mapping[str, str]:
-        """Return the labels of an image."""
         with translating_errors():
             return dict(self._api.inspect_image(tag)["Config"].get("Labels") or {})
 

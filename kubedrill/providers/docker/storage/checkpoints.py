@@ -1,16 +1,12 @@
 """Save and restore checkpoints of clusters whose nodes are Docker containers.
 
-A checkpoint is a named copy of a stopped cluster; the commands `checkpoint` and `restore` use this
-module. A node has two persistent parts:
-
-- Its "disk", the volume at /var (etcd, containerd, the kubelet, logs). A temporary helper container
-  copies this volume.
-- The container's writable layer (/etc with certificates, manifests and enabled units). It is
-  committed as an image, from which a restore creates the container again.
+A node has two persistent parts. Its disk is copied to another volume. The container's writable
+layer (/etc with certificates, manifests and enabled units) is committed as an image, from which a
+restore creates the container again.
 
 The checkpoint's "index" is an empty volume that is created last; without it, the checkpoint does
-not exist. A label of that volume holds JSON with the cluster's metadata (its stored settings) and
-each node's "recipe": the settings with which the node's container was created.
+not exist. A label of that volume holds JSON with the cluster's metadata and each node's "recipe":
+the settings with which the node's container was created.
 """
 
 from __future__ import annotations
@@ -54,11 +50,7 @@ _Containers = Mapping[str, Mapping[str, Any]]
 
 
 class DockerCheckpoints:
-    """Checkpoints of all clusters of a Docker daemon.
-
-    Args:
-        missing: Linux capabilities that the daemon lacks, and so cannot give to a helper container.
-    """
+    """The `CheckpointStore` for all clusters of a Docker daemon."""
 
     @old_parameters(engine="docker")
     def __init__(self, docker: Docker, missing: frozenset[str]) -> None:
@@ -66,7 +58,6 @@ class DockerCheckpoints:
         self._missing_capabilities = missing
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
-        """Save the disks of a stopped cluster."""
         nodes = docker_labels.nodes(self._docker, cluster)
         if not nodes:
             raise NotFound(f"the cluster {cluster} has no nodes", todo=["see: invoke status"])
@@ -127,7 +118,6 @@ class DockerCheckpoints:
         return saved
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Restore a checkpoint: replace all nodes of a cluster by those of the checkpoint."""
         index = self._read_index(cluster, checkpoint)
         if index is None:
             names = ", ".join(saved.name for saved in self.saved(cluster)) or "none"
@@ -182,7 +172,6 @@ class DockerCheckpoints:
             _run_for_each(pool, recipes, create_node)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
-        """Return the checkpoints of a cluster, oldest first."""
         checkpoints = []
         for volume in self._docker.volumes(f"{CLUSTER}={cluster}"):
             labels = volume["Labels"] or {}
@@ -270,7 +259,7 @@ class DockerCheckpoints:
             )
 
     def _require_unused_disks(self, cluster: str) -> None:
-        """Raise if a container of the user (a "guest") mounts a node's disk.
+        """Raise if a guest mounts a node's disk.
 
         Otherwise the restore would fail to remove that disk, after it has already removed the
         nodes.
@@ -397,7 +386,6 @@ def _subnet(recipes: Mapping[str, Any]) -> str:
 
 
 def _index_volume(cluster: str, checkpoint: str) -> str:
-    """Return the name of a checkpoint's index volume."""
     return f"kubedrill-checkpoint-{cluster}.{checkpoint}"
 
 

@@ -1,9 +1,7 @@
-"""Find and preserve the disks of nodes whose containers were removed outside kubedrill.
+"""Find and preserve the disks of lost nodes.
 
-`docker system prune` removes stopped containers but leaves their volumes. Such a node is called
-"lost". Its "disk", the volume that was mounted at /var, still holds its data, including etcd's.
-Before a lost node is replaced, its disk is set aside under another name, so that the new node
-starts empty and the old data survive.
+`docker system prune` removes stopped containers but leaves their volumes, which still hold the
+data, including etcd's.
 """
 
 from __future__ import annotations

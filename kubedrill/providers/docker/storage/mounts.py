@@ -1,8 +1,8 @@
 """Check the host paths that the user mounts into nodes, and convert them to Docker's format.
 
-The mounts come from the cluster's configuration. They are checked before a node is created, started
-or restored, because Docker would otherwise create a missing host path, owned by root. Host paths
-refer to Docker's host, which is not this machine if Docker is remote.
+They must be checked before a node is created, started or restored, because Docker would otherwise
+create a missing host path, owned by root. Host paths refer to Docker's host, which is not this
+machine if Docker is remote.
 """
 
 from __future__ import annotations

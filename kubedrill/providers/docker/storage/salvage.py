@@ -1,9 +1,4 @@
-"""Copy directories from the old disk of a lost node to the node that replaces it.
-
-A node is "lost" if its container was removed outside kubedrill, for example by `docker system
-prune`. Its /var volume is then "set aside": kept under a new, numbered name with the label LOST.
-`up` uses this module to bring the data of local PersistentVolumes back from that volume.
-"""
+"""Copy the data of local PersistentVolumes from a lost node's old disk to its replacement."""
 
 from __future__ import annotations
 
