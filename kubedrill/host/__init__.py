@@ -1,6 +1,7 @@
 """Inspect and set up the machine on which kubedrill runs.
 
-This package implements `invoke doctor` and `invoke setup`. Start with `facts.py`.
+Start with `facts.py`. A parameter `root`, `systemd` or `has_apt` that is None is detected on this
+machine.
 """
 
 from typing import TYPE_CHECKING

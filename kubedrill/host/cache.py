@@ -1,8 +1,7 @@
 """Create entries in kubedrill's build cache safely, even if several processes need them.
 
-An entry is a file or directory, such as a compiled binary or a download. `ensure` builds a missing
-entry under a lock, in a temporary directory, and then renames it into place. So each entry is built
-once, and an unfinished entry never appears under its final name.
+A missing entry is built under a lock, in a temporary directory, and then renamed into place. So
+each entry is built once, and an unfinished entry never appears under its final name.
 """
 
 from __future__ import annotations
@@ -73,7 +72,6 @@ def ensure(
     """
     if target.exists():
         return target
-    # Under `--dry`, the command ends here.
     dry_run.stop_before_change(details=[f"first it would build or download {target}"])
     target.parent.mkdir(parents=True, exist_ok=True)
     with file_lock(f"{target}.lock"):

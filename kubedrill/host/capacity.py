@@ -1,11 +1,4 @@
-"""Estimate the memory, disk space and inotify limits that a cluster needs on this host.
-
-`invoke doctor` reports these estimates. `preflight` enforces them before a cluster is created or
-gets more nodes.
-
-A "hollow node" is a Node object that kwok simulates, without a machine behind it. A node's `key` is
-its role and number, such as 'worker-1'.
-"""
+"""Estimate the memory, disk space and inotify limits that a cluster needs on this host."""
 
 from __future__ import annotations
 
@@ -45,7 +38,7 @@ BUILD_DISK_MIB = 6000
 INOTIFY_PER_NODE = facts.Inotify(instances=32, watches=8192)
 # Minimum inotify limits that `invoke setup` sets. kind advises 512 instances and 524288 watches
 # (https://kind.sigs.k8s.io/docs/user/known-issues). The instances are doubled here, because a drill
-# (a failure test) may add nodes.
+# may add nodes.
 RECOMMENDED_INOTIFY = facts.Inotify(instances=1024, watches=524288)
 DOCKER_ROOT = Path("/var/lib/docker")
 
@@ -126,10 +119,8 @@ def preflight(
     each node increases them (images/files/usr/local/sbin/kubedrill-entrypoint).
 
     Args:
-        built: whether the node image exists, so that no build needs disk space.
         beside: the spec of the running cluster, if `spec` adds nodes to it. Only the difference
             must fit.
-        root: whether this process is root; None to detect that.
     """
     if spec.kind.is_pod:  # the nodes are pods in another cluster, and use nothing of this host
         return
@@ -206,7 +197,6 @@ def is_too_low(now: facts.Inotify, need: facts.Inotify) -> bool:
 
 
 def describe_inotify(values: facts.Inotify) -> str:
-    """Describe inotify limits in words."""
     return f"{values.instances} instances and {values.watches} watches"
 
 

@@ -1,12 +1,8 @@
 """Provide one timeline for a run, even if the host is suspended or its wall clock is set.
 
-A "run" is one execution of a drill (a failure test with measurements). All its events are recorded
-in "seconds of the run": the time since it began, including any time that the host was suspended
-("asleep"). Logs and probes in pods use other clocks, so their timestamps must be converted.
-
-A suspend, or a "step" of the wall clock (by NTP or a person), changes the offsets between these
-clocks. `RunClock` therefore divides the run into `Stretch`es, within each of which the offsets are
-constant.
+All times are recorded in "seconds of the run": the time since it began, including any time that the
+host was suspended ("asleep"). Logs and probes in pods use other clocks, whose offsets change with a
+suspend, or with a "step" of the wall clock (by NTP or a person).
 """
 
 from __future__ import annotations
@@ -49,7 +45,6 @@ class ClockReading(NamedTuple):
 
 
 def read() -> ClockReading:
-    """Read all clocks."""
     return ClockReading(time.clock_gettime(_BOOT_CLOCK_ID), time.monotonic(), time.time())
 
 

@@ -1,12 +1,8 @@
 """Measure the host's CPU load, to tell whether the host is to blame for a slow result.
 
-A drill (a failure test) checks that a cluster recovers within time limits. If a result comes late
-while the host's CPU is saturated, or while a hypervisor steals CPU time from it, the cluster may
-not be at fault. This module then provides an "excuse": a sentence that explains why the drill is
-inconclusive instead of failed. It also decides when the CPU has settled enough for a drill to
-begin.
-
-A "share" is a fraction (0 to 1) of the time of all cores. A "run" is one execution of a drill.
+If a result comes late while the host's CPU is saturated, or while a hypervisor steals CPU time from
+it, the cluster may not be at fault. An "excuse" is the sentence that then explains why the drill is
+inconclusive instead of failed. A "share" is a fraction (0 to 1) of the time of all cores.
 """
 
 from __future__ import annotations
@@ -223,7 +219,6 @@ class CpuLog:
         return tuple(self._readings)
 
     def note(self) -> None:
-        """Add the current CPU time to the log."""
         reading = self._read()
         if reading is not None:
             self._readings.append((self._now(), reading))

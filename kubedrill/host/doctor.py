@@ -1,14 +1,4 @@
-"""Implement `invoke doctor`, which checks whether this host can run a cluster.
-
-`collect_facts` inspects the host, and `judge` turns the facts into findings. Each finding is one
-row of the printed table: `DoctorFinding(subject, what was found, level, consequence or advice)`.
-The level is "fail" only if `invoke up` cannot work. A problem that only affects builds or drills
-(failure tests) is a "warn".
-
-Nodes are containers by default. Their image is built on this host: the file system comes from a
-base image (Ubuntu or Debian) or from mmdebstrap, and the binaries come from official packages, from
-prebuilt packages, or are compiled with Go.
-"""
+"""Implement `invoke doctor`, which checks whether this host can run a cluster."""
 
 from __future__ import annotations
 
@@ -128,7 +118,6 @@ def examine(
 
     Args:
         spec: the cluster that must fit on this host; None for the default cluster.
-        built: whether the node image already exists, so that no build needs disk space.
         nodes: Docker's host, on which nodes will run. None means this machine.
         engine_info: returns the answer of `docker info`. If Docker does not answer, returns None or
             raises DaemonUnavailable.

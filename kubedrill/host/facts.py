@@ -1,8 +1,6 @@
 """Read facts about this host: memory, disk, routes, nameservers, distribution and KVM.
 
-Most facts come from /proc, /sys and /etc. The keyword arguments that name these paths let callers
-read copies of a remote Docker host's files instead. The module also changes one thing: it raises
-the inotify limits, which all container nodes share.
+The keyword arguments that name paths let callers read copies of a remote Docker host's files.
 """
 
 from __future__ import annotations
@@ -93,7 +91,6 @@ class Kvm:
 
 
 def memory(*, proc: Path = PROC) -> Memory:
-    """Return the memory of this host."""
     text = _read(proc / "meminfo")
     if text is None:
         raise MissingPrerequisite(
@@ -125,7 +122,6 @@ def cores() -> int:
 
 
 def is_linux() -> bool:
-    """Return whether this host runs Linux."""
     return sys.platform == "linux"
 
 
@@ -149,7 +145,6 @@ def cgroup_version(*, cgroup: Path = Path("/sys/fs/cgroup")) -> int:
 
 
 def distribution(*, os_release: Path = Path("/etc/os-release")) -> Distribution:
-    """Return the distribution of this host."""
     text = _read(os_release) or ""
     # Lines look like NAME=value, and the value may be in quotes.
     values = dict(re.findall(r"^(\w+)=[\"']?(.*?)[\"']?\s*$", text, flags=re.MULTILINE))
@@ -163,7 +158,6 @@ def systemd_runs(*, proc: Path = PROC) -> bool:
 
 
 def is_root() -> bool:
-    """Return whether this process runs as root."""
     return os.geteuid() == 0
 
 

@@ -1,9 +1,7 @@
 """Detect the kernel's networking features that clusters and injected faults depend on.
 
 Container nodes share the host's kernel, so a fault such as added latency works only if that kernel
-has netem. Each feature is looked up in the loaded modules, the kernel's configuration and the lists
-of modules. If these are inconclusive, a "trial" command tries the feature in a temporary network
-namespace.
+has netem.
 """
 
 from __future__ import annotations

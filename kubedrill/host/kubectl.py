@@ -1,8 +1,4 @@
-"""Locate a kubectl binary on this machine, and prepare calls to it.
-
-If the user has not installed kubectl, kubedrill falls back on the copy that it built or downloaded
-for the nodes.
-"""
+"""Locate a kubectl binary on this machine, and prepare calls to it."""
 
 from __future__ import annotations
 

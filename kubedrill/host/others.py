@@ -1,9 +1,4 @@
-"""Measure how much CPU time unrelated processes on this host take away from a cluster.
-
-A drill (a failure test) uses this to tell whether other work on the host, such as a compiler, made
-the cluster slow. The time of "others" is the host's total busy time, minus the time of all Docker
-containers (the nodes), minus the time of kubedrill itself.
-"""
+"""Measure how much CPU time unrelated processes on this host take away from a cluster."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """List the Debian and Ubuntu packages that kubedrill needs, and run apt to install them.
 
-`invoke setup` installs FOR_CONTAINERS by default, and FOR_VMS with `--provider vagrant`. A package
-counts as installed if its programs and files exist, so the check works on other distributions too.
+A package counts as installed if its programs and files exist, so the check works on other
+distributions too.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """Determine the CPU architecture of the nodes, as Go and container images name it.
 
-Nodes run on Docker's host, whose architecture can differ from this machine's. Builds must target
-the nodes' architecture.
+Nodes run on Docker's host, whose architecture can differ from this machine's.
 """
 
 from __future__ import annotations

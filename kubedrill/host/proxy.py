@@ -1,7 +1,6 @@
 """Find the HTTP proxy that this host uses, and pass it on to builds and nodes.
 
-HTTP_PROXY, HTTPS_PROXY and NO_PROXY name the proxy, in upper or lower case. The functions here
-represent these settings as `urllib.request.getproxies` does: as a mapping with the keys 'http',
+Proxies are represented as by `urllib.request.getproxies`: as a mapping with the keys 'http',
 'https' and 'no'.
 """
 

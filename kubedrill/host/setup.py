@@ -1,11 +1,7 @@
 """Implement `invoke setup`, which installs and starts what this host lacks.
 
-`inspect_machine` collects facts about the host, `plan` derives the necessary steps from them, and
-`setup` performs the steps, or tells a user without permission which commands to run.
-
-Only Docker is required. For root on Debian and Ubuntu, setup also installs optional packages: the
-tools that drills (failure tests) use, and mmdebstrap, which builds the nodes' file system if no
-base image is available.
+Only Docker is required. The other packages are optional, and are installed only for root on Debian
+and Ubuntu.
 """
 
 from __future__ import annotations

@@ -1,12 +1,17 @@
 """Build what nodes are made of: the node image, the image store and the Vagrant box.
 
-The node image is the Docker image that each node runs: an operating system with systemd and
-containerd. The image store is a Docker volume with the unpacked container images and the binaries
-of one Kubernetes version. Nodes mount it instead of pulling images. The Vagrant box replaces the
-node image if nodes are VMs.
+Start with `ensure` in `build.py`.
 
-Every build is stored under the hash of its inputs, so nothing is built twice.
+Terms:
+- Source: where the nodes' software comes from, as `invoke build --source` names it.
+- Base, or rootfs: the nodes' operating system. A `Suite` describes one. An "archive" in this
+  context is the distribution's apt repository.
+- Component: a directory in images/components that pins a Go program with a go.mod and a build.toml.
+- Content address: a short hash of all inputs of a build. It is part of the result's name, so
+  nothing is built twice.
+- Box: the Vagrant box, which replaces the node image if nodes are VMs.
+- Saved build: the file of `invoke build --save`. After `--load`, it is a "loaded build".
 
-Behind `invoke build` and `invoke prune`. Imports `providers` (Docker builds) and `host`. Start with
-`build.py`.
+A parameter `compiler` is the result of `components.go_version`, and `missing` names the Linux
+capabilities that the Docker daemon lacks.
 """

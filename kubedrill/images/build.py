@@ -1,19 +1,4 @@
-"""Build or find everything that the nodes of a Kubernetes version are made of: `invoke build`.
-
-`invoke up` and `invoke upgrade` call this module too. The main function is `ensure`. Its result, a
-`Built`, names two things: the node image, which has the operating system and containerd, and the
-image store. Terms in this file:
-
-- The image store is a Docker volume with the unpacked container images and the binaries of one
-  Kubernetes version. Nodes mount it instead of pulling images.
-- A source is where the nodes' software comes from: 'packages' (the official binaries and images),
-  'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules).
-- A base is the nodes' operating system, such as Ubuntu's image; a `Suite` describes one.
-- A loaded build is one that the user has installed with `invoke build --load`.
-- A bundle holds the binaries and images of a version as files, for nodes that are running already.
-- A content address is a short hash of all inputs of a build. It is part of the result's name, so
-  the same inputs are never built twice.
-"""
+"""Build or find everything that the nodes of a Kubernetes version are made of: `invoke build`."""
 
 from __future__ import annotations
 
@@ -105,8 +90,6 @@ def ensure(
 
     Args:
         kubernetes: the version: '1.37', '1.34.3', 'default' or 'previous'.
-        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
-            containers.
         source: the name of a source, or 'auto'. 'auto' takes what is built already, or else the
             first source that has the version, and moves on to the next source if one fails. If a
             base fails, the next base is tried with any value of `source`.

@@ -1,15 +1,4 @@
-"""Build the node image and the image store from one list of parts.
-
-A part is one piece of a node's software, such as Kubernetes, etcd or containerd. Each part has an
-origin: upstream's official release, conda-forge, Debian, or compilation from Go modules. `invoke
-build` tries a `Builder` for one list of parts after another, until one succeeds.
-
-The node image is the Docker image that nodes run: the base (the operating system) plus containerd
-and the CNI plugins. The image store is a Docker volume with the unpacked container images and the
-binaries of one Kubernetes version. Nodes mount it instead of pulling images. A `store.Store`,
-called a record here, describes its contents. Base layers are tars of tools from the base, such as
-iptables, on top of which the store's images are assembled.
-"""
+"""Build the node image and the image store from one list of parts."""
 
 from __future__ import annotations
 
@@ -61,12 +50,7 @@ class Builder:
 
     Args:
         kubernetes: the version, such as '1.37' or '1.34.3'.
-        suite: the distribution of the base.
-        listed: the list of parts.
-        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
-            containers.
-        compiler: the version string of the Go toolchain. If None, Go is found or fetched when a
-            part must be compiled.
+        compiler: if None, Go is found or fetched when a part must be compiled.
     """
 
     def __init__(
@@ -103,7 +87,6 @@ class Builder:
         return store.name_volume(self.kubernetes, self.parts)
 
     def ready(self) -> bool:
-        """Return whether the node image and a finished store exist. This check is cheap."""
         return store.is_finished(self.docker, self.store_name, self.node_name)
 
     def names(self) -> Sequence[str]:
@@ -112,14 +95,12 @@ class Builder:
         return [self.node_name, self.store_name, *filter(None, addresses)]
 
     def node_image(self) -> str:
-        """Return the name of the node image. Build the image if it is missing."""
         tag = self.node_name
         if not self.docker.has_image(tag):
             self._fetch_and_compile(assemble=True)
         return tag
 
     def image_store(self) -> store.Store:
-        """Return the image store. Fill the store if it is missing."""
         return store.find_or_fill(self.docker, self.store_name, self.node_image, self._fill)
 
     def upgrade_bundle(self) -> Bundle:

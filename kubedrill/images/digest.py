@@ -1,8 +1,4 @@
-"""Compute content addresses, by which the results of builds are named and found again.
-
-A content address is a short hash of all inputs of a build, such as versions, scripts and source
-directories. If an image or a cached file with that address exists, it need not be built again.
-"""
+"""Compute content addresses, by which the results of builds are named and found again."""
 
 from __future__ import annotations
 

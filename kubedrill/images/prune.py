@@ -1,12 +1,7 @@
 """Remove the builds that nobody uses, to free disk space: `invoke prune`.
 
-A build is anything that kubedrill has built or downloaded: a Docker image, an image store (a volume
-with the images of one Kubernetes version), a file in the cache, or a VM's disk. A shelf is one
-place where such builds are kept.
-
-The name of every build contains its content address, a hash of its inputs with 16 hex digits. An
-address is wanted if this version of kubedrill would make that build, and in use if a container, a
-checkpoint or a VM refers to it. All other builds are removed. They are rebuilt when needed.
+A content address is wanted if this version of kubedrill would make that build, and in use if a
+container, a checkpoint or a VM refers to it. All other builds are removed.
 """
 
 from __future__ import annotations
@@ -45,7 +40,7 @@ _DAY_SECONDS = 24 * 3600
 
 @dataclass(frozen=True)
 class Build:
-    """One stored build.
+    """One thing that kubedrill has built or downloaded: an image, a volume, a file or a disk.
 
     Args:
         kind: a phrase for the user, such as 'image store'.
@@ -61,13 +56,9 @@ class Build:
 class Shelf(Protocol):
     """Place where builds are stored."""
 
-    def builds(self) -> Sequence[Build]:
-        """Return the builds in this place."""
-        ...
+    def builds(self) -> Sequence[Build]: ...
 
-    def remove(self, build: Build) -> None:
-        """Remove a build."""
-        ...
+    def remove(self, build: Build) -> None: ...
 
 
 def addresses(text: str) -> frozenset[str]:
@@ -158,7 +149,6 @@ class Stores:
         return {name: facts.mebibytes(directory) for name, directory in directories.items()}
 
     def remove(self, build: Build) -> None:
-        """Remove an image store."""
         self.docker.remove_volume(build.name)
 
     # Name of earlier releases.
@@ -190,7 +180,6 @@ class Files:
         return [Build(self.kind, path.name, facts.mebibytes(path)) for path in entries]
 
     def remove(self, build: Build) -> None:
-        """Remove a file or directory."""
         path = self.folder / build.name
         if path.is_dir():
             shutil.rmtree(path)

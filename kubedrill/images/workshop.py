@@ -3,10 +3,6 @@
 Building nodes needs Debian's tools, such as apt, and has to run Linux binaries that are meant for
 nodes, such as kubeadm. This host may lack the tools, or have another operating system or CPU
 architecture. The container, called the workshop, then runs them from a distribution's image.
-
-An archive is a distribution's apt repository. The parameter `wanted` is an image name, such as
-'ubuntu:24.04'. `base_images.has_node_architecture` tells whether a local image has the nodes'
-architecture.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Choose the distribution image, Ubuntu or Debian, on which the node image is built.
 
-A "base" is usable if Docker has or can pull its image, and if its apt archive responds, since the
-build installs packages. The module also reads this host's apt proxy settings, so that the build can
-use them.
+An image is usable only if its apt archive responds too, since the build installs packages.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Find out which Linux capabilities Docker can give to containers.
 
-Nodes normally run with --privileged. If the Docker daemon itself lacks a capability, as it may
-inside a CI container, that flag fails, and nodes get an explicit list of the available capabilities
-instead.
+The Docker daemon itself may lack a capability, as inside a CI container. --privileged then fails.
 """
 
 from __future__ import annotations

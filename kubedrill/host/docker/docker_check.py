@@ -2,7 +2,7 @@
 
 If Docker runs directly on this machine, kubedrill connects to the IP addresses of nodes. If Docker
 runs in a VM or on another host, or if kubedrill itself runs in a container, it must go through
-published ports instead. `locate` tells these cases apart. `up` and `doctor` use the checks here.
+published ports instead.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""Read the properties of the host on which Docker runs the nodes: memory, kernel, network.
-
-If Docker is local, they come from this machine's /proc, /sys and /etc. If Docker runs in a VM or on
-another host, providers/docker/daemon_host.py first copies those files into a local directory, and
-the same parsers read the copies.
-"""
+"""Read the properties of the host on which Docker runs the nodes: memory, kernel, network."""
 
 from __future__ import annotations
 

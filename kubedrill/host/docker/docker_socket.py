@@ -1,9 +1,6 @@
 """Find the Docker daemon's address as the docker command does, and send it raw HTTP requests.
 
-This module avoids the Docker SDK, which is slow to import. The address comes from DOCKER_HOST or
-from the current Docker context (`docker context`). For a daemon on another host, `local_socket`
-returns a Unix socket in this process that relays to it (relay.py), so callers only ever deal with
-Unix sockets.
+This module avoids the Docker SDK, which is slow to import.
 """
 
 from __future__ import annotations
@@ -273,7 +270,6 @@ def _http_request(first_line: str, body: bytes, *headers: str) -> bytes:
 
 
 def docker_responds() -> bool:
-    """Return whether Docker answers."""
     try:
         return ping(local_socket()) == "answers"
     except DaemonUnavailable:

@@ -1,9 +1,4 @@
-"""Start and stop the local Docker daemon.
-
-`invoke setup` starts Docker through systemd if the host has it, and otherwise runs dockerd
-directly, as is necessary in a CI container. Only a dockerd that runs without systemd may be stopped
-again, which drills (failure tests) do to take all nodes down together.
-"""
+"""Start and stop the local Docker daemon, through systemd or, as in a CI container, directly."""
 
 from __future__ import annotations
 
@@ -52,9 +47,6 @@ def ensure_docker(
     Args:
         answers: returns whether Docker responds.
         within: the timeout in seconds.
-        start: starts a daemon with a log file, and returns a function like `Popen.poll`.
-        systemd: whether systemd manages this host; None to detect that.
-        root: whether this process is root; None to detect that.
 
     Raises:
         DaemonUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote

@@ -1,8 +1,7 @@
 """Make a Docker daemon on another host available through a local Unix socket.
 
-All other code then talks to a Unix socket, wherever Docker is. For tcp:// addresses, threads of
-this process copy the data, adding TLS if needed. For ssh:// addresses, an ssh process forwards the
-socket. `open_relay` is the entry point.
+For tcp:// addresses, threads of this process copy the data, adding TLS if needed. For ssh://
+addresses, an ssh process forwards the socket.
 """
 
 from __future__ import annotations

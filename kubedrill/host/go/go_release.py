@@ -1,7 +1,7 @@
 """Download a Go toolchain from conda-forge into kubedrill's cache, for hosts without Go.
 
-kubedrill compiles some of the nodes' binaries. The newest Go on conda-forge is enough for that,
-because it downloads by itself whichever Go release a build requires.
+The newest Go on conda-forge is enough, because it downloads by itself whichever Go release a build
+requires.
 """
 
 from __future__ import annotations
@@ -32,11 +32,7 @@ _DOWNLOAD_SECONDS = 1800
 
 
 def ensure(say: Callable[[str], None]) -> Path:
-    """Return the path of the cached go command, after downloading it if it is missing.
-
-    Args:
-        say: prints a progress message.
-    """
+    """Return the path of the cached go command, after downloading it if it is missing."""
     conda_platform = _platform()
     if conda_platform is None:
         todo = ["install Go 1.21 or newer: https://go.dev/doc/install"]

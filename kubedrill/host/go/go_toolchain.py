@@ -1,10 +1,4 @@
-"""Find a Go toolchain that can compile the nodes' components, or fetch one.
-
-The go.mod files in images/components determine the required Go release. In order of preference,
-kubedrill uses an installed toolchain that is new enough, has an older installed toolchain download
-the required release, or downloads a toolchain from conda-forge (go_release.py). `go_command` is the
-entry point for builds.
-"""
+"""Find a Go toolchain that can compile the nodes' components, or fetch one."""
 
 from __future__ import annotations
 

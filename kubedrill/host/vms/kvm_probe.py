@@ -1,7 +1,5 @@
 """Test whether KVM really works, by running two tiny programs in a VM.
 
-kubedrill runs this module as a subprocess to choose between KVM and the much slower emulation.
-
 The existence of /dev/kvm proves little. On a host without svm or vmx, KVM can still create a
 virtual processor and run real-mode code, because it interprets each instruction in software, but a
 stock kernel does not boot there. So this module runs one program in real mode, and a second program

@@ -1,7 +1,6 @@
 """Start the libvirt daemon for `invoke setup --provider vagrant`, and check that it responds.
 
-libvirt runs the VMs that serve as nodes. It is started through systemd if the host has it.
-Otherwise, as in a CI container, kubedrill adjusts qemu.conf and runs libvirtd directly.
+Without systemd, as in a CI container, kubedrill adjusts qemu.conf and runs libvirtd directly.
 """
 
 from __future__ import annotations
@@ -73,8 +72,6 @@ def ensure(
 
     Args:
         start: starts a daemon with a log file, and returns a function like `Popen.poll`.
-        systemd: whether systemd manages this host; None to detect that.
-        root: whether this process is root; None to detect that.
     """
     report = "libvirt responds"
     if not responds(run):

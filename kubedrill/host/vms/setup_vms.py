@@ -1,8 +1,6 @@
 """Implement `invoke setup --provider vagrant`, which installs what VMs as nodes need.
 
-VMs need Vagrant, a hypervisor, and tools for building the Vagrant box. The setting `vm.driver`
-selects the hypervisor: 'virtualbox', or 'auto', which stands for libvirt here. kubedrill installs
-and starts libvirt, but never installs VirtualBox.
+kubedrill installs and starts libvirt, but never installs VirtualBox.
 """
 
 from __future__ import annotations
@@ -86,7 +84,6 @@ def why_unavailable(
 
     Args:
         missing: returns the packages that this host lacks.
-        has_apt: whether the distribution uses apt; None to detect that.
 
     Returns:
         The reason, or '' if no obstacle is known.
@@ -124,8 +121,6 @@ def setup(
     Args:
         missing: returns the packages that this host lacks.
         start: starts libvirt, and returns its line of report.
-        root: whether this process is root; None to detect that.
-        has_apt: whether the distribution uses apt; None to detect that.
     """
     uses_virtualbox = _driver_to_set_up() == VIRTUALBOX
     missing_packages = missing()
@@ -166,7 +161,7 @@ def _install_packages(
 
     # Update apt's lists first, since they decide which packages the distribution offers.
     if may_install:
-        dry_run.stop_before_change(f"install {', '.join(names)}")  # `--dry` ends here
+        dry_run.stop_before_change(f"install {', '.join(names)}")
         prerequisites.run_apt((*prerequisites.APT, "update"), run)
     obstacle = why_unavailable(missing=lambda: packages, run=run, has_apt=has_apt)
     if obstacle:

@@ -1,8 +1,4 @@
-"""Decide what runs VMs on this host: libvirt with KVM, libvirt with emulation, or VirtualBox.
-
-The user selects this with the setting `vm.driver` ('auto', 'kvm', 'emulation' or 'virtualbox'). The
-functions here resolve 'auto', and check that the selected hypervisor is available.
-"""
+"""Decide what runs VMs on this host: libvirt with KVM, libvirt with emulation, or VirtualBox."""
 
 from __future__ import annotations
 
@@ -30,7 +26,6 @@ _CAPABILITIES_SECONDS = 60
 
 
 def has_virtualbox() -> bool:
-    """Return whether VirtualBox is installed."""
     return bool(prerequisites.program_path("VBoxManage"))
 
 

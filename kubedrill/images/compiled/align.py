@@ -1,8 +1,7 @@
 """Align the Go dependencies of all components with those of Kubernetes: a maintainer's tool.
 
-A component is a directory in images/components that pins a Go program with a go.mod and a
-build.toml. If all components use the same library versions as Kubernetes, Go compiles each library
-only once, which shortens the first build.
+If all components use the same library versions as Kubernetes, Go compiles each library only once,
+which shortens the first build.
 
 Run `python -m kubedrill.images.compiled.align [COMPONENT...]` after a go.mod of images/components
 has changed; a test fails when that is due. A component keeps its own version of the modules that

@@ -1,12 +1,4 @@
-"""Support the compilation of Go programs: patch modules, show progress, and tune the compiler.
-
-`invoke build` may compile Kubernetes and other components, which takes minutes. A component is a
-directory in images/components that pins a Go program with a go.mod and a build.toml.
-
-To estimate the time left, `go list` first names the packages that need compiling, and each package
-gets a weight, its share of the work. During the build, a thread reads the log of `go build -v`,
-which names each package as the compiler reaches it.
-"""
+"""Support the compilation of Go programs: patch modules, show progress, and tune the compiler."""
 
 from __future__ import annotations
 
@@ -116,7 +108,8 @@ def show_progress(
     Args:
         what: the name of the component.
         work: {package: weight} of the packages to compile.
-        log: the file that `go build -v` will write to. An older file is removed.
+        log: the file in which `go build -v` will name each package as the compiler reaches it. An
+            older file is removed.
     """
     if not work:
         yield
@@ -132,8 +125,6 @@ def show_progress(
         return has_ended, describe_progress(what, work, begun, time.monotonic() - started)
 
     def follow() -> None:
-        # Poll twice a second until the build has ended. A `Passing` line is transient: the next
-        # line overwrites it, and an empty one erases it.
         until(
             read_progress,
             lambda result: result,

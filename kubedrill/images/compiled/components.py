@@ -1,9 +1,4 @@
-"""Compile a Go program, such as etcd or Kubernetes, and keep its binaries in the cache.
-
-A component is a directory in images/components that pins a Go program with a go.mod and a
-build.toml. `load` reads such a directory, and `build` compiles it. The binaries are cached under a
-content address: a hash of the directory and the Go version. So nothing is compiled twice.
-"""
+"""Compile a Go program, such as etcd or Kubernetes, and keep its binaries in the cache."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """Generate the go.mod for a Kubernetes version that images/components does not pin.
 
-kubedrill can compile Kubernetes from its Go modules. The directory images/components has a ready
-go.mod for a few minor versions (`versions.kubernetes_minors()`). For any other version, this module
-writes a similar directory into the cache, with the newest ready directory as its template. The
-parameter `kubernetes` is a version such as '1.37' or '1.35.4'.
+The newest pinned version is the template. The parameter `kubernetes` is a version such as '1.37' or
+'1.35.4'.
 """
 
 from __future__ import annotations

@@ -1,12 +1,8 @@
 """Convert any image archive into one plain OCI archive, for `invoke load`.
 
 The input may come from docker, podman, buildah, skopeo or ko. There are two formats, and some
-archives are in both. `docker save` lists its images in manifest.json. OCI lists them in index.json
-(https://github.com/opencontainers/image-spec, image-layout.md), and may have several platforms.
-
-The output has only the nodes' platform, and each image has its full name, with registry and tag:
-docker.io/library/nginx:latest. A pinned name has a digest instead of the tag. The main function is
-`convert_with_digests`.
+archives are in both. `docker save` lists its images in manifest.json. OCI lists them in index.json,
+and may have several platforms.
 """
 
 from __future__ import annotations
@@ -408,8 +404,7 @@ def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
     """Return the error for an unreadable archive, with specific advice for two common mistakes."""
     with contextlib.suppress(OSError), source.open("rb") as file:
         start = file.read(100)
-        # A saved build is the file of `invoke build --save`. It is recognized by its first entry,
-        # whose name is at the very start of a tar.
+        # A saved build is recognized by its first entry, whose name is at the very start of a tar.
         if start.startswith(f"{saved_build.DIRECTORY}/".encode()):
             return InvalidSpec(
                 f"{source} is a saved build, not an image",

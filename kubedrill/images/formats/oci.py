@@ -1,8 +1,6 @@
 """Write container images as OCI archives, without Docker.
 
-kubedrill assembles the images of Kubernetes' components itself, each from a few binaries and an
-optional base layer. `archive` writes such an image to a tar that containerd can import. The same
-inputs always give the same bytes. For the format, see image-layout.md in
+The same inputs always give the same bytes. For the format, see image-layout.md in
 https://github.com/opencontainers/image-spec.
 """
 

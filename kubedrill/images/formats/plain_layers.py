@@ -1,7 +1,7 @@
 """Tell whether GNU tar would unpack an image layer exactly as containerd does.
 
-Such a layer is called plain. `invoke load` unpacks plain layers only once, with tar, for all nodes
-to share. Any other image is left to each node's containerd, which is slower.
+Such a layer is called plain, and can be unpacked once for all nodes to share. Any other image is
+left to each node's containerd, which is slower.
 
 tar and containerd differ in many corner cases. For example, if a layer does not list a file's
 directory, containerd copies that directory from the layers below. So the check is strict, and
@@ -65,7 +65,6 @@ class _HashingReader:
         self._hash = hashlib.sha256()
 
     def read(self, size: int) -> bytes:
-        """Return the next bytes."""
         data = self._stream.read(size)
         self._hash.update(data)
         return data

@@ -1,9 +1,4 @@
-"""Push an image archive to a registry, and parse image names.
-
-`invoke load --registry` pushes to a registry inside a cluster, and `invoke build` can push the
-images that it builds. The pushing is done by crane, a registry client that kubedrill compiles at
-first use.
-"""
+"""Push an image archive to a registry with crane, and parse image names."""
 
 from __future__ import annotations
 

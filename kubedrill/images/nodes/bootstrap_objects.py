@@ -5,9 +5,7 @@ one after another (pkg/registry/rbac/rest/storage_rbac.go). Until all of them ex
 the scheduler and kubelets are refused. But the API server leaves existing objects as they are, so a
 node can save time by creating all of them in parallel.
 
-When Kubernetes is compiled, this module turns the objects into a configuration file for curl.
-During `kubeadm init`, a script in the node runs curl with that file
-(images/files/usr/local/sbin/kubedrill-bootstrap-objects).
+The script images/files/usr/local/sbin/kubedrill-bootstrap-objects does that with curl.
 """
 
 from __future__ import annotations

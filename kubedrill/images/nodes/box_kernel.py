@@ -1,8 +1,5 @@
 """Find the kernel and the initramfs of a Vagrant box, and check that they can boot a VM.
 
-The box is the disk image of nodes that are VMs. `invoke build --box` makes these checks on the
-box's unpacked file system (`root`), so that a box that would not boot fails early.
-
 Distributions differ in where they link these files, in which drivers they build into the kernel,
 and in how they compress the other drivers. So nothing here depends on the distribution's name.
 """
@@ -38,7 +35,7 @@ class Kernel:
 
 
 def find(root: Path) -> Kernel:
-    """Return the newest kernel among a box's files.
+    """Return the newest kernel in `root`, the unpacked file system of a box.
 
     Raises:
         BuildFailed: there is no kernel, or the kernel has no initramfs.

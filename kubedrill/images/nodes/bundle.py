@@ -1,8 +1,7 @@
 """Define `Bundle`: the binaries and images that running nodes get in `invoke upgrade`.
 
-A new node gets Kubernetes by mounting a volume with the binaries and images of one version. A
-running node cannot mount another volume. So it gets the new version as copied files, much as an
-operator would install them with a package manager and an image archive.
+A running node cannot mount another image store. So it gets the new version as copied files, much as
+an operator would install them with a package manager and an image archive.
 """
 
 from __future__ import annotations

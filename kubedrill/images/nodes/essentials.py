@@ -1,9 +1,7 @@
 """Define the images of the two add-ons that every cluster gets: volumes and network policies.
 
 local-path-provisioner creates PersistentVolumes as directories on a node. network-policies enforces
-NetworkPolicies, which flannel does not. Both images are preloaded into the nodes. They are normally
-assembled from compiled binaries, and named kubedrill.local/...; a build from the official sites may
-pull upstream's provisioner instead.
+NetworkPolicies, which flannel does not.
 """
 
 from __future__ import annotations
@@ -32,11 +30,7 @@ def volumes_image() -> str:
 
 
 def list_volume_image_names(node_parts: parts.Parts) -> tuple[str, ...]:
-    """Return the image names for volumes: the compiled provisioner, or upstream's and HELPER_IMAGE.
-
-    Args:
-        node_parts: the software that the nodes are built from, each part with its origin.
-    """
+    """Return the images for volumes: the compiled provisioner, or upstream's and HELPER_IMAGE."""
     part = parts.find(node_parts, VOLUMES)
     if part and part.origin == parts.OFFICIAL:
         return f"{_OFFICIAL_PROVISIONER_IMAGE}:v{part.version}", HELPER_IMAGE

@@ -1,8 +1,6 @@
 """Build an image of MetalLB from its Go module, and get MetalLB's own manifest.
 
-MetalLB gives Services of type LoadBalancer an address. `invoke up` uses this module if the user
-asks for MetalLB and the nodes cannot pull its upstream images. The binaries are compiled at first
-use, unless the user has installed them with `invoke build --load` (a loaded build).
+This image serves nodes that cannot pull MetalLB's upstream images.
 """
 
 from __future__ import annotations

@@ -1,11 +1,6 @@
-"""Build the node image: the Docker image that each node of a cluster runs.
+"""Build the node image from the rootfs, the container runtime, CNI plugins and images/files.
 
-It consists of the rootfs (a small Debian or Ubuntu with systemd, described by a `Suite`), the
-binaries of the container runtime and the CNI plugins, and the scripts in images/files. Kubernetes
-itself is mounted from a separate volume, so one node image serves all Kubernetes versions.
-
-A part is one piece of a node's software, such as Kubernetes, etcd or containerd. The image's tag is
-a content address: a hash of all its inputs.
+Kubernetes itself is in the image store, so one node image serves all Kubernetes versions.
 """
 
 from __future__ import annotations

@@ -1,12 +1,8 @@
 """Build the image for nodes that run as pods of another cluster: `invoke build --pod-image`.
 
-A node normally consists of the node image (operating system and containerd) and the image store, a
-Docker volume with the images and binaries of one Kubernetes version. A pod cannot mount that
-volume. So this image is the node image with a copy of the store inside, plus the HTTP
-proxy through which kubedrill reaches the nodes. Each host keeps only one copy of the image, however
-many pods run from it.
-
-`compiler` is the version string of the Go toolchain that compiles the proxy.
+A pod cannot mount the image store's volume. So this image is the node image with a copy of the
+store inside, plus the proxy. Each host keeps only one copy of the image, however many pods run from
+it.
 """
 
 from __future__ import annotations
@@ -62,8 +58,6 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
     proxy = components.build(PROXY_PROGRAM, compiler, say) / PROXY_PROGRAM
     say("building the image of nodes that are pods")
     proxy_tar = tar_of({f"usr/local/bin/{PROXY_PROGRAM}": (proxy.read_bytes(), 0o755)})
-    # Copy the store inside a container of the node image. `keep` commits that container as the new
-    # image.
     result, _ = docker.run_once(
         built.node_image,
         ["sh", "-c", _COPY_STORE, "sh", f"{STORES}/{built.store.kubernetes}"],

@@ -1,14 +1,7 @@
-"""Build the rootfs: the operating system of nodes, a small Debian or Ubuntu with systemd.
+"""Build the rootfs of nodes: a tar of Debian or Ubuntu with the packages of images/packages.txt.
 
-The rootfs is a tar in the cache, with the packages of images/packages.txt. It is the first layer of
-the node image, and the start of the Vagrant box. There are two ways to build it:
-
-- From a distribution's Docker image, in which apt installs the packages. This is the default.
-- With mmdebstrap on this host. This needs no registry, and is the only way for VMs.
-
-A `Suite` names the distribution and the way. `choose` picks a Suite, and `build` makes the tar. In
-this file, an archive is a distribution's apt repository, and `sources` are apt's source entries.
-The parameters `etc` and `ubuntu_answers` let tests replace /etc and the check of Ubuntu's archive.
+By default, apt installs the packages in the distribution's Docker image. The other way, mmdebstrap
+on this host, needs no registry, and is the only way for VMs.
 """
 
 from __future__ import annotations
@@ -104,6 +97,7 @@ def choose(
     Debian's image is pulled here only if that is needed to decide between it and mmdebstrap.
 
     Args:
+        ubuntu_answers: replaces the check of Ubuntu's archive in tests.
         extra: returns the additional packages of a VM. If it is given, the choice is mmdebstrap.
     """
     is_for_vms = extra is not _no_extra

@@ -1,17 +1,8 @@
 """Build the image store, and find stores that are finished.
 
-The image store is a Docker volume with the unpacked container images and the binaries of one
-Kubernetes version. Nodes mount it instead of pulling images. The images are already unpacked into
-containerd's format, so a new node starts without importing anything.
-
-`plan` defines the images of a store, and `fill` unpacks them into the volume. Terms in this file:
-
-- A part is one piece of a node's software, such as Kubernetes, etcd or containerd.
-- The volume's name ends with a content address: a hash of all its inputs.
-- A store's record is a JSON description that is written last, and so marks the store as finished.
-- A base layer is a tar of tools from the nodes' operating system (the rootfs). `bases` holds two of
-  them: 'firewall' and 'diagnosis'.
-- `hello` is kubedrill's sample application.
+The images are already unpacked into containerd's format, so a new node starts without importing
+anything. The store's "record", a JSON description, is written last, and so marks the store as
+finished.
 """
 
 from __future__ import annotations
@@ -215,12 +206,7 @@ def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
 
 @dataclass(frozen=True)
 class Built:
-    """A finished build: the node image and the image store that a cluster's nodes are made of.
-
-    Args:
-        node_image: the name of the Docker image with the operating system and containerd.
-        source: where the software came from: 'packages', 'conda-forge' or 'modules'.
-    """
+    """A finished build, with the name of its source."""
 
     node_image: str
     store: Store
@@ -265,8 +251,6 @@ def fill(
         images: images to assemble, or paths of archives to use as they are.
         binaries: {name: file on this host} of the binaries for nodes.
         node_image: an image with containerd, which unpacks the images.
-        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
-            containers.
         pull: names of further images, which are pulled from their registries.
         objects: a curl configuration that creates this version's default RBAC objects (see
             `bootstrap_objects`). Empty if unknown.
@@ -383,7 +367,7 @@ def addon_manager(program: Path, kubectl: Path, base: bytes | None = None) -> oc
 def define_own_images(
     own: Path, kubectl: Path, bases: Mapping[str, bytes], c_library: bytes | None = None
 ) -> list[oci.Image]:
-    """Return the images of the sample application `hello`, and of the add-on manager.
+    """Return the images of `hello` and of the add-on manager.
 
     Args:
         own: the directory with kubedrill's own binaries.
@@ -398,7 +382,6 @@ def define_own_images(
 
 
 def flannel_image() -> str:
-    """Return the name of flannel's image."""
     return f"{FLANNEL}:{components.load('flannel').version}"
 
 
@@ -476,7 +459,7 @@ def _image_of_binaries(
 
 @old_parameters(engine="docker")
 def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
-    """Return the base layers for images, collected from a rootfs."""
+    """Return the base layers 'firewall' and 'diagnosis', collected from a rootfs."""
     return {
         "firewall": collect(docker, rootfs_image, FIREWALL),
         "diagnosis": collect(docker, rootfs_image, DIAGNOSIS),

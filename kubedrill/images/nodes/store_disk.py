@@ -1,8 +1,7 @@
 """Copy the image store to a disk image that VMs can mount.
 
-The image store holds the container images and binaries of one Kubernetes version. Nodes that are
-containers mount it as a Docker volume. VMs cannot, so the volume's files are copied once into an
-ext4 disk, which all VMs share read-only.
+VMs cannot mount a Docker volume, so its files are copied once into an ext4 disk, which all VMs
+share read-only.
 """
 
 from __future__ import annotations

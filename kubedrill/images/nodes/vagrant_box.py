@@ -1,15 +1,7 @@
 """Build the Vagrant box, from which nodes are created if they are VMs: `invoke build --box`.
 
-No VM is booted for this. `ensure` goes through four steps:
-
-1. mmdebstrap builds the rootfs, a tar of a small Debian or Ubuntu with a kernel. A `Suite` names
-   the distribution.
-2. containerd, the CNI plugins and kubedrill's scripts are copied into the unpacked rootfs.
-3. mke2fs writes these files to a disk image, and GRUB is put in front of them.
-4. The disk is converted for libvirt or VirtualBox (the box's `kind`), and packed as a box.
-
-The box is cached under a content address, a hash of all its inputs. `compiler` is the version
-string of the Go toolchain, and `machine` is a CPU architecture such as 'x86_64'.
+No VM is booted for this: mke2fs writes the unpacked rootfs to a disk image, and GRUB is put in
+front of it. The parameter `machine` is a CPU architecture such as 'x86_64'.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """List and download conda packages: a small command-line program around the library rattler.
 
-`invoke build` gets prebuilt binaries from conda-forge through this program. It runs as a separate
-process, because rattler's threads may still be running when Python shuts down, which can crash the
-interpreter. For the same reason it exits with `os._exit`, which skips the shutdown. Usage:
+It runs as a separate process, because rattler's threads may still be running when Python shuts
+down, which can crash the interpreter. For the same reason it exits with `os._exit`, which skips the
+shutdown. Usage:
 
     python -m kubedrill.images.prebuilt.conda_client list CHANNEL PLATFORM PACKAGE...
     python -m kubedrill.images.prebuilt.conda_client fetch DIRECTORY URL SHA256 [URL SHA256]...

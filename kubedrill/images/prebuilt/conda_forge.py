@@ -1,9 +1,6 @@
 """Download prebuilt binaries from conda-forge: Kubernetes, runc, and tools such as Helm.
 
-`invoke build` uses conda-forge if the official download sites are unreachable, because that is much
-faster than compiling. In this file, `part` is the name of such a program. A version is pinned if
-images/pinned.toml lists its packages with their checksums. Other versions are looked up in the
-channel's index. Downloads are kept in the cache.
+If the official sites are unreachable, this is much faster than compiling.
 """
 
 from __future__ import annotations

@@ -1,9 +1,6 @@
 """Download prebuilt containerd, etcd and CNI plugins from Debian's archive.
 
-`invoke build` uses these binaries together with the Kubernetes of conda-forge, so that they need
-not be compiled. In this file, `part` is one of the three names in PROGRAMS. images/pinned.toml pins
-each part's packages with their checksums. The packages are only unpacked into the cache, and never
-installed on this host.
+The packages are only unpacked into the cache, and never installed on this host.
 """
 
 from __future__ import annotations

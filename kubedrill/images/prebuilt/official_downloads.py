@@ -1,14 +1,11 @@
 """Download the nodes' binaries from their official sites, or from a mirror of those sites.
 
-The official sites are dl.k8s.io, github.com and upstream's registries. They are the first choice of
-`invoke build`. A part is one piece of a node's software, such as Kubernetes, etcd or containerd.
-The script images/fetch.sh downloads one part in a container, and the result is kept in the cache.
-
 tests/cluster/builds/test_official_packages.py runs this module against a fake of the sites, with
 the files and names that these pages describe:
-https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/
-(the section "Without a package manager")
-https://github.com/containerd/containerd/blob/main/docs/getting-started.md
+
+    https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/
+        (the section "Without a package manager")
+    https://github.com/containerd/containerd/blob/main/docs/getting-started.md
 """
 
 from __future__ import annotations

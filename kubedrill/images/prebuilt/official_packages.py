@@ -1,9 +1,4 @@
-"""Check whether the official download sites respond, and ask them for Kubernetes versions.
-
-`sites()` returns their URLs: dl.k8s.io, registry.k8s.io, github.com and ghcr.io, or only the user's
-mirror if KUBEDRILL_MIRROR is set. If a site is unreachable, `invoke build` takes prebuilt binaries
-from conda-forge, or compiles them.
-"""
+"""Check whether the official download sites respond, and ask them for Kubernetes versions."""
 
 from __future__ import annotations
 

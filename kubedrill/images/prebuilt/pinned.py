@@ -1,8 +1,4 @@
-"""Read images/pinned.toml, which pins the versions and checksums of prebuilt packages.
-
-The file has a table for each origin of downloads, such as 'debian' or 'conda-forge'. Each entry has
-a version, and the files to download, either per CPU architecture or under 'all'.
-"""
+"""Read images/pinned.toml, which pins the versions and checksums of prebuilt packages."""
 
 from __future__ import annotations
 

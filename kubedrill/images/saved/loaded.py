@@ -1,13 +1,8 @@
 """Find the builds that the user has installed with `invoke build --load`.
 
-Such a loaded build lets a machine create clusters without Go, apt or a network. It has three
-pieces. Docker holds the node image, and the image store (a volume with the images of one Kubernetes
-version). A directory in the cache holds the build's description, and the binaries of optional
-components such as MetalLB. That directory is written last, so an interrupted load is never found.
-
-A component is a Go program in images/components. `ensure_binaries` returns its binaries from a
-loaded build if possible, and compiles them otherwise. The parameter `wanted` is a Kubernetes
-version as the user asks for it, such as '1.34' or 'default'.
+A loaded build lets a machine create clusters without Go, apt or a network. Docker holds its node
+image and its image store. A directory in the cache holds its description and the binaries of
+optional components. That directory is written last, so an interrupted load is never found.
 """
 
 from __future__ import annotations
@@ -161,7 +156,7 @@ def list_directories_in_use(in_use: Collection[str]) -> list[str]:
     """Return the directory names of the loaded builds whose image store is in use.
 
     Args:
-        in_use: content addresses, the hashes with which the names of volumes end.
+        in_use: content addresses.
     """
     directory_names = []
     for build in list_builds():

@@ -1,10 +1,5 @@
 """Install a saved build: `invoke build --load`.
 
-A saved build is a tar that `invoke build --save` has written, possibly on another machine. It has a
-description and three archives: NODE, the files of the node image; STORE, the image store (a volume
-with the images and binaries of one Kubernetes version); and PROGRAMS, the binaries of optional
-components. The first two are imported into Docker, and the rest goes into the cache.
-
 The names of the image and the volume are made from the checksums of their contents, never taken
 from the file. So a load cannot replace anything else, and loading the same build again changes
 nothing.

@@ -1,8 +1,4 @@
-"""Write an output file atomically, and never overwrite a file unless the user asks for that.
-
-`invoke build --save` and other exports write large files to a path that the user has named. If such
-a command fails, it leaves no partial file.
-"""
+"""Write an output file atomically, and never overwrite a file unless the user asks for that."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
 """Read and write a saved build: the file of `invoke build --save` and `--load`.
 
-A saved build carries the software of nodes to another machine. The file is a plain tar with one
-directory, DIRECTORY. In a registry, the same tar is the only layer of an image. The image store (a
-volume with the unpacked images of one Kubernetes version) stays a packed archive inside, because an
-image's layer cannot hold its whiteouts and extended attributes.
+The file is a plain tar with one directory. In a registry, the same tar is the only layer of an
+image. The image store stays a packed archive inside, because an image's layer cannot hold its
+whiteouts and extended attributes.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
 """Parse the argument of `invoke build --save` and `--load`: where a saved build is.
 
-A saved build carries the software of nodes to another machine. Its location is a file, or an image
-in a registry if it begins with `oci://`. For `--load`, either may end with `@sha256:DIGEST`.
-
-The parameter `kubernetes` is the version that the user asks for. It is only used to choose a tag
-for a registry address that has none.
+The location is a file, or an image in a registry if it begins with `oci://`. For `--load`, either
+may end with `@sha256:DIGEST`. The parameter `kubernetes` only chooses the tag for a registry
+address that has none.
 """
 
 from __future__ import annotations

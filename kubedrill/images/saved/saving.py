@@ -1,9 +1,7 @@
 """Save a build to a file or a registry, for use on another machine: `invoke build --save`.
 
-A build consists of the node image and the image store, a volume with the images and binaries of one
-Kubernetes version. Each is packed by a script in a temporary container. Credentials that may have
-got into the build, such as a proxy's password, are removed, or else the build is refused. The file
-format is defined in `saved_build`.
+Credentials that may have got into the build, such as a proxy's password, are removed, or else the
+build is refused.
 """
 
 from __future__ import annotations

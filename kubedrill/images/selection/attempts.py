@@ -1,11 +1,5 @@
 """Try sources and bases one after another, until a build of nodes succeeds.
 
-A source is where the nodes' software comes from: 'packages' (the official binaries and images),
-'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules). A base is the nodes'
-operating system, such as Ubuntu's image; a `Suite` describes one. A part is one piece of a node's
-software, such as Kubernetes, etcd or containerd. Within one source, a part may have alternative
-origins, so there is a `Builder` for each possible list of parts.
-
 Most users build from Ubuntu's image and the official sites, which this project's tests cannot
 reach. So no failure ends a build while another source, base or list of parts is left.
 """
@@ -46,7 +40,6 @@ class Attempts:
     """The attempts of one build, and what has failed in them.
 
     Args:
-        available: the sources that this host has built or can reach.
         goal: what the attempts are for, as a phrase for the plan of a dry run.
     """
 
@@ -66,7 +59,6 @@ class Attempts:
         """Call `build` with one builder after another, and return the first successful result.
 
         Args:
-            wanted: the Kubernetes version, such as '1.34' or 'default'.
             source: the name of a source, or 'auto' for all sources.
             prefer: the source that 'auto' tries first; '' for none.
             build: does the build, given the name of the source and a builder.
@@ -148,7 +140,6 @@ class Attempts:
             self._say(f"the nodes' software comes from {origin} instead: {reason}")
         else:
             self._say(f"the nodes' software comes from {origin}: {self._explain_choice(choice)}")
-        # Warn about features that are missing because of these parts.
         for line in sources.describe_missing_features(builder.parts):
             self._say(line)
         must_compile_kubernetes = choice.name == sources.MODULES and not choice.is_built

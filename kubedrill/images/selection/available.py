@@ -1,9 +1,4 @@
-"""List the Kubernetes versions that this host can get, for `invoke build --list`.
-
-Each row of the table is one minor version from one source. A source is where the nodes' software
-comes from: 'packages' (the official binaries and images), 'conda-forge' (prebuilt binaries) or
-'modules' (compiled from Go modules).
-"""
+"""List the Kubernetes versions that this host can get, for `invoke build --list`."""
 
 from __future__ import annotations
 
@@ -21,7 +16,7 @@ from kubedrill.providers.docker.docker_client import Docker
 
 
 class VersionRow(NamedTuple):
-    """One row of the table.
+    """One minor version from one source.
 
     Args:
         exact_versions: the patch releases of the minor version, separated by commas.

@@ -1,9 +1,4 @@
-"""List the bases of nodes, in the order in which `invoke build` tries them.
-
-A base is the nodes' operating system. It is built either from a distribution's Docker image, or on
-this host with mmdebstrap. A `Suite` describes one base, with a phrase (`why`) that tells the user
-why it was chosen. If building on one base fails, the next base is tried.
-"""
+"""List the bases of nodes, in the order in which `invoke build` tries them."""
 
 from __future__ import annotations
 

@@ -1,15 +1,4 @@
-"""Choose the source and the Kubernetes version of nodes, and find what is built already.
-
-A source is where the nodes' software comes from: 'packages' (the official binaries and images),
-'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules). `invoke build` and
-`invoke up` try the choices of this module in order, until a build succeeds.
-
-The parameter `wanted` is a Kubernetes version as the user asks for it: '1.37', '1.34.3', '~1.34.3'
-(that version or a similar one), DEFAULT, or PREVIOUS (a version to upgrade from). The parameter
-`source` is the name of a source, or AUTO for any. A finished build has an image store, a Docker
-volume whose name contains the version. A build or a source is a suspect if the first cluster that
-was made from it did not come up.
-"""
+"""Choose the source and the Kubernetes version of nodes, and find what is built already."""
 
 from __future__ import annotations
 
@@ -95,9 +84,6 @@ class AvailableSources:
     """The sources of nodes, as far as this host has built or can reach them.
 
     Args:
-        missing: the Linux capabilities that the Docker daemon lacks, and so cannot give to
-            containers.
-        say: prints a progress line.
         reachable: returns whether the official download sites respond.
         suspects: a suspect build does not count as built, and a suspect source is tried last.
     """
@@ -161,10 +147,7 @@ class AvailableSources:
         return None
 
     def builders(self, choice: SourceChoice, suite: rootfs.Suite) -> list[Builder]:
-        """Return a builder for each combination of software that the source offers, best first.
-
-        `suite` is the nodes' operating system.
-        """
+        """Return a builder for each combination of software that the source offers, best first."""
         version = choice.kubernetes
         return [
             Builder(self.docker, version, suite, listed, self.missing, self.say)

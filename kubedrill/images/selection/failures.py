@@ -1,9 +1,4 @@
-"""Classify and log the failures of a build of nodes.
-
-If a build fails, `invoke build` usually tries again with another base (the nodes' operating system)
-or another source (where their software comes from). The user then sees only one line about the
-failure, and the full output goes to a log file.
-"""
+"""Classify and log the failures of a build of nodes."""
 
 from __future__ import annotations
 

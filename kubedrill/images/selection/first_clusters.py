@@ -1,13 +1,7 @@
 """Remember whether the first cluster of each build came up, so that a broken build is avoided.
 
-A build is the node image plus the image store, a volume with the software of one Kubernetes
-version. A build can finish and still be broken. If no cluster has ever come up from it, a failed
-`invoke up` makes it a suspect, along with its source (where its software came from) and its base
-(its operating system). The next `up` prefers something else. Once a cluster has come up, later
-failures are not held against the build.
-
-The outcome is a small JSON file in the cache, which `invoke prune` removes with the build.
-`settings` is a text that lists a cluster's non-default settings.
+A build can finish and still be broken. Once a cluster has come up, later failures are not held
+against the build.
 """
 
 from __future__ import annotations
@@ -22,7 +16,7 @@ from kubedrill.config import parts
 from kubedrill.images.nodes.store import Built
 from kubedrill.system import paths
 
-# The value of `settings` for a cluster that has only default settings.
+# `settings` is a text that lists a cluster's non-default settings. This is its value for none.
 PLAIN = ""
 _SUFFIX = ".first-cluster"
 

@@ -1,16 +1,8 @@
 """Find out which Kubernetes version each source offers for a user's request.
 
-A source is where the nodes' software comes from: 'packages' (the official binaries and images),
-'conda-forge' (prebuilt binaries) or 'modules' (compiled from Go modules). choices.py decides which
-source is asked.
-
-`wanted` is the request: '1.37', '1.34.3', DEFAULT (the user named no version), or PREVIOUS (a
-version to upgrade from). If a source offers nothing better, DEFAULT and PREVIOUS fall back to the
-exact versions in `versions.FIXED`.
-
 The `find_*` functions return an exact version such as '1.34.3', or None if the source lacks the
 version. They return a minor version such as '1.37' if they mean the patch release that
-images/components pins for it; `versions.parse` converts to that form.
+images/components pins for it.
 """
 
 from __future__ import annotations

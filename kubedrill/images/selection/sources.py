@@ -1,17 +1,6 @@
 """Define the sources of nodes: where each part of a node's software comes from.
 
-A part is one piece of a node's software, such as Kubernetes, etcd or containerd. An origin is where
-one part comes from: upstream's official release, conda-forge, Debian's archive, the nodes' own
-distribution, or compilation from Go modules. A source, the value of `invoke build --source`, gives
-each part one or more origins:
-
-- 'packages' downloads the official binaries and images.
-- 'conda-forge' takes prebuilt Kubernetes from conda-forge, and the other parts from Debian or by
-  compiling them.
-- 'modules' compiles everything but the operating system.
-
-A list of parts (`Parts`, the parameter `listed`) fixes one origin for each part. `suite` is the
-nodes' operating system, which is the part BASE. Each part has a digest, a hash of its inputs.
+A source gives each part one or more origins. A list of parts fixes one origin for each part.
 """
 
 from __future__ import annotations
@@ -29,9 +18,9 @@ from kubedrill.images.compiled import components, kubernetes_modules
 from kubedrill.images.nodes import essentials, rootfs
 from kubedrill.images.prebuilt import conda_forge, official_downloads, pinned
 
-PACKAGES = "packages"
-CONDA_FORGE = "conda-forge"
-MODULES = "modules"
+PACKAGES = "packages"  # the official binaries and images
+CONDA_FORGE = "conda-forge"  # prebuilt Kubernetes; the other parts are Debian's, or compiled
+MODULES = "modules"  # everything but the operating system is compiled from Go modules
 _CONDA = parts.CONDA_FORGE
 # A special origin: etcd 3.5, compiled from the directory of this name in images/components. Like
 # Debian's etcd, it works with every kubeadm before 1.36.
