@@ -308,8 +308,7 @@ def add_grades(
         seconds=exam.seconds + handed_in_at - shown_at,
         downtime=downtime,
     )
-    has_tasks_left = bool(exam.open_numbers)
-    if has_tasks_left:
+    if exam.open_numbers:
         return exam
     return replace(exam, result=_compute_result(exam))
 

@@ -238,12 +238,11 @@ def format_solved(
     """
     texts = _TEXTS[language]
     yield texts["peeked" if peeked else "done"].format(format_duration(seconds), hints)
-    is_downtime_known = gaps is not None
     if gaps:
         yield texts["downtime"].format(sum(gap.measured for gap in gaps))
         if lab.hurts:  # the fault causes downtime, whatever the learner does
             yield texts["hurt"]
-    elif is_downtime_known:
+    elif gaps is not None:
         yield texts["no downtime"]
     commands = [
         ("invoke course --break", texts["onward"]),

@@ -145,8 +145,7 @@ def _require_changeable(path: Path) -> None:
             todo=[_OTHER_FILE_HINT, *_suggest_permissions(path)],
         )
     # Only root can give a new file to the owner of the old one.
-    is_root = os.geteuid() == 0
-    if not is_root and os.geteuid() != status.st_uid:
+    if os.geteuid() not in (0, status.st_uid):
         raise KubedrillError(
             f"the kubeconfig {path} belongs to another user; it was not changed",
             todo=[_OTHER_FILE_HINT, *_suggest_permissions(path)],

@@ -54,8 +54,7 @@ def announced(api: Kube, namespace: str, service: str) -> Announced:
         labelSelector=f"metallb.io/service-namespace={namespace},metallb.io/service-name={service}",
     )
     nodes = [status["metadata"]["labels"]["metallb.io/node"] for status in statuses]
-    has_one_announcer = len(nodes) == 1
-    if addresses and has_one_announcer:
+    if addresses and len(nodes) == 1:
         return Announced(addresses[0], nodes[0])
     return Announced()
 

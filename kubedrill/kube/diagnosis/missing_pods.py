@@ -133,8 +133,7 @@ class MissingPods:
 
         is_grace_over = time.time() - self.since >= self.starting
         for pod in waiting_pods:
-            is_scheduled = bool(pod.node)
-            if not is_scheduled:
+            if not pod.node:
                 return self._explain_unscheduled(pod, is_grace_over=is_grace_over)
         return self._explain_not_started(waiting_pods[0], is_grace_over=is_grace_over)
 
