@@ -818,10 +818,9 @@ class Lab:
         """
         load = self.host_load()
         delays = moments or [(0.0, self.now())]
-        has_limit = bool(at_most)
         excuses = []
         for start, end in delays:
-            excess = end - start - at_most if has_limit else None
+            excess = end - start - at_most if at_most else None
             excuses.append(load.excuse((start, end), excess))
         return excuses[0] if all(excuses) else None
 

@@ -253,8 +253,7 @@ class DiskCheck:
 
         It exits when it loses the Lease, long before the API shows another holder.
         """
-        is_manager_known = bool(self._manager_pid)
-        if not is_manager_known:
+        if not self._manager_pid:
             return False
         return self._find_manager_pid(self._manager_node) == self._manager_pid
 

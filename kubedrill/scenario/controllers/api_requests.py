@@ -64,8 +64,7 @@ class ApiRequest:
     @property
     def has_timed_out(self) -> bool:
         """Whether the server has ended the watch after its timeoutSeconds."""
-        has_timeout = self.timeout > 0
-        if self.end is None or not has_timeout:
+        if self.end is None or self.timeout <= 0:
             return False
         # Allow for 10 % of inaccuracy in the logged times.
         return self.end - self.start >= 0.9 * self.timeout
