@@ -383,7 +383,7 @@ class Lab:
         The next expectations are timed from the injection, and after the block from the undo. Only
         a fault that is wrapped in `NotUndone` stays in place after the block.
 
-        `role` labels the faults in the report with why their target was chosen: 'leads etcd'.
+        `role` describes the target of the faults in the report: 'a worker', 'holds a Lease'.
         """
         self._narrator.enter("fault")
         injections: list[_Injection] = []
