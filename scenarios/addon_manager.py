@@ -342,8 +342,7 @@ def _get_object(lab: Lab, kind: str, name: str) -> MaybeObject:
 
 def _is_recreated(old_uid: str, resource: MaybeObject) -> CheckResult:
     uid = _read_uid(resource)
-    exists = bool(uid)
-    return exists and uid != old_uid, f"uid {uid or 'none'}"
+    return bool(uid) and uid != old_uid, f"uid {uid or 'none'}"
 
 
 def _has_no_managed_objects(lab: Lab) -> tuple[bool, str]:

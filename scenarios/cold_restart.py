@@ -262,13 +262,12 @@ def _await_cluster(lab: Lab, event: str, started_at: float, start_timestamp: flo
 def _await_system_pods(lab: Lab, start_timestamp: float, *, predicted: float) -> None:
     """Wait until all nodes and system pods have reported since `start_timestamp`."""
     nodes = names([*lab.control_planes(), *lab.workers()])
-    has_flannel = lab.cluster.spec.has_flannel
     restarted_nodes = nodes
     lab.expect(
         "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
         lambda: lifecycle.read_health(lab.api),
         lambda state: lifecycle.check_healthy(
-            state, nodes, restarted_nodes, start_timestamp, flannel=has_flannel
+            state, nodes, restarted_nodes, start_timestamp, flannel=lab.cluster.spec.has_flannel
         ),
         within=120,
         predicted=predicted,

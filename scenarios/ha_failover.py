@@ -308,8 +308,7 @@ def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> N
     dead_node = setup.control_plane.node
 
     def is_another_node(holder: str) -> CheckResult:
-        is_held = holder != ""
-        return is_held and holder != dead_node, f"the holder is {holder or 'nobody'}"
+        return holder != "" and holder != dead_node, f"the holder is {holder or 'nobody'}"
 
     lab.expect(
         f"another {component} holds the lease",

@@ -126,12 +126,11 @@ def await_control_plane(lab: Lab) -> None:
 def await_system_pods(lab: Lab, node: Node, boot_timestamp: float) -> None:
     """Wait until a node has sent a heartbeat and restarted its pods since `boot_timestamp`."""
     nodes = names([*lab.control_planes(), *lab.workers()])
-    has_flannel = lab.cluster.spec.has_flannel
     lab.expect(
         f"{node.name} has started its pods again",
         lambda: lifecycle.read_health(lab.api),
         lambda state: lifecycle.check_healthy(
-            state, nodes, [node.name], boot_timestamp, flannel=has_flannel
+            state, nodes, [node.name], boot_timestamp, flannel=lab.cluster.spec.has_flannel
         ),
         within=180,
         every=1,

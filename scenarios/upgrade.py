@@ -134,9 +134,8 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
 def assume_safe_checkpoint(lab: Lab, platform: cluster.Platform) -> None:
     """End the drill as inconclusive unless it can restore a checkpoint without harm."""
     spec = lab.cluster.spec
-    supports_checkpoints = spec.kind.checkpoints
     lab.assume_true(
-        "nodes are not pods, which have no checkpoints", supports_checkpoints, spec.provider
+        "nodes are not pods, which have no checkpoints", spec.kind.checkpoints, spec.provider
     )
 
     # Check for a leftover checkpoint before the undo is registered, or the undo would restore it.

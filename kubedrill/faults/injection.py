@@ -349,12 +349,11 @@ def _undo_or_raise(
 def _build_heal_error(
     entry: Entry, error_of_undo: Exception, block_error: BaseException | None
 ) -> HealFailed:
-    is_late = isinstance(error_of_undo, TimedOut)
     return HealFailed(
         f"could not heal: {entry.fault}",
         evidence=[str(error_of_undo)],
         during=block_error,
-        late=is_late,
+        late=isinstance(error_of_undo, TimedOut),
     )
 
 
