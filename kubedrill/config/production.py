@@ -149,8 +149,7 @@ def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:
         documents = [text]
     if not all(isinstance(document, dict | list | None) for document in documents):
         # The file has no structure, so it stays or goes as a whole.
-        has_url = "://" in text
-        return (None, []) if has_url else (text, [])
+        return (None, []) if "://" in text else (text, [])
     removed: list[str] = []
     kept = [_prune(document, (), is_unwanted, removed) for document in documents]
     if any(document is _REMOVED for document in kept):

@@ -437,8 +437,7 @@ class ClusterSpec(Frozen):
         """Return the settings of a node, such as worker-2, with those of its role and zone."""
         settings = settings_of(self.nodes, key)
         number = key.rpartition("-")[2]
-        has_zones = self.zones > 0
-        if not has_zones or not number.isdecimal():  # the load balancer's key has no number
+        if not self.zones or not number.isdecimal():  # the load balancer's key has no number
             return settings
         # Assign zones round-robin by node number. This keeps each role balanced over the zones when
         # nodes are added or removed.

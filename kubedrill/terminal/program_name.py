@@ -114,8 +114,7 @@ def adapt_hints(text: str, *, keep_names: bool = False) -> str:
     Args:
         keep_names: leave --name in commands for the default cluster, as output for programs does.
     """
-    needs_name_flag = bool(_cluster)
-    if needs_name_flag:
+    if _cluster:
         text = _COMMAND_WITHOUT_NAME.sub(rf"\g<0> --name {_cluster}", text)
     if not keep_names and "--name" in text:
         text = _without_default_name(text)

@@ -31,8 +31,7 @@ def list_findings(
     drills_lacking_vms = {}
     for drill in discovery.drills(discovery.built_in_directory()):
         provider = drill.needs.get("provider", CONTAINERS)
-        needs_vms = KINDS[provider].is_vm
-        if not needs_vms:
+        if not KINDS[provider].is_vm:
             needs_by_drill[drill.name] = drill.kernel
         elif no_vms:
             drills_lacking_vms[drill.name] = "no VMs"

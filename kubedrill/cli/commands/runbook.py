@@ -126,9 +126,8 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
             request.config, drill.needs, chosen=flag_settings
         )
     settings = cluster_settings.merge(file_settings, flag_settings)
-    has_endpoint = bool(request.endpoint)
     drill = runbook_drills.choose_cluster(
-        drill, request.runbook, settings, is_new=True, has_endpoint=has_endpoint
+        drill, request.runbook, settings, is_new=True, has_endpoint=bool(request.endpoint)
     )
     return spec_loader.load(None, drill.within(settings).needs)
 

@@ -42,8 +42,7 @@ class Ledger:
             job: the name of the job in the nightly matrix; '' in other commands.
         """
         first = len(self.outcomes)
-        is_series = bool(runs)
-        run_numbers = range(1, runs + 1) if is_series else [0]  # a single run has the number 0
+        run_numbers = range(1, runs + 1) if runs else [0]  # a single run has the number 0
         for name in dict.fromkeys(names):
             for number in run_numbers:
                 outcome = DrillOutcome(name, outcomes.NOT_RUN, run_number=number, job=job)

@@ -139,8 +139,7 @@ def up(
     given_settings = _select_given_settings(settings, host_context=context, host_image=image)
     if save is not None:
         other_flags = (given_settings, config, apply, bare, keep, delete_data, source != "auto")
-        has_other_flags = any(other_flags)
-        clusters.save_twin(console(), like, save, has_other_flags=has_other_flags)
+        clusters.save_twin(console(), like, save, has_other_flags=any(other_flags))
         return
     clusters.up(
         console(show_commands),
