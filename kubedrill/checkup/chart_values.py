@@ -83,9 +83,8 @@ def can_fix(finding: Finding) -> bool:
     # A value has the same effect as the rule's patch. If the rule gives no patch, not even one that
     # is held back, then that change could do harm.
     has_safe_change = bool(finding.patch) or finding.held_back
-    is_worth_fixing = not finding.is_note
     has_known_values = finding.rule == "one-replica" or finding.rule in _KNOWN_VALUES
-    return is_from_chart and has_safe_change and is_worth_fixing and has_known_values
+    return is_from_chart and has_safe_change and not finding.is_note and has_known_values
 
 
 def find_value_fixes(

@@ -58,8 +58,7 @@ def rehearse(
         runs_twice = settings.with_fixes and plan.manifests.has_fixes
         result = _rehearse_once(plan, site, is_last=not runs_twice)
         fixed_result = None
-        has_results = bool(result.run.cells)
-        if runs_twice and has_results:
+        if runs_twice and result.run.cells:
             console.say("the same events again, with the fixes")
             fixed_result = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))

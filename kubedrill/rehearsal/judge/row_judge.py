@@ -170,8 +170,7 @@ class RowJudge:
         """Check one series against the limit `wanted` in one window, allowing for the baseline."""
         samples = series.select(span.window)
         sampling = self._build_sampling(series, span)
-        is_client = self.row.kind is RowKind.CLIENT
-        if kind == DOWNTIME and kind not in self._users_limits and is_client:
+        if kind == DOWNTIME and kind not in self._users_limits and self.row.kind is RowKind.CLIENT:
             samples = self._excuse_unavoidable_failures(samples)
         # The time by which the fault had certainly begun; None if the window follows no fault.
         in_place = None
