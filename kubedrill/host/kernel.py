@@ -201,8 +201,7 @@ def _find_in_module_lists(
 ) -> Feature:
     """Look for a feature among the built-in and the loadable modules, or else try it."""
     signs = _SIGNS_BY_FEATURE[name]
-    can_be_module = bool(signs.module)
-    if not can_be_module:
+    if not signs.module:
         return Feature(name, "unknown", "only the kernel's configuration tells, and it is missing")
     if modules.builtin is not None and signs.module in modules.builtin:
         return Feature(name, "present", "built into the kernel (modules.builtin)")

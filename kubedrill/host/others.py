@@ -85,8 +85,7 @@ class _OtherProcessesMeter:
             # The time of all processes but ours, inside and outside of containers.
             busy_ticks = cpu_time.total - cpu_time.idle - cpu_time.stolen - own_ticks
             # There is nothing to compare at the first reading, or if no cgroup can be read.
-            has_two_readings = bool(by_cgroup and self._previous_by_cgroup)
-            if has_two_readings:
+            if by_cgroup and self._previous_by_cgroup:
                 new_busy_ticks = busy_ticks - self._previous_busy_ticks
                 new_container_ticks = _total_increase(self._previous_by_cgroup, by_cgroup)
                 self._ticks_of_others += max(0.0, new_busy_ticks - new_container_ticks)

@@ -131,8 +131,7 @@ def ensure(
 
 def _find_suspects(source: str, prefer: str, settings: str) -> first_clusters.Suspects:
     """Return the builds, sources and bases to try last, because their first cluster failed."""
-    is_for_existing_cluster = bool(prefer)
-    if is_for_existing_cluster:  # it keeps its source
+    if prefer:  # an existing cluster keeps its source
         return first_clusters.Suspects()
     suspects = first_clusters.find_suspects(settings)
     # A user who names a source may want to retry its build, so only bases remain suspect.

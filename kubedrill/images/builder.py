@@ -264,8 +264,7 @@ class Builder:
             return ""
 
     def _collect_base_layers(self, base: Future[str]) -> None:
-        is_base_built = bool(base.result())
-        if is_base_built and not self._base_layers:
+        if base.result() and not self._base_layers:
             # Ignore a failure here: `contents` tries again, and reports the error.
             with contextlib.suppress(*FAILURES):
                 self._base_layers = store.collect_bases(self.docker, base.result())
@@ -275,8 +274,7 @@ class Builder:
         for fetch in fetches:
             fetch.result()
 
-        is_base_built = bool(base.result())
-        if is_base_built and not self.failed:
+        if base.result() and not self.failed:
             programs = [
                 self._directories[name]
                 for name in node_images.BINARIES

@@ -64,8 +64,7 @@ def find_usable_base() -> Base | None:
     for base in BASES:
         if not is_available(base.image):
             continue
-        must_check_archive = bool(base.archive)
-        if not must_check_archive or archive_responds(base):
+        if not base.archive or archive_responds(base):
             return base
     return None
 

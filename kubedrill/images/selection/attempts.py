@@ -122,8 +122,7 @@ class Attempts:
     def _record_failure(self, choice: SourceChoice, builder: Builder, error: Exception) -> None:
         self._last_failure = builder, error
         self._failed_parts.update(builder.failed)
-        is_any_part_to_blame = bool(builder.failed)
-        if not is_any_part_to_blame:
+        if not builder.failed:
             # Give up on this source with this base altogether.
             for other in self._sources.builders(choice, builder.suite):
                 self._failed_lists.add(other.parts)

@@ -126,8 +126,7 @@ def describe_missing_features(listed: Parts) -> list[str]:
     lines = []
     for name, loss in _LOSSES.items():
         origin = parts.origin(listed, name)
-        is_missing = not origin
-        if is_missing:
+        if not origin:
             lines.append(f"nodes lack {name}: {loss}")
         elif origin == DISTRIBUTION:
             lines.append(f"nodes have the {name} of their distribution: {loss}")

@@ -96,8 +96,7 @@ def node_privileges(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any
     # daemon.json may forbid new privileges, which pods with setuid programs or file capabilities
     # need.
     allow_new_privileges = "no-new-privileges=false"
-    can_run_privileged = not missing
-    if can_run_privileged:
+    if not missing:
         return {**common, "privileged": True, "security_opt": [allow_new_privileges]}
     unusable = {*missing, *_IN_SYS_ADMIN}
     capabilities = [name for name in kernel_capabilities(proc=proc) if name not in unusable]

@@ -368,8 +368,7 @@ class _PodStartWatcher:
 
     def check_running(self, pods: list[Object]) -> CheckResult:
         self._waiting_reason = objects.why_waiting(pods[0]) if pods else _NO_POD_YET
-        is_running = not self._waiting_reason
-        return is_running, self._waiting_reason
+        return not self._waiting_reason, self._waiting_reason
 
     def explain_delay(self) -> KubedrillError | None:
         """Return an error that describes the current obstacle; None if no obstacle is known."""
