@@ -74,8 +74,7 @@ class Members:
             list(pool.map(_prepare_kubelet, self.nodes.values()))
         _run_phase(first, "certs", "apiserver-etcd-client")
         for member_count, key in enumerate(self.nodes, start=1):
-            is_first_member = member_count == 1
-            running_member = None if is_first_member else first
+            running_member = None if member_count == 1 else first
             self._start_member(key, running_member, member_count, wait)
         for node in self.nodes.values():
             node.write([File(JOINED_MARKER_FILE, "")])

@@ -505,8 +505,7 @@ def _choose_kubelet_flags(
 ) -> dict[str, str | list[str]]:
     settings = spec.settings(key)
     address = addresses.node(key)
-    has_memory_limit = bool(settings.memory)
-    evictions = _MEMORY_EVICTION_FLAG if has_memory_limit else {}
+    evictions = _MEMORY_EVICTION_FLAG if settings.memory else {}
     kubelet_flags = {
         "node-ip": ",".join(spec.select_by_ip_family(address, ipv6.address(address))),
         **evictions,

@@ -111,8 +111,7 @@ class HostName:
         if not context.spec.kind.is_pod:
             self._address = find_address(node, gateway, is_docker_remote=is_docker_remote)
         ipv6_gateway = str(ipv6.subnet(gateway)[1])  # the first address of the nodes' IPv6 subnet
-        is_ipv6_only = context.spec.ip_family == "ipv6"
-        self._address_for_pods = ipv6_gateway if is_ipv6_only else self._address
+        self._address_for_pods = ipv6_gateway if context.spec.ip_family == "ipv6" else self._address
 
     @property
     def _is_host_reachable(self) -> bool:

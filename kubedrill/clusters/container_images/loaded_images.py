@@ -158,8 +158,7 @@ def _list_replaced(node: Node) -> list[list[str]]:
     for image in _group_by_image(list(_list_names(node).values())):
         labels = {name.named_by for name in image if name.has_load_label}
         was_loaded_only_by_tag = labels == {load.BY_TAG}
-        has_tag = any(name.is_tag for name in image)
-        if was_loaded_only_by_tag and not has_tag:
+        if was_loaded_only_by_tag and not any(name.is_tag for name in image):
             replaced.append([name.text for name in image])
     return replaced
 

@@ -111,9 +111,8 @@ def _find_loss(
             node affinity, or no directory.
         content: MISSING, EMPTY or FILES for its directory; '' if that was not examined.
     """
-    has_files = content == node_files.FILES
     is_directory_missing = content == node_files.MISSING
-    if has_files:
+    if content == node_files.FILES:
         return None
 
     was_kept_on_host = bool(volume.annotation(DATA_KEPT_ANNOTATION))

@@ -213,8 +213,7 @@ def _resolve_target(cluster: Cluster, current_version: str, typed_version: str) 
             cluster.require_finished()
         return interrupted_target
     # For the same minor version of the official build, upgrade to its newest patch release.
-    is_same_minor = wanted_version == versions.minor_of(current_version)
-    if is_same_minor and cluster.source == build.PACKAGES:
+    if wanted_version == versions.minor_of(current_version) and cluster.source == build.PACKAGES:
         return _newest_official(wanted_version, current_version)
     return wanted_version
 

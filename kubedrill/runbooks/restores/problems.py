@@ -147,10 +147,9 @@ def _count_clusters(members: Sequence[MemberView]) -> int:
 
 
 def _are_in_one_cluster(first: MemberView, second: MemberView) -> bool:
-    have_same_id = first.cluster == second.cluster
     # A member's list of peers includes the member itself.
     both_know_others = len(first.peers) > 1 and len(second.peers) > 1
-    return have_same_id and both_know_others
+    return first.cluster == second.cluster and both_know_others
 
 
 def list_silent_members(members: Sequence[MemberView]) -> list[Flaw]:
