@@ -67,7 +67,10 @@ class Located(dict[str, Any]):
 
     @property
     def is_derived(self) -> bool:
-        """Whether kubedrill predicted this object from one of another kind, as a Pod from a Job."""
+        """Whether kubedrill made this object from one of another kind.
+
+        Examples are the Pod that a Job would create, and a class that a workload refers to.
+        """
         return "kind" in self.written and self.written["kind"] != self["kind"]
 
     @property

@@ -10,5 +10,5 @@ Terms:
 - leader: the control plane on which `kubeadm init` and kubectl run. It is unrelated to leader
   election. The other control planes are the "further" ones.
 - controllers: the controller manager and the scheduler.
-- `slow`: the factor by which the nodes are slower than real hardware; 1 unless they are emulated.
+- `slow`: the nodes' slowdown.
 """

@@ -6,7 +6,6 @@ import re
 
 from kubedrill.errors import InvalidSpec
 
-# Advice that several errors end with.
 LIKE_FLAG_ADVICE = "or read the settings from the running cluster: --like CONTEXT"
 # Placeholders of Jinja, Go templates and Helm ({{ }}, {%), envsubst and Terraform (${ }, %{), and
 # ERB (<%).

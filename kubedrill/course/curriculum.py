@@ -33,5 +33,4 @@ def domains() -> Mapping[str, Domain]:
 
 
 def map_topics_to_domains() -> Mapping[str, Domain]:
-    """Return the domain of each topic."""
     return {topic: domain for domain in domains().values() for topic in domain.topics}

@@ -47,7 +47,6 @@ class Directive:
     Args:
         name: the keyword; '' for the root of a file.
         words: the arguments.
-        block: the directives nested in it.
     """
 
     name: str

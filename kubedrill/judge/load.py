@@ -57,7 +57,6 @@ class LoadLog:
         waits: how long the most starved node waited for a core. Empty if the kernel does not report
             it.
         throttled: how long a CPU limit throttled the nodes or kubedrill.
-        slowdown: how many times slower than real hardware the nodes were.
     """
 
     cpu: Sequence[tuple[float, CpuTime]] = ()

@@ -258,7 +258,7 @@ class Provider(Protocol):
         ...
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the cluster's nodes are.
+        """Return the slowdown of the cluster's nodes.
 
         The factor is 1 if nodes are as fast as real hardware, or if there are none yet.
         """
@@ -425,7 +425,7 @@ class ClusterNodes(Protocol):
 
     @property
     def slow(self) -> float:
-        """How many times slower than real hardware the nodes are."""
+        """The nodes' slowdown."""
         ...
 
     def node(self, name: str) -> Node:

@@ -89,8 +89,7 @@ class ClusterRecord:
     """Everything that kubedrill stores about a cluster.
 
     Args:
-        source: what the first nodes were built from: 'modules' (Go source) or 'packages'; '' if
-            that was not recorded.
+        source: the `--source` of the first nodes' build; '' if that was not recorded.
         first_api: the original API endpoint, if a load balancer was added later; otherwise None.
         balancer_port: the port of that added load balancer; 0 if none was added.
         was_ready: whether the cluster has been ready at least once.

@@ -317,7 +317,6 @@ class Conditions:
     They decide whether a missed limit is the application's fault, or leaves the cell undecided.
 
     Args:
-        slowdown: how many times slower than real hardware the nodes were.
         cpu: the host's CPU time, each second.
         waits: pairs of a time and the total seconds that the nodes had waited for a CPU core until
             then. Empty if the kernel does not report this.

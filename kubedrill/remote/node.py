@@ -131,7 +131,7 @@ class RemoteNodes:
     here, so all real nodes are listed as workers.
 
     Args:
-        slow: how many times slower than real hardware the nodes are.
+        slow: the nodes' slowdown.
     """
 
     nodes: tuple[Node, ...]

@@ -15,7 +15,6 @@ from kubedrill.results.run import Outcome, Sample
 # The number of segments above which neighbours are merged. More could not be told apart on a
 # screen, and would slow the page down.
 MAX_SEGMENTS = 400
-# The outcomes, the worst first.
 OUTCOMES_WORST_FIRST: tuple[Outcome, ...] = ("failed", "unknown", "ok")
 # A pause of more than this many request intervals is drawn as a gap between segments.
 MAX_PAUSE_INTERVALS = 1.5

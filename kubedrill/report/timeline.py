@@ -36,7 +36,6 @@ LABEL_OFFSET = 0.2
 BAR_OFFSET = 0.66
 # The height of a bar as a share of its row. Bars of failures are taller.
 BAR_HEIGHTS: dict[Outcome, float] = {"ok": 0.32, "failed": 0.54, "unknown": 0.54}
-# The height of a bar with a name in it.
 _NAMED_BAR_HEIGHT = 0.68
 PATTERN: dict[Outcome, str] = {"ok": "", "failed": "/", "unknown": "."}
 # Faults that are closer together than this share of the run get one common label, because two

@@ -241,7 +241,7 @@ def tune_for_slow_nodes(item: dict[str, Any], slow: float) -> dict[str, Any]:
 
     Args:
         item: the Deployment. Any other object is returned unchanged.
-        slow: how many times slower than real hardware the nodes are.
+        slow: the nodes' slowdown.
     """
     if slow == 1 or item["kind"] != "Deployment":
         return item

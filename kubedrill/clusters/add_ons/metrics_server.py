@@ -13,7 +13,7 @@ from kubedrill.kube.access import rbac
 NAME = "metrics-server"
 API_SERVICE = "v1beta1.metrics.k8s.io"
 FILE = "metrics-server.yaml"
-# Seconds between two scrapes of the kubelets.
+# Seconds between two scrapes of the kubelets. metrics-server accepts no less.
 RESOLUTION = 10
 _PORT = 10250
 _SUBJECTS = [{"kind": "ServiceAccount", "name": NAME, "namespace": "kube-system"}]

@@ -253,7 +253,10 @@ def drop_refused_gates(spec: ClusterSpec, refusals: Mapping[str, str]) -> Cluste
 def _parse_flag(
     program: str, value: str, place: str = "", node: Node | None = None
 ) -> list[Setting]:
-    """Return the gates in the value of a flag: 'A=true,kube:B=false'."""
+    """Return the gates in the value of a flag: 'A=true,kube:B=false'.
+
+    The prefix names a gate's component. `kube` is the default, so it changes nothing.
+    """
     settings = []
     for pair in value.split(","):
         if "=" in pair:

@@ -26,7 +26,7 @@ _SETTINGS = (
     # would then no longer mean that the tunnel has failed.
     "ControlPersist=no",
 )
-# Seconds until ssh has logged in.
+# The time limit of ssh's login.
 _LOGIN_SECONDS = 30.0
 
 

@@ -148,7 +148,6 @@ def _open_archive(source: Path, directory: Path) -> Iterator[_OpenFile]:
 def _read_images(
     source: Path, open_file: _OpenFile, platform: str, *, trusted: bool
 ) -> list[_Image]:
-    """Return the images for a platform."""
     docker_manifest = None if source.is_dir() else _read_json(open_file, "manifest.json")
     index = _read_json(open_file, "index.json")
     if docker_manifest is None and index is None:

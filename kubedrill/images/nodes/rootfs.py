@@ -71,7 +71,6 @@ class Suite:
 
 
 def package_list_file() -> Path:
-    """Return the path of the list of packages."""
     return paths.repository() / "images" / "packages.txt"
 
 

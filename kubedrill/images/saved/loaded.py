@@ -42,7 +42,6 @@ class Loaded:
 
 
 def parse_build(description: Description) -> Built:
-    """Return the build in a description."""
     return TypeAdapter(Built).validate_python(description.built)
 
 

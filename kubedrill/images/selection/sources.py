@@ -117,7 +117,6 @@ def choose_usual_parts(source: str, kubernetes: str, suite: rootfs.Suite) -> Par
 
 
 def is_complete(listed: Parts) -> bool:
-    """Return whether a list has all parts."""
     return len(listed) == len(_ORIGINS)
 
 

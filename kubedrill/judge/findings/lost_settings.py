@@ -31,5 +31,4 @@ def require_none(lost: Sequence[str], compared: int) -> Requirement:
 
 
 def has_lost_settings(run: Run) -> bool:
-    """Return whether a run has lost settings."""
     return any(item.kind == SETTINGS_KIND and not item.ok for item in run.requirements)

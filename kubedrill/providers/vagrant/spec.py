@@ -95,7 +95,6 @@ class VmCluster:
         return replace(self, vms=(*self.vms, vm))
 
     def without(self, name: str) -> VmCluster:
-        """Return the cluster without the VM of this name."""
         return replace(self, vms=tuple(vm for vm in self.vms if vm.name != name))
 
     # Alias for code that was written against earlier releases.

@@ -251,7 +251,6 @@ def _require_suitable_limits(given_row_limits: Sequence[GivenLimit], own_rows: R
 
 
 def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
-    """Return the plan of a rehearsal."""
     plan = _build_plan(settings, drills)
     # If operators may create Services, `with_operator_services` makes this check after the
     # installation.

@@ -43,7 +43,6 @@ class Settings:
     """The settings of a rehearsal. All fields before `clients` are also flags.
 
     `rehearse --help` explains the flags. Numbers and durations are kept as the user wrote them.
-    `clients`, `reactions` and `controllers` exist only in the file.
     """
 
     filename: tuple[str, ...] = ()
@@ -89,6 +88,7 @@ class Settings:
                     f"or list them under `filename` in {SETTINGS_FILE}",
                 ],
             )
+        # The pods of a drained worker need a second one.
         if not self.workers.isdecimal() or not 2 <= int(self.workers) <= MAX_WORKERS:
             wanted = f"a number from 2 to {MAX_WORKERS}"
             raise InvalidSpec(f"workers must be {wanted}, not '{self.workers}'")

@@ -40,7 +40,7 @@ class NodeWatch:
 
     Args:
         node_count: the number of nodes in the cluster. Their polls share `_SHARE_OF_CORE`.
-        slowness: how many times slower than real hardware the node is.
+        slowness: the node's slowdown.
     """
 
     def __init__(

@@ -17,7 +17,8 @@ from kubedrill.kube.client import ApiForbidden, ApiUnavailable
 from kubedrill.kube.objects import Object
 from kubedrill.results.run import Window
 
-# The duration of each watch request.
+# The duration of each watch request. It is short, since only a watch's end or a change shows that
+# the API still responds.
 REQUEST_SECONDS = 5
 # Seconds to pause after a failed request.
 _RETRY_PAUSE = 0.5
@@ -181,7 +182,6 @@ class PodWatch:
                 self.process_event({"type": "ERROR"}, now())
 
     def _record_pod(self, pod: Object, now: float, *, is_gone: bool) -> None:
-        """Update the history of a pod from its newest state."""
         with self._lock:
             seen_pod = self._pods_by_uid.setdefault(pod["metadata"]["uid"], SeenPod(pod))
             seen_pod.pod = pod
