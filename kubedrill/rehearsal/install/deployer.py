@@ -224,8 +224,7 @@ def _belongs_to_chart(item: Located) -> bool:
     """Return whether Helm creates an object when it gets the chart."""
     # The `checkup` fixes add their objects through Helm's post-renderer, so those count, too.
     is_added_by_fix = item.file == component.FILE_OF_ADDED_OBJECTS
-    is_generated_by_kubedrill = item.is_derived
-    return (item.is_from_chart or is_added_by_fix) and not is_generated_by_kubedrill
+    return (item.is_from_chart or is_added_by_fix) and not item.is_derived
 
 
 def _is_short_lived(item: Located) -> bool:

@@ -103,7 +103,6 @@ class Settings:
 _DEFAULTS = {
     field.name: field.default for field in fields(Settings) if not field.name.endswith("directory")
 }
-KEYS = tuple(_DEFAULTS)
 # The keys of the file that are spelled differently from their fields.
 _FIELDS_BY_KEY = {
     "withFixes": "with_fixes",
