@@ -28,9 +28,8 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
         if figures.samples and (is_shown or words.is_user_probe(run, figures.lane)):
             for name, figure in _measure_probe(figures):
                 table[Quantity(f"{words.name_target(run, figures.lane)}: {name}")] = figure
-    was_aborted = bool(run.ended)
-    if was_aborted:
-        # The worst may have been still to come, so there is no upper bound.
+    if run.ended:
+        # The run was aborted. The worst may have been still to come, so there is no upper bound.
         return {quantity: replace(figure, at_most=math.inf) for quantity, figure in table.items()}
     return table
 
