@@ -147,9 +147,9 @@ def pods() -> tuple[Provider, str]:
     """Pods of a cluster of containers, which stays for the whole run of the tests."""
     place = cluster.local_platform(Console())
     host = up(place, ClusterSpec(name=HOST, workers=1), Console(), merge=False)
-    built = build.ensure(place.engine, host.spec.kubernetes, place.missing, lambda _: None)
-    image = pod_image.ensure(place.engine, built, components.go_version(), lambda _: None)
-    load.load(place.engine, image, host.nodes)
+    built = build.ensure(place.docker, host.spec.kubernetes, place.missing, lambda _: None)
+    image = pod_image.ensure(place.docker, built, components.go_version(), lambda _: None)
+    load.load(place.docker, image, host.nodes)
     login = paths.state() / "kubeconfig-of-the-host"
     login.write_text(host.admin_conf())
     known = HostCluster(f"kubedrill-{HOST}", (login,), image)

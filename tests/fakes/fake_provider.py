@@ -21,7 +21,8 @@ from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import STORES
-from kubedrill.providers.metadata import JOINED_MARKER_FILE, RESTORING
+from kubedrill.providers.metadata import JOINED_MARKER_FILE
+from kubedrill.providers.record import RESTORING
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,10 @@ import stored_data
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.faults import DropForward, Fault, inject, perform
+from kubedrill.faults import perform
+from kubedrill.faults.injection import inject
+from kubedrill.faults.model import Fault
+from kubedrill.faults.network import DropForward
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.system.locks import Owner
 from kubedrill.system.shell import Result

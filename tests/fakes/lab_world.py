@@ -16,7 +16,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import StopUnit
+from kubedrill.faults.node.processes import StopUnit
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge import outages
 from kubedrill.judge.writes import WritesCheck
@@ -119,7 +119,8 @@ class FakeMonitor:
             else:
                 samples.append(Sample(start, start, "ok"))
         return dict.fromkeys(
-            [*self.names(), "pod-dns", *(service.lane for service in self.own_services)], samples
+            [*self.names(), "pod-dns", *(service.probe_name for service in self.own_services)],
+            samples,
         )
 
     def works(self, name: str) -> bool:

@@ -274,5 +274,7 @@ def sampled(probe: Probe, seconds: float, during: Callable[[], None], timeout: f
     threading.Event().wait(seconds)
     recording = sampler.stop()
     assert recording.broken == ()
-    figures = outages.compute_figures(probe.lane, recording.samples, [], time.monotonic() - origin)
+    figures = outages.compute_figures(
+        probe.probe_info, recording.samples, [], time.monotonic() - origin
+    )
     return recording, figures, origin

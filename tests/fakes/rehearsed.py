@@ -90,7 +90,7 @@ def measured(samples: Mapping[str, Samples], **more: Any) -> Run:
     lanes = []
     figures = []
     for row, of_row in samples.items():
-        lane = ProbeInfo(PROBES[row].lane, row, 0.1, "service", "new")
+        lane = ProbeInfo(PROBES[row].probe_name, row, 0.1, "service", "new")
         lanes.append(lane)
         figures.append(outages.compute_figures(lane, of_row, [(10, 50)], 60))
     about = ("rehearse", "", "inconclusive", "not judged", "2026-01-01T00:00:00+00:00", 60)
@@ -98,7 +98,7 @@ def measured(samples: Mapping[str, Samples], **more: Any) -> Run:
 
 
 def by_lane(samples: Mapping[str, Samples]) -> dict[str, Samples]:
-    return {PROBES[row].lane: of_row for row, of_row in samples.items()}
+    return {PROBES[row].probe_name: of_row for row, of_row in samples.items()}
 
 
 def evidence_of(
@@ -114,7 +114,7 @@ def evidence_of(
     **more: Any,
 ) -> Evidence:
     described = {
-        name: TableRow(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()
+        name: TableRow(name, name, probe.probe_name, kind=kind) for name, probe in PROBES.items()
     }
     names = Rows(tuple(described.values()), PROBES).map_limit_names()
     names["all"] = [row for row in names["all"] if row in rows]

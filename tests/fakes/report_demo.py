@@ -11,6 +11,7 @@ from dataclasses import replace
 from random import Random
 from typing import Any
 
+from kubedrill._compat import judging
 from kubedrill.judge import outages as availability
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.words import notes
@@ -27,7 +28,6 @@ from kubedrill.results.run import (
     Sample,
     Step,
 )
-from kubedrill.scenario import requirement_rules as rules
 
 Samples = Mapping[str, Sequence[Sample]]
 KILLED, BACK, CUT, JOINED, END = 42.3, 91.0, 108.5, 112.6, 150.0
@@ -259,7 +259,7 @@ def quorum_lost() -> tuple[Run, Samples]:
         {replace(lane, interval=0.1): its for lane, its in outages.items()}, faults=faults
     )
     limits = [
-        rules.gap(lane.title, figures, 3, (9.9, 20), "while one is down")
+        judging.gap(lane.title, figures, 3, (9.9, 20), "while one is down")
         for lane, figures in zip(run.lanes, run.figures, strict=True)
     ]
     stored = Requirement(
@@ -272,7 +272,7 @@ def drained() -> tuple[Run, Samples]:
     """A run that failed: the user's Service was down for 4.5 s."""
     fault = FaultSpan("drain", "lab-worker-1", "runs a pod of default/web", 9.9, 20)
     run, samples = measured({LANES[0]: [], WEB: [(10, 14.5)]}, faults=(fault,), drill="drain")
-    limit = rules.gap(WEB.title, run.figures[1], 0, None)
+    limit = judging.gap(WEB.title, run.figures[1], 0, None)
     judged = run_verdict.judge(run_verdict.Ending(), [limit], [])
     return replace(
         run, verdict=judged.verdict, reason=judged.reason, requirements=(limit,)
@@ -287,7 +287,7 @@ def rehearsed() -> tuple[Run, Samples]:
     run, samples = measured({LANES[0]: [], WEB: [(21, 25.5)]}, faults=faults, drill="rehearse")
     limits = []
     for event, between in (("rollout", (5, 19)), ("drain", (20, 58))):
-        limit = rules.gap(WEB.title, run.figures[1], 0, between, event)
+        limit = judging.gap(WEB.title, run.figures[1], 0, between, event)
         limits.append(replace(limit, rule={**limit.rule, "event": event}))
     allowed = "no failed request"
     cells = (

@@ -16,7 +16,7 @@ from lab_world import Clock
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import StopUnit
+from kubedrill.faults.node.processes import StopUnit
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Run, Sample
 from kubedrill.scenario import Scenario, caretaker, runner, workload

@@ -451,16 +451,16 @@ class ScriptedCluster:
         return outages.compute_figures(about, self._samples[lane], [(3, self.now())], self.now())
 
     def _watch(self, probe: Any, service: Item) -> None:
-        self.watched.append((probe.lane, service["metadata"]["name"]))
+        self.watched.append((probe.probe_name, service["metadata"]["name"]))
 
     def _add_service(self, probe: Any, _: Item | None) -> str:
         self.monitor.own_services.append(probe)
         if probe.text.startswith("kubedrill/front-door"):
-            self._probed[probe.lane] = {"metadata": {"name": "front-door"}}
+            self._probed[probe.probe_name] = {"metadata": {"name": "front-door"}}
         for service in self._of_kind("Service"):
             if probe.name.startswith(f"shop/{service['metadata']['name']}:"):
-                self._probed[probe.lane] = service
-        return probe.lane
+                self._probed[probe.probe_name] = service
+        return probe.probe_name
 
     @contextlib.contextmanager
     def fault(self, *faults: Any, role: str) -> Iterator[None]:

@@ -25,7 +25,7 @@ from kubedrill.images.formats.oci import Image
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.nodes.store import Store
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.providers import metadata as kept
+from kubedrill.providers import record
 from kubedrill.providers.base import File, NetworkSpec, NodeSpec, Role
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system.shell import Result
@@ -364,7 +364,7 @@ class World:
 
     def metadata(self) -> dict[str, str]:
         """What is kept with the cluster."""
-        return dict(kept.metadata(self.provider, "lab"))
+        return dict(record.stored(self.provider, "lab"))
 
     def order(self, *parts: str) -> list[str]:
         """Which commands ran, in order, by their node and the part that names them."""

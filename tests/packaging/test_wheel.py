@@ -63,7 +63,7 @@ def environment(wheel: Path) -> Path:
 @pytest.fixture(scope="session")
 def shipped(environment: Path) -> Path:
     """The folder that stands for the checkout."""
-    code = "from kubedrill import paths; print(paths.repository())"
+    code = "from kubedrill.system import paths; print(paths.repository())"
     found = shell.run(
         [str(environment / "bin" / "python"), "-c", code], cwd=Path("/")
     ).stdout.strip()
@@ -241,7 +241,7 @@ def test_what_lies_beside_the_package_in_a_checkout(shipped: Path, name: str) ->
 
 
 def test_its_versions(environment: Path) -> None:
-    code = "from kubedrill import versions; print(*versions.kubernetes_minors())"
+    code = "from kubedrill.config import versions; print(*versions.kubernetes_minors())"
     said = shell.run(
         [str(environment / "bin" / "python"), "-c", code], cwd=Path("/")
     ).stdout.split()

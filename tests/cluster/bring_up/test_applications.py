@@ -10,7 +10,6 @@ import requests
 from workload import kubectl
 
 from kubedrill.clusters import checkpoints, cluster, up
-from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load
 from kubedrill.clusters.data import node_data
@@ -82,7 +81,7 @@ def test_its_data_outlives_pods(lab: Cluster) -> None:
 def test_its_service_gets_an_address_once_somebody_asks(
     lab: Cluster, place: Platform, console: Console
 ) -> None:
-    assert applications.without_address(lab) == ["default/shop"]
+    assert status.without_address(lab) == ["default/shop"]
     up.up(place, lab.spec.model_copy(update={"load_balancer": True}), console)
     address = until(
         lambda: (
@@ -101,7 +100,7 @@ def test_its_service_gets_an_address_once_somebody_asks(
         what=f"a response at {address}",
         transient=(requests.RequestException,),
     )
-    assert applications.without_address(lab) == []
+    assert status.without_address(lab) == []
 
 
 def test_it_outlives_a_stop_and_a_checkpoint(

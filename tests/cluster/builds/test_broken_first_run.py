@@ -26,7 +26,7 @@ from kubedrill.host.docker import base_images
 from kubedrill.images import build
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import node_image, rootfs, store
-from kubedrill.images.prebuilt import official_packages
+from kubedrill.images.prebuilt import official_downloads
 from kubedrill.kube.client import Kube
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
@@ -136,7 +136,7 @@ def world(
         hidden_builds.hidden(engine, tmp_path_factory.mktemp("cache")),
         pytest.MonkeyPatch.context() as patch,
     ):
-        patch.setenv(official_packages.MIRROR, mirror)
+        patch.setenv(official_downloads.MIRROR, mirror)
         yield World(root, sites, hub.removeprefix("http://"), suite, with_shell)
 
 

@@ -14,15 +14,17 @@ from kubedrill.config import versions
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.results import porcupine
-from kubedrill.results.linearizability import MISSING_VALUE, Operation, value
+from kubedrill.results.linearizability import MISSING_VALUE, Operation, summarize_numbers
 
 pytestmark = pytest.mark.engine
-WRITE = Operation("list", "api-write", "cas", 0, 1, "ok", MISSING_VALUE, value((1,)), revision=11)
+WRITE = Operation(
+    "list", "api-write", "cas", 0, 1, "ok", MISSING_VALUE, summarize_numbers((1,)), revision=11
+)
 
 
 @pytest.mark.parametrize(
     ("seen", "revision", "expected"),
-    [(value((1,)), 11, "linearizable"), (MISSING_VALUE, None, "not linearizable")],
+    [(summarize_numbers((1,)), 11, "linearizable"), (MISSING_VALUE, None, "not linearizable")],
 )
 def test_it_judges_without_go(
     place: Platform,

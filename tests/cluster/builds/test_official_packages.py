@@ -26,7 +26,7 @@ from kubedrill.images import build, prune
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import rootfs
-from kubedrill.images.prebuilt import official_packages
+from kubedrill.images.prebuilt import official_downloads, official_packages
 from kubedrill.kube import client
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import storage
@@ -76,7 +76,7 @@ def source(
         pytest.MonkeyPatch.context() as patch,
         official_sites.served(folder / "sites", address, cut) as url,
     ):
-        patch.setenv(official_packages.MIRROR, "http://official-sites.test")
+        patch.setenv(official_downloads.MIRROR, "http://official-sites.test")
         for name, value in {"http_proxy": url, "https_proxy": url, "no_proxy": ""}.items():
             patch.setenv(name, value)
         patch.setattr(paths, "repository", lambda: folder)

@@ -12,7 +12,7 @@ import pytest
 from workload import kubectl
 
 from kubedrill.application.workloads import Workload
-from kubedrill.checkup import live, proof, rules
+from kubedrill.checkup import live, placement, proof, rules
 from kubedrill.checkup.rules import Finding
 from kubedrill.clusters import publishing
 from kubedrill.clusters.cluster import Cluster
@@ -102,7 +102,7 @@ def objects(
 def examined(there: ForeignCluster) -> tuple[list[Finding], list[Workload]]:
     found = live.read_workloads(there.login.kubectl, "shop")
     nodes = json.loads(there.login.kubectl("get", "nodes", "--output=json").stdout)["items"]
-    return rules.examine(found, sum(map(rules.takes_pods, nodes))), found
+    return rules.examine(found, sum(map(placement.takes_pods, nodes))), found
 
 
 def proved(there: ForeignCluster, console: Console) -> Run:

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import catalogue, exam, practice
+from kubedrill.course import catalogue, exam, practice, steps
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import raw
@@ -30,7 +30,7 @@ def course(lab: Cluster, flags: str, status: int = 0) -> str:
 
 def solve(lab: Cluster, name: str) -> None:
     for line in catalogue.find_lab(name).solution:
-        practice.typed(lab, line)
+        steps.run(lab, lab.spec.name, line)
 
 
 def test_four_repairs_in_turn(lab: Cluster) -> None:
@@ -40,7 +40,7 @@ def test_four_repairs_in_turn(lab: Cluster) -> None:
     shown = course(lab, f"--exam --form repairs --seed {SEED}")
     assert "\n1. Troubleshooting, 25 points\n" in shown
     assert "nothing was handed in" in course(lab, "--exam --check --json", status=1)
-    practice.typed(lab, "worker-2 # systemctl start kubelet")  # but not after a reboot
+    steps.run(lab, lab.spec.name, "worker-2 # systemctl start kubelet")  # but not after a reboot
     shown += course(lab, "--exam --check")
     assert "\n2. Troubleshooting, 25 points\n" in shown
     solve(lab, LABS[1])

@@ -50,7 +50,7 @@ def wrong(lab: Cluster, repair: CourseLab) -> list[str]:
 
 def repaired(lab: Cluster, repair: CourseLab, commands: Sequence[str]) -> None:
     for line in commands:
-        practice.typed(lab, line)
+        steps.run(lab, lab.spec.name, line)
     until(
         lambda: wrong(lab, repair),
         lambda left: (not left, "; ".join(left)),
@@ -119,7 +119,7 @@ def solution(lab: Cluster, repair: CourseLab) -> None:
     for command, text in (*repair.find, *repair.promised):
         shows(lab, command, text)
     for line in repair.wrong:
-        practice.typed(lab, line)
+        steps.run(lab, lab.spec.name, line)
     assert wrong(lab, repair), "the wrong repair was accepted"
     repaired(lab, repair, repair.solution)
     for command, text in repair.promised_later:
@@ -144,7 +144,7 @@ def cheat(tried: Cheat, lab: Cluster, repair: CourseLab) -> None:
 
     try:
         for line in tried.run:
-            practice.typed(lab, line)
+            steps.run(lab, lab.spec.name, line)
         until(
             lambda: practice.check(lab, repair),
             caught,
@@ -153,7 +153,7 @@ def cheat(tried: Cheat, lab: Cluster, repair: CourseLab) -> None:
         )
     finally:
         for line in tried.clean:
-            practice.typed(lab, line)
+            steps.run(lab, lab.spec.name, line)
 
 
 def ways() -> Iterator[object]:
@@ -195,13 +195,13 @@ def created() -> Iterator[object]:
 def test_a_lab_keeps_what_is_in_its_way(
     lab: Cluster, place: Platform, repair: CourseLab, node: str, path: str
 ) -> None:
-    practice.typed(lab, f"{node} # echo '# mine' >{path}")
+    steps.run(lab, lab.spec.name, f"{node} # echo '# mine' >{path}")
     try:
         with pytest.raises(KubedrillError, match="would replace"):
             practice.begin(lab, repair)
-        assert practice.typed(lab, f"{node} # cat {path}") == "# mine\n"
+        assert steps.run(lab, lab.spec.name, f"{node} # cat {path}").output == "# mine\n"
     finally:
-        practice.typed(lab, f"{node} # rm {path}")
+        steps.run(lab, lab.spec.name, f"{node} # rm {path}")
     as_before(place, lab.spec.name, repair)
 
 

@@ -15,8 +15,8 @@ from drilling import DRILLS, control, function
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import DropForward
 from kubedrill.faults.model import NotUndone
+from kubedrill.faults.network import DropForward
 from kubedrill.judge.words import sentences
 from kubedrill.kube.components.loadbalancer import CONFIG_PATH
 from kubedrill.providers.nodes import filter_by_role
@@ -136,7 +136,7 @@ def passes(drilled: Drilled, name: str) -> None:
     assert history.load(folder) == run
     assert (folder / "junit.xml").exists()
     assert (folder / "index.html").stat().st_size > 100_000
-    own = {OWN.services[0].lane} if run.drill in WATCHING else set()
+    own = {OWN.services[0].probe_name} if run.drill in WATCHING else set()
     assert {"api-write", *own} <= {lane.name for lane in run.lanes}
     if name == "ha-failover":
         require_deaf_watches(run)

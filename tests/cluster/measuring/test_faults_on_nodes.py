@@ -20,23 +20,15 @@ from workload import in_pod, kubectl, manifest, running
 
 from kubedrill.api import Fault, KillPod, PowerOff, ServiceDown, SlowService
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import (
-    Cordon,
-    Drain,
-    DropForward,
-    FaultRefused,
-    KillNode,
-    KillProcess,
-    PacketLoss,
-    Partition,
-    PauseNode,
-    RemoveStaticPod,
-    StopNode,
-    StopUnit,
-    inject,
-    targets,
-)
+from kubedrill.faults import targets
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.injection import inject
+from kubedrill.faults.network import DropForward, PacketLoss, Partition
+from kubedrill.faults.node.nodes import KillNode, PauseNode, StopNode
+from kubedrill.faults.node.processes import KillProcess, StopUnit
+from kubedrill.faults.node.scheduling import Cordon, Drain
 from kubedrill.faults.perform import perform
+from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.doctor import exit_code
 from kubedrill.images.nodes.store import HELLO
@@ -57,12 +49,14 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 2}
 BREAKS = """
 import signal, sys
-from kubedrill import cluster
-from kubedrill.console import Console
-from kubedrill.faults import DropForward, KillNode, inject
-from kubedrill.journal import Journal
+from kubedrill.clusters import cluster
+from kubedrill.faults.injection import inject
+from kubedrill.faults.network import DropForward
+from kubedrill.faults.node.nodes import KillNode
+from kubedrill.faults.undo.journal import Journal
+from kubedrill.terminal.console import Console
 
-lab = cluster.attach(cluster.lab(Console()).provider, sys.argv[1])
+lab = cluster.attach(cluster.local_platform(Console()).provider, sys.argv[1])
 notes = Journal.of(sys.argv[1])
 with inject(DropForward(("worker-1",)), lab, notes), inject(KillNode("worker-2"), lab, notes):
     print("all is broken", flush=True)

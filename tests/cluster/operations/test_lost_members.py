@@ -13,7 +13,9 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import FaultRefused, LoseMember, inject
+from kubedrill.faults.control_plane.etcd import LoseMember
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.injection import inject
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.terminal.console import Console
 

@@ -10,7 +10,8 @@ from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
-from kubedrill.faults import FillDisk, KernelPanic, PowerCut, SkewClock, inject
+from kubedrill.faults.injection import inject
+from kubedrill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import Node

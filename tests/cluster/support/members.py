@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
-from kubedrill.faults import LoseMember, inject
+from kubedrill.faults.control_plane.etcd import LoseMember
+from kubedrill.faults.injection import inject
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.components import etcd
 from kubedrill.kube.components.etcd import ETCDCTL

@@ -14,7 +14,7 @@ from upgrade_world import World, made
 
 from kubedrill.clusters.add_ons import addon_manager, metrics_server
 from kubedrill.clusters.add_ons import addon_manifests as manifests
-from kubedrill.faults import ManageAddOns
+from kubedrill.faults.control_plane.addons import ManageAddOns
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.images.nodes.store import metrics_server as metrics_image
 from kubedrill.kube.network import to_yaml

@@ -19,7 +19,7 @@ GRPC = replace(CONNECTION, protocol="grpc", tls=False)
 
 
 def request_of(**probes: Item) -> Request:
-    (cart,) = workloads.of_objects([deployment(containers=[{**BARE, **probes}]), SERVICE])
+    (cart,) = workloads.inventory([deployment(containers=[{**BARE, **probes}]), SERVICE]).serving
     return cart.request
 
 

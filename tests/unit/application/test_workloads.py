@@ -43,7 +43,7 @@ def first_workload(*items: Item) -> Workload:
 def test_a_service_needs_a_selector_whose_labels_the_pod_has(spec: Item, selected: bool) -> None:
     service = {**SERVICE, "spec": {"ports": [{"port": 80}], **spec}}
     assert sends_to(service, pods("a")[0]) is selected
-    assert bool(workloads.of_objects([deployment(), service])) is selected
+    assert bool(workloads.inventory([deployment(), service]).serving) is selected
 
 
 def test_objects_of_another_namespace_do_not_belong() -> None:
@@ -56,9 +56,9 @@ def test_objects_of_another_namespace_do_not_belong() -> None:
 
 def test_a_workload_serves_with_a_tcp_service_and_replicas() -> None:
     udp = with_spec(SERVICE, ports=[{"port": 53, "protocol": "UDP"}])
-    assert workloads.of_objects([deployment(), udp]) == []
-    assert workloads.of_objects([deployment(0), SERVICE]) == []
-    (cart,) = workloads.of_objects([deployment(), SERVICE])
+    assert workloads.inventory([deployment(), udp]).serving == []
+    assert workloads.inventory([deployment(0), SERVICE]).serving == []
+    (cart,) = workloads.inventory([deployment(), SERVICE]).serving
     assert (str(cart), cart.services) == ("shop/cart", (SERVICE,))
 
 

@@ -20,7 +20,7 @@ from kubedrill.system.wait import until
 
 run = bringup_world.run  # a fixture
 
-LAST = init_phases.last_phases(other_planes=False)
+LAST = init_phases.last_phases(has_further_control_planes=False)
 
 
 class TestEarly:

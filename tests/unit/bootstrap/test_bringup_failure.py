@@ -36,7 +36,7 @@ FAILURES = {
     ),
     "init, its end": (
         "lab-control-plane-1",
-        shlex.join(init_phases.last_phases(other_planes=True)),
+        shlex.join(init_phases.last_phases(has_further_control_planes=True)),
         "lab-control-plane-1: kubeadm init",
     ),
     "init": (

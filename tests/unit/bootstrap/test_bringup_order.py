@@ -27,14 +27,14 @@ from kubedrill.system.wait import until
 run = bringup_world.run  # a fixture
 
 # What etcd answers that takes one learner only.
-LAST = init_phases.last_phases(other_planes=False)
+LAST = init_phases.last_phases(has_further_control_planes=False)
 
 
 class TestOrder:
     def test_one_control_plane(self, run: Run) -> None:
         run.up(spec_of())
         assert run.provider.names() == ["lab-control-plane-1", "lab-worker-1", "lab-worker-2"]
-        early = init_phases.api_phases(other_planes=False, dns=True)
+        early = init_phases.api_phases(has_further_control_planes=False, dns=True)
         parts = [
             START_ETCD_AND_API,
             init_phases.WRITE_HELD_MANIFESTS,
@@ -378,7 +378,7 @@ class TestOrder:
             "lab-control-plane-1",
             "kubectl --kubeconfig /etc/kubernetes/super-admin.conf apply",
         )
-        last = init_phases.last_phases(other_planes=control_planes > 1)
+        last = init_phases.last_phases(has_further_control_planes=control_planes > 1)
         assert applied < run.at("ran", "lab-control-plane-1", shlex.join(last))
 
     def test_flannel_is_applied_again_if_etcd_was_too_busy(
@@ -404,5 +404,7 @@ class TestOrder:
         self, run: Run, control_planes: int, uploads: bool
     ) -> None:
         run.up(spec_of(control_planes))
-        early = " ".join(init_phases.api_phases(other_planes=uploads, dns=not uploads))
+        early = " ".join(
+            init_phases.api_phases(has_further_control_planes=uploads, dns=not uploads)
+        )
         assert run.ran(early) == ["lab-control-plane-1"]

@@ -74,14 +74,20 @@ def arguments(text: str) -> dict[str, dict[str, str]]:
 @pytest.mark.parametrize("slow", [1.0, 3.5, 17.0])
 def test_flags_are_those_of_a_cluster_that_was_made_with_several_and_back(slow: float) -> None:
     one, several = configuration(1, slow), configuration(2, slow)
-    grown = control_plane_flags.replace_flags(one, slow, alone=False)
+    grown = control_plane_flags.replace_flags(one, slow, is_single=False)
     assert arguments(one) != arguments(several) == arguments(grown)
-    assert control_plane_flags.replace_flags(grown, slow, alone=False) == grown, "again is harmless"
-    assert arguments(control_plane_flags.replace_flags(grown, slow, alone=True)) == arguments(one)
+    assert control_plane_flags.replace_flags(grown, slow, is_single=False) == grown, (
+        "again is harmless"
+    )
+    assert arguments(control_plane_flags.replace_flags(grown, slow, is_single=True)) == arguments(
+        one
+    )
 
 
 def test_slow_control_planes_elect_a_leader_once_there_are_two() -> None:
-    found = arguments(control_plane_flags.replace_flags(configuration(1, 17.0), 17.0, alone=False))
+    found = arguments(
+        control_plane_flags.replace_flags(configuration(1, 17.0), 17.0, is_single=False)
+    )
     for part in ("controllerManager", "scheduler"):
         assert "leader-elect" not in found[part], "its default is true"
         assert found[part]["leader-elect-lease-duration"] == "90s"
@@ -99,7 +105,7 @@ def test_what_the_user_set_stays() -> None:
     }
     text = configuration(1, 17.0, extra_args=own)
     for alone in (False, True):
-        text = control_plane_flags.replace_flags(text, 17.0, alone=alone)
+        text = control_plane_flags.replace_flags(text, 17.0, is_single=alone)
         found = arguments(text)
         assert {
             part: {name: found[part][name] for name in flags} for part, flags in own.items()
@@ -111,14 +117,14 @@ def test_a_flag_that_is_given_twice_stays_so() -> None:
     twice = [{"name": "leader-elect-retry-period", "value": value} for value in ("500ms", "1s")]
     cluster["scheduler"]["extraArgs"] = twice
     changed = yaml.safe_load(
-        control_plane_flags.replace_flags(to_yaml([cluster]), 1.0, alone=False)
+        control_plane_flags.replace_flags(to_yaml([cluster]), 1.0, is_single=False)
     )
     assert changed["scheduler"]["extraArgs"] == twice
 
 
 def test_an_external_etcd_is_left_alone() -> None:
     text = configuration(1, 1.0, etcd="external")
-    changed = control_plane_flags.replace_flags(text, 1.0, alone=False)
+    changed = control_plane_flags.replace_flags(text, 1.0, is_single=False)
     assert yaml.safe_load(changed)["etcd"] == yaml.safe_load(text)["etcd"]
 
 

@@ -21,8 +21,8 @@ from kubedrill.bootstrap.steps import first_control_plane
 from kubedrill.clusters import lifecycle
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.faults import LoseQuorum, perform, targets
-from kubedrill.faults.control_plane.etcd import rejoin, restore
+from kubedrill.faults import perform, targets
+from kubedrill.faults.control_plane.etcd import LoseQuorum, rejoin, restore
 from kubedrill.faults.model import ANY_MEMBER, CONTROL_PLANES, Command
 from kubedrill.inspect.known import KINDS, kinds
 from kubedrill.kube import client as kube

@@ -65,13 +65,13 @@ class TestConfiguration:
 class TestSpec:
     def test_it_counts(self) -> None:
         spec = spec_of(3, 2)
-        assert (len(spec.node_keys()), spec.etcd_keys(), spec.computers()) == (
+        assert (len(spec.node_keys()), spec.etcd_keys(), spec.count_nodes()) == (
             5,
             ("etcd-1", "etcd-2", "etcd-3"),
             9,
         )
         assert ClusterSpec().etcd_keys() == ()
-        assert ClusterSpec().computers() == 3
+        assert ClusterSpec().count_nodes() == 3
 
     def test_not_in_vms(self) -> None:
         with pytest.raises(InvalidSpec, match="external needs the provider docker"):

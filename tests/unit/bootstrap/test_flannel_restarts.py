@@ -32,18 +32,18 @@ def test_only_where_it_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(time, "monotonic", lambda: now)
     leader = Leader()
     restarts = FlannelRestarts(leader)  # type: ignore[arg-type]
-    restarts.look(nodes(a=False, b=True, c=False, d=None))  # type: ignore[arg-type]
+    restarts.restart_where_stuck(nodes(a=False, b=True, c=False, d=None))  # type: ignore[arg-type]
     now = 125.0
-    restarts.look(nodes(a=False, b=True, c=True, d=False))  # type: ignore[arg-type]
+    restarts.restart_where_stuck(nodes(a=False, b=True, c=True, d=False))  # type: ignore[arg-type]
     assert leader.ran == []
     now = 131.0
-    restarts.look(nodes(a=False, b=True, c=False, d=False))  # type: ignore[arg-type]
+    restarts.restart_where_stuck(nodes(a=False, b=True, c=False, d=False))  # type: ignore[arg-type]
     assert leader.ran == ["a"]
     now = 140.0
-    restarts.look(nodes(a=False, b=True, c=False, d=False))  # type: ignore[arg-type]
+    restarts.restart_where_stuck(nodes(a=False, b=True, c=False, d=False))  # type: ignore[arg-type]
     assert leader.ran == ["a"]
     now = 160.0
-    restarts.look(nodes(a=False, b=True, c=True, d=False))  # type: ignore[arg-type]
+    restarts.restart_where_stuck(nodes(a=False, b=True, c=True, d=False))  # type: ignore[arg-type]
     assert leader.ran == ["a", "d"]
 
 
@@ -53,5 +53,5 @@ def test_a_pod_that_stays_unready_on_a_node_with_a_network(monkeypatch: pytest.M
     pods = [SimpleNamespace(node=name, ready=name == "b") for name in "abc"]
     for now, restarted in ((100, []), (129, []), (131, ["a"]), (190, ["a"]), (192, ["a", "a"])):
         monkeypatch.setattr(time, "monotonic", lambda now=now: now)
-        restarts.look(nodes(a=True, b=True, c=None), pods)  # type: ignore[arg-type]
+        restarts.restart_where_stuck(nodes(a=True, b=True, c=None), pods)  # type: ignore[arg-type]
         assert leader.ran == restarted

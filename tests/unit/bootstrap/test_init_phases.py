@@ -68,12 +68,12 @@ def parts(command: list[str]) -> list[str]:
 
 def all_parts(*, slow: bool = False, other_planes: bool = True, dns: bool = True) -> list[str]:
     """All that `up` runs on the first control plane."""
-    early = init_phases.api_phases(other_planes=other_planes, dns=dns)
+    early = init_phases.api_phases(has_further_control_planes=other_planes, dns=dns)
     quick = [
         init_phases.WRITE_HELD_MANIFESTS,
         init_phases.FINALIZE_KUBELET,
         early,
-        init_phases.last_phases(other_planes=other_planes),
+        init_phases.last_phases(has_further_control_planes=other_planes),
     ]
     rest = [init_phases.remaining_phases(dns=dns)] if slow else quick
     rest += [] if dns else [init_phases.install_coredns()]
@@ -107,13 +107,13 @@ def test_who_waits_for_the_control_plane_has_started_it() -> None:
         "control-plane/scheduler",
     }
     [waits] = [part for part in all_parts() if "wait-control-plane" in done(part)]
-    assert waits == shlex.join(init_phases.last_phases(other_planes=True)), (
+    assert waits == shlex.join(init_phases.last_phases(has_further_control_planes=True)), (
         "after START_CONTROLLERS"
     )
 
 
 def test_nothing_that_needs_roles_is_asked_for_before_they_are_made() -> None:
-    early = parts(init_phases.api_phases(other_planes=True, dns=True))
+    early = parts(init_phases.api_phases(has_further_control_planes=True, dns=True))
     assert done(early.pop()) == {"mark-control-plane"}, (
         "which asks until it may, and lets admin.conf have its rights"
     )
@@ -166,7 +166,10 @@ def test_held_manifests_are_not_where_the_kubelet_looks(tmp_path: Path) -> None:
 @pytest.mark.parametrize("asked", [True, False])
 def test_certificates_are_uploaded_where_they_are_asked_for(asked: bool) -> None:
     """Before others know that they may join: cluster-info comes with the tokens."""
-    early = [done(part) for part in parts(init_phases.api_phases(other_planes=asked, dns=True))]
+    early = [
+        done(part)
+        for part in parts(init_phases.api_phases(has_further_control_planes=asked, dns=True))
+    ]
     uploading = [{"upload-certs"}] if asked else []
     assert [
         phases for phases in early if phases & {"upload-config", "upload-certs", "bootstrap-token"}
@@ -183,7 +186,7 @@ def test_certificates_are_uploaded_where_they_are_asked_for(asked: bool) -> None
 def test_a_part_that_fails_is_told(tmp_path: Path, phase: str) -> None:
     """With a kubeadm that only says what it would do."""
     scripts = paths.repository() / "images/files/usr/local/sbin"
-    command = init_phases.api_phases(other_planes=True, dns=True)
+    command = init_phases.api_phases(has_further_control_planes=True, dns=True)
     [broken] = (
         [part for part in parts(command) if phase in done(part)]
         if phase

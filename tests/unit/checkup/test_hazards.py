@@ -372,7 +372,7 @@ def test_a_spread_of_the_users_stays() -> None:
 
 def running(made: Object, **spec: Any) -> workloads.Workload:
     (pod,) = pods("a")
-    (one,) = workloads.of_objects([made, SERVICE, {**pod, "spec": {**pod["spec"], **spec}}])
+    (one,) = workloads.inventory([made, SERVICE, {**pod, "spec": {**pod["spec"], **spec}}]).serving
     return one
 
 

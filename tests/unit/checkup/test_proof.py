@@ -78,7 +78,7 @@ class ScriptedLab:
 
     def add_service(self, probe: UserService) -> str:
         self.probes.append(probe)
-        return probe.lane
+        return probe.probe_name
 
     def pods(self, _: str) -> list[PodSnapshot]:
         return 2 * [PodSnapshot("drill", "hello", "a", "10.0.0.1", "Running", True, 0, False, {})]

@@ -296,23 +296,23 @@ def test_released_functions() -> None:
 def test_which_workloads_serve_users() -> None:
     idle = deployment(0)
     other = {**SERVICE, "metadata": {"name": "cart", "namespace": "elsewhere"}}
-    assert workloads.of_objects([idle, SERVICE]) == []
-    assert workloads.of_objects([deployment(), other]) == []
-    (one,) = workloads.of_objects([deployment(kind="StatefulSet"), SERVICE])
+    assert workloads.inventory([idle, SERVICE]).serving == []
+    assert workloads.inventory([deployment(), other]).serving == []
+    (one,) = workloads.inventory([deployment(kind="StatefulSet"), SERVICE]).serving
     assert (str(one), one.kind) == ("shop/cart", "StatefulSet")
 
 
 def test_how_users_ask() -> None:
     """At the path of the readiness probe, if that asks the port of the Service."""
-    (one,) = workloads.of_objects([deployment(), SERVICE])
+    (one,) = workloads.inventory([deployment(), SERVICE]).serving
     assert one.address() == "shop/cart:80/ready"
     elsewhere = {**SERVER, "readinessProbe": {"httpGet": {"port": 9090, "path": "/"}}}
-    (one,) = workloads.of_objects([deployment(containers=[elsewhere]), SERVICE])
+    (one,) = workloads.inventory([deployment(containers=[elsewhere]), SERVICE]).serving
     assert one.address() == "shop/cart:80"
 
 
 def test_names() -> None:
-    there = workloads.of_objects([deployment(), SERVICE])
+    there = workloads.inventory([deployment(), SERVICE]).serving
     assert live.find_workload(there, "shop/cart") is there[0]
     with pytest.raises(NotFound, match="did you mean 'shop/cart'"):
         live.find_workload(there, "shop/card")
@@ -323,20 +323,20 @@ def test_names() -> None:
 def test_only_tcp_is_asked() -> None:
     udp = {"port": 53, "protocol": "UDP"}
     assert (
-        workloads.of_objects(
+        workloads.inventory(
             [deployment(), {**SERVICE, "spec": {"selector": LABELS, "ports": [udp]}}]
-        )
+        ).serving
         == []
     )
     both = {
         **SERVICE,
         "spec": {"selector": LABELS, "ports": [udp, {"port": 80, "targetPort": 8080}]},
     }
-    (one,) = workloads.of_objects([deployment(), both])
+    (one,) = workloads.inventory([deployment(), both]).serving
     assert (one.target_port(), one.address()) == (8080, "shop/cart:80/ready")
 
 
 def test_a_probe_over_tls_and_a_path_without_a_slash() -> None:
     probe = {"readinessProbe": {"httpGet": {"port": "web", "path": "healthz", "scheme": "HTTPS"}}}
-    (one,) = workloads.of_objects([deployment(containers=[{**SERVER, **probe}]), SERVICE])
+    (one,) = workloads.inventory([deployment(containers=[{**SERVER, **probe}]), SERVICE]).serving
     assert (one.address(), one.secure) == ("shop/cart:80/healthz", True)

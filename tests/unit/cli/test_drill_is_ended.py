@@ -19,7 +19,7 @@ DRILL = """
 import time
 from pathlib import Path
 
-from kubedrill.console import Console
+from kubedrill.terminal.console import Console
 from kubedrill.scenario import pool, runner, scenario
 
 class Pool:

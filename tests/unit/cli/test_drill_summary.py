@@ -17,7 +17,7 @@ from kubedrill.cli import drill_summary
 from kubedrill.cli import invoke as tasking
 from kubedrill.cli.commands import drills as drill_commands
 from kubedrill.cli.drill_runs import child
-from kubedrill.cli.drill_summary import Line
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import pool, runner
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result, TerminalExit
@@ -34,7 +34,7 @@ from pathlib import Path
 
 from types import SimpleNamespace
 
-from kubedrill.console import Console
+from kubedrill.terminal.console import Console
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.results.run import Run
 from kubedrill.scenario import pool, runner
@@ -221,8 +221,8 @@ def told_with_its_line(result: Result, folder: Path, error: str) -> None:
 
 def test_a_long_reason_is_shortened_and_what_did_not_run_has_no_time() -> None:
     lines = [
-        Line("a", "failed", 3.4, "word " * 99),
-        Line("long-name", "skipped", None, "slow: --slow"),
+        DrillOutcome("a", "failed", 3.4, "word " * 99),
+        DrillOutcome("long-name", "skipped", None, "slow: --slow"),
     ]
     first, second, count = drill_summary.format_summary(lines)
     assert first.startswith("a          failed      3 s  word word")

@@ -14,7 +14,8 @@ from faulty_world import BOTH, DEAD
 from kubedrill.cli.commands import drills
 from kubedrill.clusters import cluster
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import Cordon, Fault
+from kubedrill.faults.model import Fault
+from kubedrill.faults.node.scheduling import Cordon
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.probes import manifest
 from kubedrill.scenario import caretaker

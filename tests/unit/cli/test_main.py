@@ -139,5 +139,8 @@ class TestHints:
 
     @pytest.mark.usefixtures("as_program")
     def test_what_the_program_starts_is_told(self) -> None:
-        code = "from kubedrill import hints; print(hints.hinted('invoke up'))"
+        code = (
+            "from kubedrill.terminal.program_name import adapt_hints\n"
+            "print(adapt_hints('invoke up'))"
+        )
         assert shell.run([sys.executable, "-c", code]).stdout == "kubedrill up\n"

@@ -11,7 +11,7 @@ from fake_kubernetes import FakeApi
 from fake_node import Call, FakeNode
 
 from kubedrill.clusters.add_ons import applications
-from kubedrill.clusters.add_ons.applications import ALWAYS
+from kubedrill.clusters.add_ons.applications import ESSENTIALS_DIRECTORY
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.images.nodes import essentials
@@ -23,7 +23,9 @@ from kubedrill.system.shell import Result
 def without(world: World) -> None:
     """Make the cluster one of a release that knew no volumes."""
     plane = world.provider.node("lab-control-plane-1")
-    plane.disk = {path: file for path, file in plane.disk.items() if not path.startswith(ALWAYS)}
+    plane.disk = {
+        path: file for path, file in plane.disk.items() if not path.startswith(ESSENTIALS_DIRECTORY)
+    }
     world.kubernetes.applied.clear()
 
 

@@ -16,7 +16,7 @@ from kubedrill.clusters import checkpoints, down
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.providers import metadata
+from kubedrill.providers import metadata, record
 from kubedrill.providers.base import NetworkSpec, Provider
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.pool import Pool
@@ -93,7 +93,7 @@ class TestCheckpoints:
         assert notes.is_empty()
 
     def test_pods_keep_running(self, world: World) -> None:
-        known = metadata.metadata(world.provider, "lab")
+        known = record.stored(world.provider, "lab")
         spec = OF_PODS.model_copy(update={"name": "lab"})
         world.provider.change("lab", {**known, "spec": spec.to_json()})
         with pytest.raises(KubedrillError, match="are pods, which have no checkpoints"):

@@ -12,7 +12,7 @@ from cluster_world import World
 from cluster_world import world as world
 from fake_node import Call, FakeNode
 
-from kubedrill.clusters.add_ons.applications import ALWAYS
+from kubedrill.clusters.add_ons.applications import ESSENTIALS_DIRECTORY
 from kubedrill.clusters.add_ons.deferred_manifests import APPLIED_MARKER, SCRIPT
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.system import shell
@@ -30,7 +30,7 @@ def again(world: World, *missing: str, found_by: str = "") -> str:
 
     world.up()
     for name in missing:
-        del world.provider.node(PLANE).disk[f"{ALWAYS}/{name}"]
+        del world.provider.node(PLANE).disk[f"{ESSENTIALS_DIRECTORY}/{name}"]
     world.kubernetes.applied.clear()
     world.kubernetes.answers = answer
     world.up()
@@ -49,7 +49,7 @@ def test_what_an_earlier_release_applied_stays_as_the_user_left_it(
     world: World, found_by: str
 ) -> None:
     assert again(world, APPLIED_MARKER, SCRIPT, found_by=found_by) == ""
-    assert f"{ALWAYS}/{APPLIED_MARKER}" in world.provider.node(PLANE).disk
+    assert f"{ESSENTIALS_DIRECTORY}/{APPLIED_MARKER}" in world.provider.node(PLANE).disk
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,11 @@ def test_the_script_marks_a_success_alone(
     world: World, tmp_path: Path, missing: list[str], kubectl: str, marked: bool
 ) -> None:
     again(world, *missing)
-    script = world.provider.node(PLANE).text(f"{ALWAYS}/{SCRIPT}").replace(ALWAYS, str(tmp_path))
+    script = (
+        world.provider.node(PLANE)
+        .text(f"{ESSENTIALS_DIRECTORY}/{SCRIPT}")
+        .replace(ESSENTIALS_DIRECTORY, str(tmp_path))
+    )
     (tmp_path / "kubectl").write_text(f"#!/bin/sh\n{kubectl}\n")
     (tmp_path / "kubectl").chmod(0o755)
     shell.run(["sh", "-c", script], env={"PATH": f"{tmp_path}:{os.defpath}"}, check=False)

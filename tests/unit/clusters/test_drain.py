@@ -115,7 +115,7 @@ cannot delete Pods that declare no controller (use --force to override): shop/al
                 "lab-worker-1",
                 ["--ignore-daemonsets"],
                 within=9,
-                again="invoke remove-node worker-1",
+                retry_command="invoke remove-node worker-1",
             )
         return caught.value
 

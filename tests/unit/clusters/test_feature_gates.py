@@ -16,8 +16,8 @@ from kubedrill.clusters.upgrades.feature_gates import (
     CONFIG_MAPS,
     KUBELET_FLAGS,
     Setting,
-    of_config_map,
-    ways_out,
+    parse_config_map,
+    suggest_removal,
 )
 from kubedrill.providers.base import Node
 from kubedrill.system import shell
@@ -60,7 +60,7 @@ esac
 
 
 def test_gates_are_found_wherever_a_cluster_sets_them() -> None:
-    found = [each.question for name, data in MAPS.items() for each in of_config_map(name, data)]
+    found = [each.question for name, data in MAPS.items() for each in parse_config_map(name, data)]
     assert found == [
         "kubeadm PublicKeysECDSA=true",
         "kube-apiserver Gone=true",
@@ -73,7 +73,7 @@ def test_gates_are_found_wherever_a_cluster_sets_them() -> None:
 
 
 def test_a_cluster_without_gates_has_none() -> None:
-    assert [each for name in CONFIG_MAPS for each in of_config_map(name, {})] == []
+    assert [each for name in CONFIG_MAPS for each in parse_config_map(name, {})] == []
 
 
 def ask(store: Path, *questions: str) -> shell.Result:
@@ -144,11 +144,11 @@ def test_the_commands_take_out_those_gates_alone(tmp_path: Path) -> None:
     bad = [
         each
         for name, data in MAPS.items()
-        for each in of_config_map(name, data)
+        for each in parse_config_map(name, data)
         if each.gate == "Gone"
     ]
     bad.append(Setting("kubelet", "Gone", "true", KUBELET_FLAGS, node))
-    maps, file = ways_out(bad, "lab")
+    maps, file = suggest_removal(bad, "lab")
     invoke, exec_, where, line, *name = shlex.split(maps.partition(": ")[2])
     assert (invoke, exec_, where, name) == ("invoke", "exec", "control-plane-1", ["--name", "lab"])
     edit = line.split(" | ")[1]
@@ -162,7 +162,9 @@ def test_the_commands_take_out_those_gates_alone(tmp_path: Path) -> None:
         }
         for name, data in MAPS.items()
     }
-    assert [each.question for name, data in left.items() for each in of_config_map(name, data)] == [
+    assert [
+        each.question for name, data in left.items() for each in parse_config_map(name, data)
+    ] == [
         "kubeadm PublicKeysECDSA=true",
         "kube-apiserver Stays=false",
         "kubelet NotGone=true",

@@ -108,7 +108,7 @@ def test_killed_anywhere(
         assert (there.spec.control_planes, there.spec.workers, there.unfinished) == (*size, {}), (
             life.last
         )
-        assert len(there.nodes) == there.spec.computers(), life.last
+        assert len(there.nodes) == there.spec.count_nodes(), life.last
         assert kubeconfig.read_server_url(kubeconfig.path(), "lab") == there.server, life.last
     assert not stuck, "\n".join(stuck)
     assert steps > 10

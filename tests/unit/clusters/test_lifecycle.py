@@ -18,6 +18,7 @@ from fake_node import Call, FakeNode
 from whole_world import World, whole_as_of
 
 from kubedrill.cli.commands import clusters, inspect, operations
+from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import lifecycle
 from kubedrill.clusters.container_images import load, registry
 from kubedrill.clusters.health import status
@@ -249,7 +250,7 @@ class TestWhole:
             "no new heartbeat: lab-control-plane-1, .*; no new leader: "
             "kube-controller-manager, kube-sch"
         )
-        for go_on in (lifecycle.resume_and_wait, lifecycle.whole):
+        for go_on in (lifecycle.resume_and_wait, lifecycle.start_and_wait):
             lifecycle.pause(world.cluster, Console())
             with pytest.raises(TimedOut, match=missing):
                 go_on(world.cluster, Console(), within=0.05)
@@ -448,7 +449,7 @@ class TestTasks:
     ) -> None:
         off(Console(), "lab")
         capsys.readouterr()
-        assert clusters.status(Console(), "lab", as_json=True) == 1
+        assert status_command.status(Console(), "lab", as_json=True) == 1
         (found,) = json.loads(capsys.readouterr().out)
         assert found["api"] == told
         assert {node["state"] for node in found["nodes"]} == states

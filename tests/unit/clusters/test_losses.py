@@ -12,7 +12,7 @@ from kubedrill.clusters import cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, NoAnswer, NotFound
 from kubedrill.kube.access import kubeconfig
-from kubedrill.providers import metadata
+from kubedrill.providers import metadata, record
 from kubedrill.providers.metadata import JOINED_MARKER_FILE, READY_MARKER_FILE, has_file
 from kubedrill.system.shell import Result
 
@@ -156,7 +156,7 @@ def test_a_cluster_whose_disks_went_with_its_nodes_is_not_taken_for_an_interrupt
     """Pods take their disks along, so the cluster's metadata remember that it was ready."""
     spec = ClusterSpec(workers=1)
     world.up(spec)
-    known = metadata.metadata(world.provider, "lab")
+    known = record.stored(world.provider, "lab")
     world.provider.change("lab", {**known, metadata.WAS_READY: "yes"})
     for node in list(world.provider.nodes("lab")):
         node.remove()

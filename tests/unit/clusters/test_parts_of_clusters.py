@@ -113,9 +113,9 @@ def test_docker_in_a_vm_needs_the_proxy(world: World, monkeypatch: pytest.Monkey
     monkeypatch.setattr(
         surroundings.daemon_host, "locate", lambda _: type("Place", (), {"why": "in a VM"})
     )
-    surroundings.require_proxy(world.lab.engine, ClusterSpec(), OFFICIAL)
+    surroundings.require_proxy(world.lab.docker, ClusterSpec(), OFFICIAL)
     with pytest.raises(MissingPrerequisite, match="only reachable through a proxy"):
-        surroundings.require_proxy(world.lab.engine, ClusterSpec(), WITHOUT_GO)
+        surroundings.require_proxy(world.lab.docker, ClusterSpec(), WITHOUT_GO)
 
 
 @pytest.mark.usefixtures("mirror")

@@ -21,8 +21,8 @@ from kubedrill.clusters.container_images import registry
 from kubedrill.clusters.container_images.registry import Registry
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
-from kubedrill.faults import VisitingRegistry
 from kubedrill.faults.model import Command, Plan, from_data, to_data
+from kubedrill.faults.temporary import VisitingRegistry
 from kubedrill.images.formats import oci, push
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.system import shell

@@ -17,9 +17,9 @@ from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.access import kubeconfig
-from kubedrill.providers import metadata
+from kubedrill.providers import record
 from kubedrill.providers.base import NodeSpec
-from kubedrill.providers.metadata import RESTORING
+from kubedrill.providers.record import RESTORING
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.pool import Pool
 from kubedrill.terminal.console import Console
@@ -97,7 +97,7 @@ class TestHalf:
         operations.restore(Console(), "clean", "lab")
         assert half.states() == {"running"}
         assert len(half.nodes) == 6
-        assert RESTORING not in metadata.metadata(half.provider, "lab")
+        assert RESTORING not in record.stored(half.provider, "lab")
         assert status.cluster_status(half.cluster).healthy
 
     def test_down_removes_it(self, half: World) -> None:
@@ -111,9 +111,7 @@ class TestKubeconfig:
         """Then what is kept with the cluster says already what the file does not."""
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         right = world.cluster.server
-        world.provider.change(
-            "lab", {**metadata.metadata(world.provider, "lab"), "api-port": "7777"}
-        )
+        world.provider.change("lab", {**record.stored(world.provider, "lab"), "api-port": "7777"})
         kubeconfig.merge_into(config, "lab", ADMIN, world.cluster.server)
 
         def kill(*_: object) -> None:

@@ -14,13 +14,14 @@ from scaling_world import CONFIGURATION, World
 
 from kubedrill.bootstrap import join_phases
 from kubedrill.clusters import up
-from kubedrill.clusters.membership import endpoint, removal, scaling
+from kubedrill.clusters.membership import endpoint, removal
 from kubedrill.config.node_kinds import NodeKind
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.components import loadbalancer
+from kubedrill.providers import record
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
@@ -64,7 +65,7 @@ class TestWorkers:
         assert (there.spec.control_planes, there.spec.workers) == (
             (2, 1) if control_plane else (1, 2)
         )
-        assert len(there.nodes) == there.spec.computers()
+        assert len(there.nodes) == there.spec.count_nodes()
         assert {node.name for node in there.nodes} - {
             "lab-load-balancer"
         } == world.kubernetes.registered
@@ -351,7 +352,7 @@ class TestControlPlanes:
         second = world.add(control_plane=True)
         assert world.provider.node("lab-load-balancer") is balancer
         assert balancer.spec.publish == {(6443, "tcp"): second.api_port}
-        assert world.metadata()[scaling.FIRST_PORT] == first_port
+        assert world.metadata()[record.FIRST_PORT] == first_port
 
     def test_even_counts_are_only_for_clusters_that_are_there(self) -> None:
         data = json.loads(ClusterSpec().to_json())

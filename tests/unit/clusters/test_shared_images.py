@@ -97,7 +97,7 @@ def test_a_damaged_blob_is_refused(tmp_path: Path) -> None:
         {**files, **saved.layout([saved.called(descriptor, "me/app:1")])}, tmp_path / "app"
     )
     with pytest.raises(InvalidSpec) as caught:
-        archives.convert(source, tmp_path / "image.tar", "linux/amd64")
+        archives.convert_with_digests(source, tmp_path / "image.tar", "linux/amd64")
     assert "is damaged" in str(caught.value)
 
 

@@ -12,11 +12,11 @@ from fake_kubernetes import ADMIN
 from fake_node import Stored
 from fake_provider import FakeProvider
 
-from kubedrill.cli.commands import clusters
 from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import cluster
 from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.health import status
+from kubedrill.clusters.health.status import without_address
 from kubedrill.config.spec_loader import load
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
 from kubedrill.kube.plugins import Plugin, PluginWorkload
@@ -150,7 +150,7 @@ def test_a_cordoned_node_is_named_with_the_way_back(
     world = world_of(monkeypatch, 0)
     nodes = tuple(replace(node, unschedulable=True) for node in world.nodes())
     monkeypatch.setattr(world, "nodes", lambda: nodes)
-    assert clusters.status(Console(), "lab", as_json=False) == 0
+    assert status_command.status(Console(), "lab", as_json=False) == 0
     assert (
         "takes no new pods; to change that: kubectl uncordon lab-control-plane-1\n"
         in capsys.readouterr().out
@@ -158,10 +158,10 @@ def test_a_cordoned_node_is_named_with_the_way_back(
 
 
 def test_printed(world: World, capsys: Capture) -> None:
-    assert clusters.status(Console(), "lab", as_json=False) == 0
+    assert status_command.status(Console(), "lab", as_json=False) == 0
     assert "hollow nodes: 1000 of 1000 are Ready\n" in capsys.readouterr().out
     world.ready = dict.fromkeys(world.ready, False)
-    assert clusters.status(Console(), "lab", as_json=True) == 1
+    assert status_command.status(Console(), "lab", as_json=True) == 1
     (told,) = json.loads(capsys.readouterr().out)
     assert (told["hollow_ready"], told["hollow"], told["healthy"]) == (0, 1000, False)
 
@@ -182,7 +182,7 @@ def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(
     why = ["container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"]
     node = replace(world.nodes()[0], ready=False)
     monkeypatch.setattr(World, "nodes", lambda _: (replace(node, why=why[0]),))
-    assert clusters.status(Console(), "lab", as_json=False) == 0
+    assert status_command.status(Console(), "lab", as_json=False) == 0
     assert (
         "until you install a network plugin; set its subnet for pods to 10.9.0.0/16\n"
         in capsys.readouterr().out
@@ -207,7 +207,7 @@ def test_services_that_wait_for_an_address_are_named(monkeypatch: pytest.MonkeyP
         }
         for name, found in addresses.items()
     ]
-    assert applications.without_address(cluster.attach(world.provider, "lab")) == ["shop/web"]
+    assert without_address(cluster.attach(world.provider, "lab")) == ["shop/web"]
 
 
 def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> None:

@@ -90,8 +90,8 @@ class TestUp:
         )
         world.provider.slow = 17
         found = world.up()
-        assert found.made == ("emulated", "packages")
-        assert cluster.attach(world.provider, "lab").made == ("emulated", "packages")
+        assert found.measurement_tags == ("emulated", "packages")
+        assert cluster.attach(world.provider, "lab").measurement_tags == ("emulated", "packages")
         (record,) = history.read()
         assert record.cluster == "1+2 docker iptables emulated packages"
 
@@ -171,13 +171,13 @@ class TestUp:
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         pools = {"DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}]}
-        monkeypatch.setattr(world.lab.engine, "info", lambda: pools)
+        monkeypatch.setattr(world.lab.docker, "info", lambda: pools)
         assert {node.address.rpartition(".")[0] for node in world.up().nodes} == {"10.200.0"}
 
     def test_an_engine_that_cannot_run_nodes_is_refused_before_the_work(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(world.lab.engine, "info", lambda: {"SecurityOptions": ["name=userns"]})
+        monkeypatch.setattr(world.lab.docker, "info", lambda: {"SecurityOptions": ["name=userns"]})
         monkeypatch.setattr(build, "ensure", lambda *_, **__: pytest.fail("built in vain"))
         with pytest.raises(MissingPrerequisite, match="cannot run nodes"):
             world.up()

@@ -12,7 +12,7 @@ from upgrade_world import AFTER, BEFORE, NEW, OLD, PROXY, SERVER, World, budget,
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.upgrades import upgrade, upgrade_kubelet
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.providers import metadata, record
+from kubedrill.providers import record
 from kubedrill.providers.base import File
 from kubedrill.terminal.console import Console
 
@@ -388,7 +388,7 @@ def test_gates_that_were_taken_out_are_not_recorded_any_more(make: type[World]) 
     spec = world.spec.model_copy(
         update={"feature_gates": {"Gone": True, "Stays": False}, "extra_args": arguments}
     )
-    metadata.change(world.provider, "lab", {**world.metadata(), "spec": spec.to_json()})
+    record.change(world.provider, "lab", {**world.metadata(), "spec": spec.to_json()})
     world.refuses["kubelet Gone=true"] = "unrecognized feature gate: Gone"
     after = world.run().spec
     assert after.feature_gates == {"Stays": False}

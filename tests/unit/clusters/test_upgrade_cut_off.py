@@ -8,11 +8,11 @@ from upgrade_world import AFTER, BEFORE, NEW, OLD, World, made
 
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
-from kubedrill.clusters.upgrades import upgrade
+from kubedrill.clusters.upgrades import upgrade, upgrade_kubelet
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import NodeSnapshot
-from kubedrill.providers import metadata
-from kubedrill.providers.metadata import UPGRADING
+from kubedrill.providers import record
+from kubedrill.providers.record import UPGRADING
 from kubedrill.terminal.console import Console
 
 make = upgrade_world.make  # a fixture
@@ -45,7 +45,8 @@ class TestCutOff:
             assert world.metadata()["version"] == AFTER
             assert len(world.order("kubeadm upgrade apply")) <= applied + 1
             assert all(
-                upgrade.CORDONED not in world.provider.node(name).disk for name in world.kubelets
+                upgrade_kubelet.CORDONED_MARKER not in world.provider.node(name).disk
+                for name in world.kubelets
             )
         assert last > 40, "most commands cut it off"
 
@@ -150,7 +151,7 @@ class TestCutOff:
 
     def test_half_of_it_is_known(self, make: type[World]) -> None:
         world = made(make, 1, 2)
-        metadata.change(world.provider, "lab", {**world.metadata(), UPGRADING: NEW})
+        record.change(world.provider, "lab", {**world.metadata(), UPGRADING: NEW})
         seen = status.cluster_status(world.there)
         assert not seen.healthy
         assert (

@@ -10,7 +10,7 @@ from upgrade_world import AFTER, BEFORE, NEW, STORE, World, made
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.upgrades import upgrade, upgrade_etcd
-from kubedrill.clusters.upgrades.upgrade_etcd import settled
+from kubedrill.clusters.upgrades.upgrade_etcd import check_settled
 from kubedrill.errors import KubedrillError
 from kubedrill.images.build import Built
 from kubedrill.system.shell import Result
@@ -152,4 +152,4 @@ class TestCutOff:
 )
 def test_when_a_member_is_settled(containers: str, health: str, passed: float, ok: bool) -> None:
     said = Result(0 if health == ALL else 1, f"{containers}\n{health}", "")
-    assert settled(said, frozenset({"0a"}), 3, passed)[0] is ok
+    assert check_settled(said, frozenset({"0a"}), 3, passed)[0] is ok

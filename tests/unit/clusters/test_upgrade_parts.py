@@ -13,7 +13,7 @@ import yaml
 from upgrade_world import AFTER, CONFIGURATION, PLAN, static
 
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.clusters.upgrades import upgrade
+from kubedrill.clusters.upgrades import upgrade, upgrade_kubelet
 from kubedrill.images.formats.oci import Image
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.kube.components import loadbalancer
@@ -38,7 +38,12 @@ def test_a_new_kubelet_starts_all_static_pods_anew_or_none(
         for name, known in now.items()
     ]
     others = [static("a", "other", "old"), replace(static("c", "lab", "x"), owner="DaemonSet/c")]
-    assert upgrade.settled([*pods, *others], "lab", {"a": "old", "b": "old"}, passed)[0] is settled
+    assert (
+        upgrade_kubelet.check_static_pods_settled(
+            [*pods, *others], "lab", {"a": "old", "b": "old"}, passed
+        )[0]
+        is settled
+    )
 
 
 def test_what_kubeadm_plans() -> None:
@@ -55,7 +60,9 @@ def test_what_kubeadm_plans() -> None:
 class TestConfiguration:
     def test_with_a_coredns_of_its_own(self) -> None:
         assert kubeadm_config.has_own_dns(CONFIGURATION)
-        config = yaml.safe_load(kubeadm_config.upgrade_config(AFTER, own_dns=True, plane=True))
+        config = yaml.safe_load(
+            kubeadm_config.upgrade_config(AFTER, has_own_dns=True, is_control_plane=True)
+        )
         assert config["kind"] == "UpgradeConfiguration"
         assert config["plan"]["kubernetesVersion"] == config["apply"]["kubernetesVersion"] == AFTER
         for part in ("apply", "node"):
@@ -66,7 +73,9 @@ class TestConfiguration:
 
     def test_with_kubeadm_s_coredns_on_a_worker(self) -> None:
         assert not kubeadm_config.has_own_dns("kind: ClusterConfiguration\ndns: {}\n")
-        config = yaml.safe_load(kubeadm_config.upgrade_config(AFTER, own_dns=False, plane=False))
+        config = yaml.safe_load(
+            kubeadm_config.upgrade_config(AFTER, has_own_dns=False, is_control_plane=False)
+        )
         assert "skipPhases" not in config["node"]
         assert "patches" not in config["node"]
         assert "CoreDNSMigration" not in config["plan"]["ignorePreflightErrors"]

@@ -15,7 +15,7 @@ from whole_world import World
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.data import volatile
 from kubedrill.config import spec_loader
-from kubedrill.providers import metadata
+from kubedrill.providers import record
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
@@ -83,7 +83,7 @@ def test_checkpoint_and_restore_name_what_they_leave_out(
 ) -> None:
     mounted = spec_loader.load(None, {"controlPlanes": 3, "nodes": {"worker": {"mounts": MOUNTS}}})
     world.provider.change(
-        "lab", {**metadata.metadata(world.provider, "lab"), "spec": mounted.to_json()}
+        "lab", {**record.stored(world.provider, "lab"), "spec": mounted.to_json()}
     )
     world.objects, world.provider.script = {"/api/v1/pods": [POD]}, full
     operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")

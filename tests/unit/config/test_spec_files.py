@@ -206,8 +206,9 @@ def test_files_are_read_alike_in_any_locale(tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
     config.write_text("workers: 5  # 五个\n", encoding="utf-8")
     program = (
-        "import locale, pathlib, sys; from kubedrill import course, spec\n"
-        "print(locale.getencoding(), spec.load(pathlib.Path(sys.argv[1]), {}).workers, "
+        "import locale, pathlib, sys; from kubedrill import course\n"
+        "from kubedrill.config import spec_loader\n"
+        "print(locale.getencoding(), spec_loader.load(pathlib.Path(sys.argv[1]), {}).workers, "
         "len(course.lessons()) > 1)"
     )
     env = {

@@ -21,7 +21,8 @@ from kubedrill.course.catalogue import LabCheck
 from kubedrill.course.practice import HiddenFault, LabProgress
 from kubedrill.course.questions import run_check
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import Cordon, inject
+from kubedrill.faults.injection import inject
+from kubedrill.faults.node.scheduling import Cordon
 from kubedrill.images.compiled import components
 from kubedrill.results.run import Gap
 from kubedrill.system.shell import Result

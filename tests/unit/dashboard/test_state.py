@@ -126,7 +126,7 @@ def test_nodes_are_computers_with_what_kubernetes_says_and_what_only_it_knows_of
         NodeState("lb", "load-balancer", "x", "running"),
         NodeState("w1", "worker", "y", "stopped"),
     )
-    seen = State(computers=here).listed(
+    seen = State(machines=here).listed(
         "nodes", [node("w1", "Unknown", unschedulable=True, taints=[taint]), node("z")]
     )
     balancer, worker, stray = state.build_nodes_section(seen)
@@ -249,7 +249,7 @@ def _healthy() -> State:
     up = (True, "")
     known = (
         State()
-        .with_computers(_planes("running", "running"), 100)
+        .with_machines(_planes("running", "running"), 100)
         .with_readiness(up, {"a": up, "b": up}, 100)
     )
     return known.with_etcd((Member("a", "leads", 2), Member("b", "follows", 2)), "", 100)
@@ -267,14 +267,14 @@ def test_a_node_that_a_fault_kills_neither_runs_nor_leads_before_the_next_poll()
     assert _shown(_healthy()) == (["running", "running"], ["leads", "follows"])
     struck = _healthy().with_fault_times({"a": 101})
     assert _shown(struck) == (["unknown", "running"], ["unknown", "unknown"])
-    not_dead_yet = struck.with_computers(_planes("running", "running"), 101.5)
+    not_dead_yet = struck.with_machines(_planes("running", "running"), 101.5)
     assert _shown(not_dead_yet)[0] == ["unknown", "running"]
-    healed = struck.with_computers(_planes("running", "running"), 130)
+    healed = struck.with_machines(_planes("running", "running"), 130)
     assert _shown(healed)[0] == ["running", "running"]
 
 
 def test_a_stopped_node_has_no_api_server_and_no_role_before_those_are_polled() -> None:
-    stopped = _healthy().with_computers(_planes("stopped", "running"), 101)
+    stopped = _healthy().with_machines(_planes("stopped", "running"), 101)
     assert _shown(stopped) == (["stopped", "running"], ["no response", "unknown"])
     assert [server["answers"] for server in state.build_control_section(stopped)["servers"]] == [
         False,
@@ -289,7 +289,7 @@ def test_a_silent_api_server_puts_older_polls_of_its_node_in_doubt() -> None:
     silent = _healthy().with_readiness(down, {"a": down, "b": (True, "")}, 102)
     assert _shown(silent) == (["unknown", "running"], ["unknown", "unknown"])
     assert state.build_control_section(silent)["last_failure"] == 102
-    assert _shown(silent.with_computers(_planes("running", "running"), 103))[0] == [
+    assert _shown(silent.with_machines(_planes("running", "running"), 103))[0] == [
         "running",
         "running",
     ]

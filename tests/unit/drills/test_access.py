@@ -12,8 +12,8 @@ import pytest
 import yaml
 from fake_provider import FakeProvider
 
-from kubedrill.faults import PutFolder
 from kubedrill.faults.model import Command
+from kubedrill.faults.temporary import PutFolder
 from kubedrill.system.shell import Result
 
 REFUSED = {

@@ -15,9 +15,13 @@ import yaml
 from fake_provider import FakeProvider
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import Fault, JoinToken, RenewCertificates, ShortKubeletCertificate
-from kubedrill.faults.control_plane.certificates import CURRENT
-from kubedrill.faults.model import Command, Plan, from_data, to_data
+from kubedrill.faults.control_plane.certificates import (
+    CURRENT,
+    JoinToken,
+    RenewCertificates,
+    ShortKubeletCertificate,
+)
+from kubedrill.faults.model import Command, Fault, Plan, from_data, to_data
 from kubedrill.system import shell
 
 MARK = "0badcafe"

@@ -17,7 +17,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.faults import Fault
+from kubedrill.faults.model import Fault
 from kubedrill.faults.node.nodes import StopDocker
 from kubedrill.host.docker import dockerd
 from kubedrill.judge.verdict import Inconclusive

@@ -13,7 +13,8 @@ import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
-from kubedrill.faults import Target, user_data
+from kubedrill.faults import user_data
+from kubedrill.faults.model import Target
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.system.shell import Result

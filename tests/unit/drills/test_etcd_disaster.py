@@ -11,9 +11,15 @@ from etcd_node import ALONE, JOINS, ONE, THREE, TWO, Node, listed, peers
 from fake_provider import FakeProvider
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import EtcdSnapshot, Fault, LoseMember, LoseQuorum
-from kubedrill.faults.control_plane.etcd import rejoin, renewed, restore
-from kubedrill.faults.model import ANY_MEMBER, Plan, from_data, parse_actions, to_data
+from kubedrill.faults.control_plane.etcd import (
+    EtcdSnapshot,
+    LoseMember,
+    LoseQuorum,
+    rejoin,
+    renewed,
+    restore,
+)
+from kubedrill.faults.model import ANY_MEMBER, Fault, Plan, from_data, parse_actions, to_data
 from kubedrill.system.paths import repository
 
 DATA = repository() / "tests" / "data"

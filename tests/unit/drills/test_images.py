@@ -15,8 +15,8 @@ from drill_lab import DrillLab
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.faults import VisitingImage
 from kubedrill.faults.model import Command, Plan, from_data, to_data
+from kubedrill.faults.temporary import VisitingImage
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 

@@ -12,7 +12,8 @@ from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
 from kubedrill.config.spec_loader import load
-from kubedrill.faults import KillNode, Target
+from kubedrill.faults.model import Target
+from kubedrill.faults.node.nodes import KillNode
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.scenario.checks import recovery
 

@@ -17,8 +17,9 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.api import ControllerProbes
-from kubedrill.faults import Fault, Partition, Target, targets
-from kubedrill.faults.model import NotUndone
+from kubedrill.faults import targets
+from kubedrill.faults.model import Fault, NotUndone, Target
+from kubedrill.faults.network import Partition
 from kubedrill.kube.components import etcd
 from kubedrill.system.shell import Result
 

@@ -18,8 +18,8 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import Partition
-from kubedrill.faults.model import ShrinkBack, Whole
+from kubedrill.faults.model import ClusterUndo, ShrinkBack
+from kubedrill.faults.network import Partition
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.kube.components import etcd
@@ -56,7 +56,7 @@ class World(DrillLab):
         self.monitor = SimpleNamespace(
             add=self.lane, end=lambda name: self.lanes.append(f"-{name}")
         )
-        self.whole: Whole | None = None
+        self.whole: ClusterUndo | None = None
         self.time = 0.0
         super().__init__(self.there())
         self.api = SimpleNamespace(nodes=self.registered)
@@ -140,7 +140,7 @@ class World(DrillLab):
         self.gaps.append((lane, at_most, between))
 
     @contextlib.contextmanager
-    def way_back(self, whole: Whole, back: Callable[[], None]) -> Iterator[None]:
+    def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
         self.whole = whole
         try:
             yield

@@ -14,7 +14,8 @@ from lab_world import World
 
 from kubedrill.clusters import checkpoints
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import HealFailed, user_data
+from kubedrill.faults import user_data
+from kubedrill.faults.errors import HealFailed
 from kubedrill.faults.model import PutBack
 from kubedrill.faults.undo import whole_cluster
 from kubedrill.judge.verdict import Inconclusive

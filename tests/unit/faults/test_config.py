@@ -14,9 +14,10 @@ from fake_provider import FakeProvider
 
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import ChangeConfigMap, Fault, KillPod, Reconfigure, StaticPod, Taint
-from kubedrill.faults.control_plane.config import as_written
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Plan
+from kubedrill.faults.control_plane.config import ChangeConfigMap, Reconfigure, as_written
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, Plan
+from kubedrill.faults.node.scheduling import Taint
+from kubedrill.faults.pods import KillPod, StaticPod
 from kubedrill.system import shell
 
 MARK = "0badcafe"
@@ -133,7 +134,7 @@ class TestReconfigure:
     """tests/unit/faults/test_take_back.py has its undo."""
 
     def test_nobody_is_sent_to_a_control_plane_before_it_runs_again(self, cluster: Cluster) -> None:
-        balanced = Reconfigure("worker-1", "kube-apiserver", "", entrance="worker-1")
+        balanced = Reconfigure("worker-1", "kube-apiserver", "", load_balancer="worker-1")
         (made,) = balanced.plans(cluster, MARK)
         drained, *_ = (str(one) for one in made.inject)
         first, *_, wait, last = made.undo

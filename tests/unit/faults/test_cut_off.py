@@ -13,7 +13,8 @@ import pytest
 from fake_node import Call, FakeNode
 from faulty_world import BOTH, Killed, World, broken_while
 
-from kubedrill.faults import KillNode, PauseNode, heal, inject
+from kubedrill.faults.injection import heal, inject
+from kubedrill.faults.node.nodes import KillNode, PauseNode
 from kubedrill.system import endings
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console

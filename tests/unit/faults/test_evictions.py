@@ -15,7 +15,7 @@ from upgrade_world import budget, pod
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.errors import CommandFailed
-from kubedrill.faults import inject
+from kubedrill.faults.injection import inject
 from kubedrill.faults.node.scheduling import Drain
 from kubedrill.system.shell import Result
 

@@ -10,24 +10,17 @@ import pytest
 from fake_node import Call, FakeNode
 from faulty_world import BOTH, DEAD, NO, OK, World, broken_while
 
-from kubedrill.cli.commands import clusters, drills
+from kubedrill.cli.commands import drills, status
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec, NotFound
-from kubedrill.faults import (
-    BrokenJournal,
-    DropForward,
-    FaultRefused,
-    HealFailed,
-    KillNode,
-    PauseNode,
-    RemoveStaticPod,
-    StopUnit,
-    heal,
-    inject,
-)
+from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
+from kubedrill.faults.injection import heal, inject
 from kubedrill.faults.model import NotUndone
-from kubedrill.faults.node.nodes import StopDocker
+from kubedrill.faults.network import DropForward
+from kubedrill.faults.node.nodes import KillNode, PauseNode, StopDocker
+from kubedrill.faults.node.processes import StopUnit
+from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerProvider
@@ -217,7 +210,7 @@ class TestCommand:
             meanwhile.setattr("kubedrill.clusters.cluster.local_platform", lambda _: cast(Any, off))
             for work in (
                 lambda: drills.heal(Console(), name),
-                lambda: clusters.status(Console(), None, as_json=False),
+                lambda: status.status(Console(), None, as_json=False),
             ):
                 with pytest.raises(DaemonUnavailable) as caught:
                     work()

@@ -13,22 +13,16 @@ from fake_node import Call, FakeNode
 from faulty_world import BOTH, DEAD, Killed, World, broken_while
 
 from kubedrill.errors import Busy, CommandFailed
-from kubedrill.faults import (
-    Cordon,
-    Fault,
-    FaultRefused,
-    KillNode,
-    KillProcess,
-    PacketLoss,
-    PauseNode,
-    RemoveStaticPod,
-    StopNode,
-    StopUnit,
-    inject,
-    perform,
-)
+from kubedrill.faults import perform
 from kubedrill.faults.changes import Script
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, NotUndone
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.injection import inject
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, NotUndone
+from kubedrill.faults.network import PacketLoss
+from kubedrill.faults.node.nodes import KillNode, PauseNode, StopNode
+from kubedrill.faults.node.processes import KillProcess, StopUnit
+from kubedrill.faults.node.scheduling import Cordon
+from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.system import endings
 from kubedrill.system.shell import Result

@@ -10,25 +10,12 @@ import pytest
 from faulty_world import World, broken_while
 
 from kubedrill.errors import NotFound
-from kubedrill.faults import (
-    Cordon,
-    DisableUnit,
-    Drain,
-    DropForward,
-    Fault,
-    KillNode,
-    KillProcess,
-    PacketLoss,
-    Partition,
-    PowerOff,
-    RemoveStaticPod,
-    StopNode,
-    StopUnit,
-    Target,
-)
-from kubedrill.faults.model import Command, Plan
-from kubedrill.faults.node.nodes import StopDocker
-from kubedrill.faults.node.processes import FreezeProcess
+from kubedrill.faults.model import Command, Fault, Plan, Target
+from kubedrill.faults.network import DropForward, PacketLoss, Partition
+from kubedrill.faults.node.nodes import KillNode, PowerOff, StopDocker, StopNode
+from kubedrill.faults.node.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
+from kubedrill.faults.node.scheduling import Cordon, Drain
+from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.system import shell
 
 world = faulty_world.world  # a fixture

@@ -9,7 +9,8 @@ import faulty_world
 import pytest
 from faulty_world import NO, World
 
-from kubedrill.faults import Target, targets
+from kubedrill.faults import targets
+from kubedrill.faults.model import Target
 from kubedrill.system.shell import Result
 
 world = faulty_world.world  # a fixture

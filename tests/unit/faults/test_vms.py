@@ -8,18 +8,12 @@ import pytest
 from fake_node import Call, FakeNode
 from faulty_world import NO, World
 
-from kubedrill.faults import (
-    Fault,
-    FaultRefused,
-    FillDisk,
-    KernelPanic,
-    PowerCut,
-    SkewClock,
-    inject,
-    needs,
-)
-from kubedrill.faults.model import Command, Power
+from kubedrill.faults import needs
+from kubedrill.faults.errors import FaultRefused
+from kubedrill.faults.injection import inject
+from kubedrill.faults.model import Command, Fault, Power
 from kubedrill.faults.node import vms
+from kubedrill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
@@ -64,7 +58,7 @@ def test_a_clock_jumps_and_is_set_by_the_hardware_clock(world: World) -> None:
 def test_whether_a_clock_is_right(tmp_path: Path, skew: int, right: bool) -> None:
     clock = int(shell.run(["date", "+%s"]).stdout) - skew
     (tmp_path / "since_epoch").write_text(f"{clock}\n")
-    script = vms.RIGHT.replace("/sys/class/rtc/rtc0", str(tmp_path))
+    script = vms.CLOCK_IS_CORRECT.replace("/sys/class/rtc/rtc0", str(tmp_path))
     assert (shell.run(["sh", "-c", script], check=False).status == 0) == right
 
 

@@ -21,13 +21,13 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.faults import FaultRefused, HealFailed, heal
-from kubedrill.faults.injection import going_back
+from kubedrill.faults.errors import FaultRefused, HealFailed
+from kubedrill.faults.injection import going_back, heal
 from kubedrill.faults.model import ClusterUndo, PutBack, ShrinkBack
 from kubedrill.faults.undo import whole_cluster
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
-from kubedrill.providers.metadata import UPGRADING
+from kubedrill.providers.record import UPGRADING
 from kubedrill.terminal.console import Console
 
 

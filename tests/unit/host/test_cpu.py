@@ -142,7 +142,7 @@ class TestDiary:
             return noted[-1]
 
         cores = CpuProbe(CpuLog(lambda: 0.0, read))
-        assert cores.lane.interval == 1
+        assert cores.probe_info.interval == 1
         assert cores.ask(1) == ("ok", "")
         cores.close()
         assert len(noted) == 3

@@ -22,7 +22,7 @@ from kubedrill.images.prebuilt import official_packages
 from kubedrill.terminal.console import Console
 
 GOOD = doctor.Facts(
-    engine={
+    docker={
         "ServerVersion": "27.1",
         "OperatingSystem": "Debian",
         "Driver": "overlay2",
@@ -65,7 +65,7 @@ def without(*names: str) -> tuple[Feature, ...]:
     ],
 )
 def test_needs(given: dict[str, Any], built: bool, expected: tuple[int, int]) -> None:
-    assert doctor.needs(spec(**given), built=built) == expected
+    assert capacity.estimate_needs(spec(**given), built=built) == expected
 
 
 def test_a_good_machine_has_nothing_to_complain_of() -> None:
@@ -87,13 +87,13 @@ NO_GO = Choice("nothing")
 @pytest.mark.parametrize(
     ("change", "built", "name", "verdict"),
     [
-        ({"engine": None}, False, "engine", "fail"),
-        ({"engine": {"Driver": "vfs"}}, False, "engine", "warn"),
-        ({"engine": {"SecurityOptions": ["name=rootless"]}}, False, "engine", "fail"),
-        ({"engine": {"SecurityOptions": ["name=userns"]}}, False, "engine", "fail"),
-        ({"engine": {"BuildahVersion": "1.28.2"}}, False, "engine", "warn"),
+        ({"docker": None}, False, "engine", "fail"),
+        ({"docker": {"Driver": "vfs"}}, False, "engine", "warn"),
+        ({"docker": {"SecurityOptions": ["name=rootless"]}}, False, "engine", "fail"),
+        ({"docker": {"SecurityOptions": ["name=userns"]}}, False, "engine", "fail"),
+        ({"docker": {"BuildahVersion": "1.28.2"}}, False, "engine", "warn"),
         (
-            {"engine": {"KernelVersion": "6.12.5-linuxkit", "Architecture": "aarch64"}},
+            {"docker": {"KernelVersion": "6.12.5-linuxkit", "Architecture": "aarch64"}},
             False,
             "engine",
             "ok",

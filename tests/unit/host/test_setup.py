@@ -28,9 +28,9 @@ READY = Machine(
     root=True,
     systemd=False,
     packages=(),
-    engine="answers",
+    docker="answers",
     go=GO,
-    inotify=setup.INOTIFY,
+    inotify=setup.RECOMMENDED_INOTIFY,
 )
 NEED = (1, 26, 6)
 
@@ -41,11 +41,11 @@ NEED = (1, 26, 6)
         (READY, []),
         (replace(READY, packages=("curl",)), ["update", "install"]),
         (replace(READY, packages=("curl",), lists_fresh=True), ["install"]),
-        (replace(READY, packages=("docker.io",), engine="silent"), ["update", "install", "engine"]),
-        (replace(READY, engine="silent"), ["engine"]),
-        (replace(READY, engine="forbidden", root=False), ["group"]),
-        (replace(READY, engine="silent", root=False), ["engine", "group"]),
-        (replace(READY, engine="silent", root=False, in_group=True), ["engine"]),
+        (replace(READY, packages=("docker.io",), docker="silent"), ["update", "install", "engine"]),
+        (replace(READY, docker="silent"), ["engine"]),
+        (replace(READY, docker="forbidden", root=False), ["group"]),
+        (replace(READY, docker="silent", root=False), ["engine", "group"]),
+        (replace(READY, docker="silent", root=False, in_group=True), ["engine"]),
         (replace(READY, inotify=facts.Inotify(128, 1_000_000)), ["inotify"]),
         (replace(READY, load_bridge_filter=True), ["bridge"]),
         (replace(READY, inotify=facts.Inotify(128, 1_000_000), root=False), []),
@@ -95,7 +95,7 @@ def test_lacking(
     expected: tuple[str, ...],
 ) -> None:
     found = setup.find_missing_packages(
-        engine=engine,
+        docker=engine,
         unprivileged=unprivileged,
         which=lambda _: programs == "all",
         exists=lambda _: files,
@@ -107,7 +107,7 @@ def test_lacking(
 @pytest.mark.parametrize("offered", [True, False])
 def test_docker_s_client_is_a_package_of_its_own_on_debian_13_alone(offered: bool) -> None:
     found = setup.find_missing_packages(
-        engine="silent",
+        docker="silent",
         unprivileged=False,
         which=lambda _: None,
         exists=lambda _: True,
@@ -134,7 +134,7 @@ class Recorder:
 
 def test_setup_does_the_steps_in_order_and_says_so() -> None:
     recorder = Recorder()
-    machine = replace(READY, packages=("docker.io",), engine="silent")
+    machine = replace(READY, packages=("docker.io",), docker="silent")
     done = setup.setup(
         lambda: False, look=lambda _: machine, run=recorder.run, start_engine=recorder.start_engine
     )
@@ -167,7 +167,7 @@ def test_setup_of_a_user_who_is_not_root_gives_the_commands() -> None:
         root=False,
         systemd=True,
         packages=("curl",),
-        engine="silent",
+        docker="silent",
         inotify=facts.Inotify(1, 1),
     )
     with pytest.raises(MissingPrerequisite) as raised:
@@ -180,7 +180,7 @@ def test_setup_of_a_user_who_is_not_root_gives_the_commands() -> None:
 
 
 def test_setup_without_systemd_gives_a_line_that_a_shell_takes() -> None:
-    machine = replace(READY, root=False, systemd=False, packages=("curl",), engine="silent")
+    machine = replace(READY, root=False, systemd=False, packages=("curl",), docker="silent")
     with pytest.raises(MissingPrerequisite) as raised:
         setup.setup(lambda: False, look=lambda _: machine)
     line, _ = raised.value.todo
@@ -193,7 +193,7 @@ def test_setup_on_a_distribution_without_apt_names_the_engine() -> None:
         READY,
         distribution=facts.Distribution("rocky", ("rhel",)),
         packages=("docker.io",),
-        engine="silent",
+        docker="silent",
     )
     with pytest.raises(MissingPrerequisite) as raised:
         setup.setup(lambda: False, look=lambda _: machine)
@@ -227,13 +227,13 @@ def test_a_mac_without_an_engine_is_told_which_ones_there_are(
 ) -> None:
     monkeypatch.setattr(facts, "is_linux", lambda: False)
     with pytest.raises(MissingPrerequisite) as raised:
-        setup.setup(lambda: False, look=lambda _: replace(READY, engine="silent"))
+        setup.setup(lambda: False, look=lambda _: replace(READY, docker="silent"))
     assert "colima" in raised.value.todo[0]
 
 
 def test_setup_leaves_a_remote_engine_alone() -> None:
     with pytest.raises(MissingPrerequisite, match="DOCKER_HOST"):
-        setup.setup(lambda: False, look=lambda _: replace(READY, engine="remote"))
+        setup.setup(lambda: False, look=lambda _: replace(READY, docker="remote"))
 
 
 class FakeEngine:
@@ -433,7 +433,7 @@ class TestContext:
         recorder = Recorder()
         with pytest.raises(MissingPrerequisite, match="desktop-linux") as raised:
             setup.setup(
-                lambda: False, look=lambda _: replace(READY, engine="elsewhere"), run=recorder.run
+                lambda: False, look=lambda _: replace(READY, docker="elsewhere"), run=recorder.run
             )
         assert self.ADDRESS in raised.value.evidence[0]
         assert recorder.lines == []

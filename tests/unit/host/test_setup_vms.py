@@ -54,7 +54,7 @@ def test_what_is_lacking_is_told_by_programs_and_files() -> None:
     ]
     assert names == ["vagrant-libvirt", "grub-pc-bin"]
     assert len(setup_vms.find_missing_packages(lambda _: None, lambda _: False)) == len(
-        setup_vms.PREREQUISITES
+        prerequisites.FOR_VMS
     )
 
 
@@ -68,7 +68,7 @@ class TestUnavailable:
         text = "".join(
             self.POLICY.format(name, candidate) for name, candidate in found.items() if candidate
         )
-        wanted = tuple(item for item in setup_vms.PREREQUISITES if item.package in found)
+        wanted = tuple(item for item in prerequisites.FOR_VMS if item.package in found)
         return setup_vms.why_unavailable(
             missing=lambda: wanted, run=lambda *_, **__: Result(0, text, ""), has_apt=apt
         )
@@ -99,7 +99,7 @@ class TestUnavailable:
 
 def test_it_is_installed_and_started() -> None:
     machine = Machine()
-    wanted = setup_vms.PREREQUISITES[:2]
+    wanted = prerequisites.FOR_VMS[:2]
     said = setup_vms.setup(
         missing=lambda: wanted, run=machine.run, start=lambda: "started", root=True, has_apt=True
     )
@@ -117,7 +117,7 @@ class TestNoPackage:
         machine = Machine(policy=Result(0, policy, ""))
         with pytest.raises(MissingPrerequisite, match="cannot run VMs") as caught:
             setup_vms.setup(
-                missing=lambda: setup_vms.PREREQUISITES[:3],
+                missing=lambda: prerequisites.FOR_VMS[:3],
                 run=machine.run,
                 root=root,
                 has_apt=True,
@@ -134,9 +134,11 @@ class TestNoPackage:
         """The program is on PATH, and its plugin where `vagrant plugin install` puts it."""
         (tmp_path / "gems/3.3.8/gems/vagrant-libvirt-0.12.2").mkdir(parents=True)
         (pattern,) = [
-            file for file in setup_vms.PREREQUISITES[1].files if str(setup_vms.VAGRANT_HOME) in file
+            file
+            for file in prerequisites.FOR_VMS[1].files
+            if str(prerequisites.VAGRANT_HOME) in file
         ]
-        mine = pattern.replace(str(setup_vms.VAGRANT_HOME), str(tmp_path))
+        mine = pattern.replace(str(prerequisites.VAGRANT_HOME), str(tmp_path))
         assert prerequisites.path_exists(mine)
         there = (pattern, "/usr/lib/grub/i386-pc/boot.img")
         assert (
@@ -155,7 +157,7 @@ def test_nothing_is_installed_twice() -> None:
 def test_who_may_not_is_told_the_command(root: bool, apt: bool) -> None:
     with pytest.raises(MissingPrerequisite) as caught:
         setup_vms.setup(
-            missing=lambda: setup_vms.PREREQUISITES[:1], run=Machine().run, root=root, has_apt=apt
+            missing=lambda: prerequisites.FOR_VMS[:1], run=Machine().run, root=root, has_apt=apt
         )
     assert ("sudo apt-get install" in caught.value.todo[0]) == apt
     assert "vagrant" in caught.value.todo[0]

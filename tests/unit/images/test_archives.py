@@ -53,8 +53,8 @@ class TestDocker:
             tmp_path / name for name in ("source.tar", "hashed.tar", "trusted.tar")
         )
         source.write_bytes(write(Built(), ["nginx:latest"]))
-        archives.convert(source, hashed, "linux/amd64")
-        archives.convert(source, trusted, "linux/amd64", trusted=True)
+        archives.convert_with_digests(source, hashed, "linux/amd64")
+        archives.convert_with_digests(source, trusted, "linux/amd64", trusted=True)
         assert trusted.read_bytes() == hashed.read_bytes()
 
     def test_all_its_names(self, write: Callable[..., bytes], tmp_path: Path) -> None:
@@ -253,4 +253,4 @@ def test_a_full_disk_is_not_the_archives_fault(
     source = saved.folder({**files, **saved.layout([saved.called(entry, "a:1")])}, tmp_path / "app")
     monkeypatch.setattr(tarfile.TarFile, "addfile", full)
     with pytest.raises(KubedrillError, match="there is no space for a copy"):
-        archives.convert(source, tmp_path / "target.tar", "linux/amd64")
+        archives.convert_with_digests(source, tmp_path / "target.tar", "linux/amd64")

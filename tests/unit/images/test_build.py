@@ -18,6 +18,7 @@ from kubedrill.images import build
 from kubedrill.images.builder import Builder
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs
+from kubedrill.images.selection import choices
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -44,13 +45,13 @@ CHOICES = [
 
 @pytest.mark.parametrize(("source", "reachable", "built", "name", "why"), CHOICES)
 def test_choose(source: str, reachable: bool, built: Collection[str], name: str, why: str) -> None:
-    assert build.choose(source, reachable, built) == build.Choice(name, why)
+    assert choices.choose(source, reachable, built) == build.Choice(name, why)
 
 
 @pytest.mark.parametrize("source", ["", "module", "Packages", "hub"])
 def test_unknown_source_names_the_known_ones(source: str) -> None:
     with pytest.raises(KubedrillError) as caught:
-        build.choose(source, True, ())
+        choices.choose(source, True, ())
     assert f"'{source}'" in str(caught.value)
     assert "auto, packages, conda-forge, modules" in str(caught.value)
 

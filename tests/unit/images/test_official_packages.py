@@ -19,8 +19,8 @@ from kubedrill.errors import BuildFailed
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.nodes.essentials import policies_image
-from kubedrill.images.prebuilt import official_packages
-from kubedrill.providers.files import tar_of
+from kubedrill.images.prebuilt import official_downloads, official_packages
+from kubedrill.providers.files import tar_of, unpack
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
 
@@ -160,7 +160,7 @@ def fetched(what: str) -> bytes:
 def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A cache of its own, with this project's programs built already, and no mirror."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.delenv(official_packages.MIRROR, raising=False)
+    monkeypatch.delenv(official_downloads.MIRROR, raising=False)
     for component, programs in PROGRAMS.items():
         key = components.key(components.load(component), GO)
         folder = tmp_path / "kubedrill" / "components" / f"{component}-{key}"
@@ -397,7 +397,7 @@ def test_unpack_takes_files_alone_and_keeps_them_inside(tmp_path: Path) -> None:
             )
             tar.addfile(entry, io.BytesIO())
     target = tmp_path / "here" / "target"
-    official_packages.unpack(buffer.getvalue(), target)
+    unpack(buffer.getvalue(), target)
     found = {
         str(path.relative_to(tmp_path / "here")): path
         for path in target.parent.rglob("*")
@@ -412,7 +412,7 @@ def test_a_mirror_stands_for_every_site_and_changes_no_name(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     before = (source(FakeEngine()).node_name, source(FakeEngine()).store_name)
-    monkeypatch.setenv(official_packages.MIRROR, "http://mirror:8080/sites/")
+    monkeypatch.setenv(official_downloads.MIRROR, "http://mirror:8080/sites/")
     engine = FakeEngine()
     made = source(engine).image_store()
     assert (source(engine).node_name, made.volume) == before

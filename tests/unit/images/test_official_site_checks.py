@@ -14,7 +14,7 @@ import pytest
 import requests
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.images.prebuilt import official_packages
+from kubedrill.images.prebuilt import official_downloads, official_packages
 
 SITES = tuple(
     f"https://{site}" for site in ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
@@ -23,7 +23,7 @@ SITES = tuple(
 
 @pytest.fixture(autouse=True)
 def neither_mirror_nor_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv(official_packages.MIRROR, raising=False)
+    monkeypatch.delenv(official_downloads.MIRROR, raising=False)
     for name in ("http_proxy", "https_proxy", "no_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
@@ -67,7 +67,7 @@ def test_reachable(
     missing: tuple[str, ...],
 ) -> None:
     asked = sites_answer(monkeypatch, answers)
-    monkeypatch.setenv(official_packages.MIRROR, mirror)
+    monkeypatch.setenv(official_downloads.MIRROR, mirror)
     assert official_packages.unreachable() == missing
     assert official_packages.reachable() is not bool(missing)
     assert sorted(asked) == sorted(2 * official_packages.sites())
@@ -88,11 +88,11 @@ def test_sites_are_asked_through_the_proxy(tmp_path: Path, monkeypatch: pytest.M
     with official_sites.served(tmp_path, "127.0.0.1") as url, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         monkeypatch.setenv("HTTP_PROXY", url)
-        monkeypatch.setenv(official_packages.MIRROR, "http://mirror.test")
+        monkeypatch.setenv(official_downloads.MIRROR, "http://mirror.test")
         assert official_packages.reachable()
         monkeypatch.setenv("HTTP_PROXY", f"http://127.0.0.1:{closed.getsockname()[1]}")
         assert not official_packages.reachable()
-        monkeypatch.setenv(official_packages.MIRROR, url)
+        monkeypatch.setenv(official_downloads.MIRROR, url)
         monkeypatch.setenv("NO_PROXY", "127.0.0.1")
         assert official_packages.reachable()
 
@@ -109,7 +109,7 @@ def test_newest_patch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for minor, text in texts.items():
         (folder / f"stable-{minor}.txt").write_text(text)
     with official_sites.served(tmp_path, "127.0.0.1") as url:
-        monkeypatch.setenv(official_packages.MIRROR, url)
+        monkeypatch.setenv(official_downloads.MIRROR, url)
         found = {
             minor: official_packages.newest_patch(minor)
             for minor in ("1.34", "1.33", "1.3", "1.32", "1.99")
@@ -123,6 +123,6 @@ def test_newest_patch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ["mirror.example", "ftp://mirror", "https://", "https://a b", 'https://a/"', "https://a/$(b)"],
 )
 def test_what_is_no_mirror(monkeypatch: pytest.MonkeyPatch, url: str) -> None:
-    monkeypatch.setenv(official_packages.MIRROR, url)
-    with pytest.raises(InvalidSpec, match=official_packages.MIRROR):
+    monkeypatch.setenv(official_downloads.MIRROR, url)
+    with pytest.raises(InvalidSpec, match=official_downloads.MIRROR):
         official_packages.reachable()

@@ -14,9 +14,11 @@ from itertools import pairwise
 import pytest
 from seeds import seeds
 
+from kubedrill._compat.availability import error_share, judgeable
+from kubedrill.judge import outages, writes
 from kubedrill.judge.writes import Write, WritesCheck
 from kubedrill.probes.http import Link, SocketAddress, Unanswered
-from kubedrill.results import availability
+from kubedrill.results import run
 from kubedrill.results.run import Outcome, ProbeFigures, ProbeInfo, Sample, Window
 
 LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
@@ -33,8 +35,8 @@ def samples(*rows: tuple[float, float, str]) -> list[Sample]:
 
 def test_a_lane_that_ended_before_the_others_is_not_late_since_then() -> None:
     found = samples((0, 0.01, "ok"), (0.1, 0.2, "failed"))
-    assert availability.figures(LANE, found, (), 60).windows == ((0.1, 60),)
-    ended = availability.figures(replace(LANE, ended=0.3), found, (), 60)
+    assert outages.compute_figures(LANE, found, (), 60).windows == ((0.1, 60),)
+    ended = outages.compute_figures(replace(LANE, ended=0.3), found, (), 60)
     assert ended.windows == ((0.1, 0.3),)
     assert ended.stalled == pytest.approx(0.1)
 
@@ -57,8 +59,8 @@ def test_a_lane_that_ended_before_the_others_is_not_late_since_then() -> None:
     ],
 )
 def test_windows(rows: list[tuple[float, float, str]], windows: list[tuple[float, float]]) -> None:
-    assert list(availability.downtime(samples(*rows), 99)) == windows
-    assert list(availability.downtime(reversed(samples(*rows)), 99)) == windows
+    assert list(outages.list_outage_windows(samples(*rows), 99)) == windows
+    assert list(outages.list_outage_windows(reversed(samples(*rows)), 99)) == windows
 
 
 def reference(history: Sequence[Sample], run_end: float, moment: float) -> bool:
@@ -92,7 +94,7 @@ def random_history(dice: random.Random) -> list[Sample]:
 def test_windows_agree_with_a_slow_reference(seed: int) -> None:
     history = random_history(random.Random(seed))
     end = 80
-    windows = availability.downtime(history, end)
+    windows = outages.list_outage_windows(history, end)
     for half in range(2 * end):
         moment = half / 2
         assert any(start <= moment < stop for start, stop in windows) == reference(
@@ -122,7 +124,7 @@ def test_a_real_outage_is_understated_by_an_interval_at_most(seed: int, way: str
             history.append(sample(start, back + took))
         else:
             history.append(sample(start, start + 1, "unknown"))
-    found = availability.figures(LANE, history, [(gone, back)], 12)
+    found = outages.compute_figures(LANE, history, [(gone, back)], 12)
     assert len(found.windows) == 1
     assert found.longest >= length - 0.1 - found.stalled
     assert found.longest <= length + 0.1 + found.stalled + 0.06
@@ -131,8 +133,8 @@ def test_a_real_outage_is_understated_by_an_interval_at_most(seed: int, way: str
 @seeds(200)
 def test_the_bounds_hold_what_was_measured(seed: int) -> None:
     history = random_history(random.Random(seed))
-    found = [gap for gap in availability.gaps(history, 1, 80) if gap.bad]
-    assert [(gap.start, gap.end) for gap in found] == list(availability.downtime(history, 80))
+    found = [gap for gap in outages.list_gaps(history, 1, 80) if gap.bad]
+    assert [(gap.start, gap.end) for gap in found] == list(outages.list_outage_windows(history, 80))
     assert all(0 <= gap.shortest <= gap.measured <= gap.longest for gap in found)
     assert sum(gap.bad for gap in found) == sum(one.outcome != "ok" for one in history)
 
@@ -146,7 +148,7 @@ def test_figures_of_a_fault() -> None:
         (1.3, 1.35, "ok"),
         (2.0, 2.02, "ok"),
     ]
-    found = availability.figures(LANE, samples(*rows), [(1.05, 1.5)], 2.1, overhead=0.03)
+    found = outages.compute_figures(LANE, samples(*rows), [(1.05, 1.5)], 2.1, overhead=0.03)
     assert (found.samples, found.failed, found.unknown) == (15, 1, 1)
     assert found.windows == ((1.1, 1.35),)
     assert found.downtime == found.longest == pytest.approx(0.25)
@@ -160,17 +162,17 @@ def test_figures_of_a_fault() -> None:
     assert found.latency["after"]["p50"] == pytest.approx(0.02)
     assert found.stalled == pytest.approx(0.6)
     assert found.overhead == 0.03
-    assert availability.error_share(found) == pytest.approx(2 / 15)
+    assert error_share(found) == pytest.approx(2 / 15)
 
 
 def test_figures_of_nothing() -> None:
-    found = availability.figures(LANE, [], [(1, 2)], 10)
+    found = outages.compute_figures(LANE, [], [(1, 2)], 10)
     assert found == ProbeFigures("api-read", 0, 0, 0, 0, 0, (), until=10, interval=0.1)
-    assert availability.error_share(found) == 0
+    assert error_share(found) == 0
 
 
 def test_a_sampler_that_dies_is_stalled_until_the_end_of_the_run() -> None:
-    assert availability.figures(
+    assert outages.compute_figures(
         LANE, samples((0, 0.1, "ok"), (0.1, 0.2, "ok")), [], 10
     ).stalled == pytest.approx(9.8)
 
@@ -179,7 +181,7 @@ def test_a_sampler_that_dies_is_stalled_until_the_end_of_the_run() -> None:
     ("percent", "expected"), [(50, 2), (51, 3), (95, 4), (100, 4), (1, 1), (25, 1), (75, 3)]
 )
 def test_percentiles_are_by_nearest_rank(percent: float, expected: float) -> None:
-    assert availability.percentile([4, 1, 3, 2], percent) == expected
+    assert outages.percentile([4, 1, 3, 2], percent) == expected
 
 
 def asked(*rows: tuple[float, float, Outcome, str]) -> list[Sample]:
@@ -197,12 +199,14 @@ def test_refused_from_the_first_to_the_last_connection_before_the_next_answer() 
         (2.6, 2.6, "failed", "500 Internal Server Error"),
         (2.7, 2.7, "failed", "connecting: connection refused"),
     )
-    assert availability.refused(reversed(seen)) == ((1.2, 1.9), (2.7, 2.7))
-    found = availability.figures(LANE, seen, [], 3.0)
+    assert outages.list_refusal_windows(reversed(seen)) == ((1.2, 1.9), (2.7, 2.7))
+    found = outages.compute_figures(LANE, seen, [], 3.0)
     assert found.refused == ((1.2, 1.9), (2.7, 2.7))
     assert found.first_bad == "1.2 s: connecting: connection refused"
     assert (
-        availability.refused(asked((1.0, 1.1, "ok", ""), (1.2, 3.2, "unknown", "TLS: timed out")))
+        outages.list_refusal_windows(
+            asked((1.0, 1.1, "ok", ""), (1.2, 3.2, "unknown", "TLS: timed out"))
+        )
         == ()
     )
 
@@ -213,7 +217,7 @@ def test_this_is_what_a_port_where_nobody_listens_says() -> None:
         nobody = SocketAddress.of(f"http://127.0.0.1:{held.getsockname()[1]}")
         with pytest.raises(Unanswered) as caught:
             Link(nobody, time.monotonic() + 5)
-    assert str(caught.value).endswith(availability.REFUSED)
+    assert str(caught.value).endswith(outages.REFUSED)
 
 
 @pytest.mark.parametrize(
@@ -228,14 +232,18 @@ def test_this_is_what_a_port_where_nobody_listens_says() -> None:
     ],
 )
 def test_together(one: tuple[Window, ...], other: tuple[Window, ...], length: float) -> None:
-    assert availability.together(one, other) == availability.together(other, one) == length
+    assert (
+        outages.measure_longest_overlap(one, other)
+        == outages.measure_longest_overlap(other, one)
+        == length
+    )
 
 
 def test_a_function_that_only_older_programs_call() -> None:
     figures = ProbeFigures("api-read", 100, 0, 0, 0, 0, (), overhead=0.05)
-    assert availability.judgeable(figures, LANE, 10, 0.5, 0.1)[0]
-    assert not availability.judgeable(figures, LANE, 101, 0.5, 0.1)[0]
-    assert not availability.judgeable(figures, LANE, 10, 0.5, 0.01)[0]
+    assert judgeable(figures, LANE, 10, 0.5, 0.1)[0]
+    assert not judgeable(figures, LANE, 101, 0.5, 0.1)[0]
+    assert not judgeable(figures, LANE, 10, 0.5, 0.01)[0]
 
 
 def write(
@@ -322,7 +330,7 @@ NOTHING = WritesCheck(0, (), (), 0, 0)
 def test_lost_writes(
     ledger: Iterable[Write], found: dict[str, list[int]], expected: WritesCheck
 ) -> None:
-    check = availability.lost_writes(ledger, found)
+    check = writes.lost_writes(ledger, found)
     assert check == expected
     assert check.intact == (not (expected.lost or expected.reordered or expected.undead))
 
@@ -354,14 +362,12 @@ def test_a_store_that_was_restored(found: list[int], expected: WritesCheck) -> N
     """Two writes are in the snapshot of revision 20, two came after it, one after the restore."""
     revisions = {1: 10, 2: 20, 3: 21, 4: 30, 5: 1000}
     ledger = [write(number, revision=revision) for number, revision in revisions.items()]
-    assert (
-        availability.lost_writes(ledger, {"a": found}, availability.Restored(20, 4.7)) == expected
-    )
+    assert writes.lost_writes(ledger, {"a": found}, run.Restored(20, 4.7)) == expected
 
 
 def test_a_restored_store_that_counts_again_from_the_snapshot_is_found_out() -> None:
     ledger = [write(1, revision=10), write(2, revision=30), write(3, revision=11)]
-    check = availability.lost_writes(ledger, {"a": [1, 3]}, availability.Restored(10, 2.7))
+    check = writes.lost_writes(ledger, {"a": [1, 3]}, run.Restored(10, 2.7))
     assert (check.reordered, check.rolled_back) == (((2, 3),), (2,))
 
 
@@ -386,7 +392,7 @@ def test_a_store_that_goes_back_in_time_is_found_out(seed: int) -> None:
             slots["abc"[number % 3]].append(number)
         ledger.append(write(number, outcome, revision if outcome == "ok" else None))
     acknowledged = {item.number for item in ledger if item.outcome == "ok"}
-    check = availability.lost_writes(ledger, slots)
+    check = writes.lost_writes(ledger, slots)
     assert set(check.lost) == lost & acknowledged
     assert not check.reordered
     assert not check.undead

@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 from seeds import seeds
 
+from kubedrill._compat import judging
 from kubedrill.judge import outages
 from kubedrill.results.run import Gap, ProbeInfo, Sample
-from kubedrill.scenario import requirement_rules as rules
 
 LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 
@@ -107,7 +107,7 @@ def test_a_late_sampler_gives_no_false_verdict(seed: int, way: str) -> None:
     history = sampled(dice, interval, gone, back, way)
     found = outages.compute_figures(replace(LANE, interval=interval), history, [(gone, back)], 30)
     for limit in (1, 2, 3, 5, 8):
-        state = rules.gap("API", found, limit, None).state
+        state = judging.gap("API", found, limit, None).state
         assert state != ("met" if back - gone > limit else "not met"), (
             limit,
             back - gone,
@@ -122,5 +122,5 @@ def test_a_sampler_in_time_leaves_nothing_undecided(length: float) -> None:
         for n in range(200)
     ]
     found = outages.compute_figures(LANE, history, [(5, 5 + length)], 20)
-    states = [rules.gap("API", found, limit, None).state for limit in (1, 2, 3, 5, 8)]
+    states = [judging.gap("API", found, limit, None).state for limit in (1, 2, 3, 5, 8)]
     assert states == ["met" if length < limit else "not met" for limit in (1, 2, 3, 5, 8)]

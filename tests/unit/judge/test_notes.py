@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.cli.drill_summary import Line, format_summary
+from kubedrill.cli.drill_summary import format_summary
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.report import figures
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Run, load, save
 
 TOLD = "17 of 60, longest outage 2.50 s"
@@ -56,7 +57,7 @@ def test_the_figures_and_the_list_of_drills_have_them() -> None:
     run = notes.note_failed_requests(passed("own-shop-cart"))
     assert dict(zip(figures.COLUMNS, figures.table(run)[0].cells, strict=True))["failed"] == "17"
     assert (
-        format_summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1]
+        format_summary([DrillOutcome("drill", "passed", 9, "x " * 200, None, run.notes)])[1]
         == f"    {run.notes[0]}"
     )
 

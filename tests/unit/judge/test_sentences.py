@@ -10,13 +10,13 @@ import pytest
 from drill_limits import require
 from rehearsed import HIT, event, judge, requests
 
-from kubedrill.judge import outages
+from kubedrill._compat import judging
+from kubedrill.judge import outages, requirements
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.limits import FAILURES, LATENCY, RequestLimit
 from kubedrill.judge.verdict import Ending
 from kubedrill.judge.words import notes, sentences
 from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample, Step
-from kubedrill.scenario import requirement_rules as rules
 
 WEB = ProbeInfo("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
 WRITES = ProbeInfo("api-write", "API write", 0.1, "write", "new")
@@ -26,7 +26,7 @@ BUSY = "the host's CPU was 94% busy: too busy for a verdict on this"
 
 def gap(lane: ProbeInfo, samples: Sequence[Sample], limit: float, *part: Any) -> Requirement:
     figures = outages.compute_figures(lane, samples, [(10, 50)], 60)
-    return rules.gap(lane.title, figures, limit, *(part or [None]))
+    return judging.gap(lane.title, figures, limit, *(part or [None]))
 
 
 def run_of(
@@ -70,7 +70,7 @@ def run_of(
         ),
         (
             DOWN,
-            rules.excused(gap(WEB, DOWN, 3), BUSY, "busy"),
+            requirements.mark_undecided(gap(WEB, DOWN, 3), BUSY, "busy"),
             f"INCONCLUSIVE: default/web was down for 4.5 s (allowed: 3 s), but {BUSY}",
         ),
         (
@@ -97,12 +97,12 @@ def run_of(
         ),
         (
             DOWN,
-            rules.within("the API is back", 45, 30),
+            requirements.within("the API is back", 45, 30),
             "FAILED: it took 45.0 s until the API was back (allowed: 30 s)",
         ),
         (
             DOWN,
-            rules.within("power cut: the API is back", 45, 30),
+            requirements.within("power cut: the API is back", 45, 30),
             "FAILED: power cut: it took 45.0 s until the API was back (allowed: 30 s)",
         ),
         (
@@ -112,7 +112,7 @@ def run_of(
         ),
         (
             DOWN,
-            rules.awake([(40, 12)]),
+            requirements.awake([(40, 12)]),
             "INCONCLUSIVE: your machine slept for 12.0 s, until 40 s after the start",
         ),
         (

@@ -8,7 +8,7 @@ import pytest
 
 from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import network
+from kubedrill.kube import subnets
 from kubedrill.kube.network import POOL, Addresses
 
 ADDRESSES = Addresses(IPv4Network("172.28.7.0/24"))
@@ -58,12 +58,12 @@ TAKEN = {
 @pytest.mark.parametrize("case", TAKEN)
 def test_the_first_free_subnet(case: str) -> None:
     taken, wanted = TAKEN[case]
-    assert network.free_subnet(IPv4Network(subnet) for subnet in taken) == IPv4Network(wanted)
+    assert subnets.free_subnet(IPv4Network(subnet) for subnet in taken) == IPv4Network(wanted)
 
 
 def test_pods_and_services_in_the_pool_are_avoided_too() -> None:
     spec = ClusterSpec(pod_subnet="172.28.0.0/16", service_subnet="172.29.0.0/20")
-    found = network.free_subnet([IPv4Network(spec.pod_subnet), IPv4Network(spec.service_subnet)])
+    found = subnets.free_subnet([IPv4Network(spec.pod_subnet), IPv4Network(spec.service_subnet)])
     assert found == IPv4Network("172.29.16.0/24")
 
 
@@ -72,7 +72,7 @@ def test_pods_and_services_in_the_pool_are_avoided_too() -> None:
 )
 def test_when_the_pool_is_exhausted(taken: list[IPv4Network]) -> None:
     with pytest.raises(KubedrillError) as caught:
-        network.free_subnet(taken)
+        subnets.free_subnet(taken)
     assert str(taken[0]) in str(caught.value)
     assert caught.value.todo
 
@@ -80,9 +80,9 @@ def test_when_the_pool_is_exhausted(taken: list[IPv4Network]) -> None:
 def test_a_vpn_that_takes_all_traffic_leaves_the_pool_free() -> None:
     """As OpenVPN's redirect-gateway def1."""
     vpn = [IPv4Network(each) for each in ("0.0.0.0/1", "128.0.0.0/1")]
-    assert network.free_subnet([], vpn) == IPv4Network("172.28.0.0/24")
+    assert subnets.free_subnet([], vpn) == IPv4Network("172.28.0.0/24")
     narrow = [*vpn, IPv4Network("172.28.0.0/16")]
-    assert network.free_subnet([IPv4Network("172.29.0.0/24")], narrow) == IPv4Network(
+    assert subnets.free_subnet([IPv4Network("172.29.0.0/24")], narrow) == IPv4Network(
         "172.29.1.0/24"
     )
 

@@ -10,11 +10,11 @@ import tarfile
 import pytest
 import yaml
 
+from kubedrill._compat import judging
 from kubedrill.judge import outages
 from kubedrill.probes import in_pod
 from kubedrill.probes.manifest import NAMESPACE, READ_CONFIG_MAP, manifest
 from kubedrill.results.run import ProbeInfo, Sample
-from kubedrill.scenario import requirement_rules as rules
 
 T = "2026-11-24T20:00:00.123456789Z"
 DNS = in_pod.PodProbe(
@@ -71,7 +71,7 @@ def test_samples_are_read_from_a_log() -> None:
         f"{T} stdout F {line('svc', 1003)[:20]}",
     ]
     parsed = in_pod.parse(lines, 1000)
-    assert parsed.lanes == {
+    assert parsed.probes == {
         "svc": (Sample(1.5, 2.0, "failed", "refused"), Sample(2, 2.5, "ok", "hello-1")),
         "dns": (Sample(1, 1.5, "unknown", "timed out"),),
     }
@@ -84,7 +84,7 @@ def test_samples_are_read_from_a_log() -> None:
 )
 def test_what_is_no_sample_is_noise(text: str) -> None:
     parsed = in_pod.parse([f"{T} {text}\n"], 1000)
-    assert parsed.lanes == {}
+    assert parsed.probes == {}
     assert parsed.noise == (text.split(" ", 2)[2],)
 
 
@@ -112,11 +112,11 @@ def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
     """
     asked = tuple(Sample(at, at + 0.01, "ok", "") for at in (0.0, 0.1, 1.0, 5.0, 5.1))
     assert in_pod.while_off(asked, 0.1, [(1.2, 4.0)], 5.2) == asked
-    found = outages.compute_figures(HTTP.lane, asked, [(1.2, 4.0)], 5.2)
+    found = outages.compute_figures(HTTP.probe_info, asked, [(1.2, 4.0)], 5.2)
     assert (found.failed, found.downtime) == (0, 0)
     assert found.at_most == pytest.approx(4.01)
     assert [
-        one.state for one in (rules.gap("S", found, 3, None), rules.gap("S", found, 5, None))
+        one.state for one in (judging.gap("S", found, 3, None), judging.gap("S", found, 5, None))
     ] == [
         "undecided",
         "met",

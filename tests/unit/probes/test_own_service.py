@@ -177,8 +177,8 @@ def test_no_manner(more: dict[str, Any]) -> None:
 
 
 def test_names_of_lanes_are_names_of_files() -> None:
-    assert parse_service_flag("shop/cart:8080/ready").lane == "own-shop-cart-8080-ready"
-    long = [parse_url_flag(f"https://{'x' * 60}.{'y' * 60}.{end}").lane for end in "ab"]
+    assert parse_service_flag("shop/cart:8080/ready").probe_name == "own-shop-cart-8080-ready"
+    long = [parse_url_flag(f"https://{'x' * 60}.{'y' * 60}.{end}").probe_name for end in "ab"]
     assert long[0] != long[1]
     assert all(len(one) < 80 for one in long)
 

@@ -50,9 +50,9 @@ def test_no_line_is_lost_or_counted_twice_when_pods_come_and_go() -> None:
     del cluster.logs["a"]
     logs.look()
     found = logs.samples(now - 10)
-    assert [len(one.lanes["pod-dns"]) for one in found] == [4, 1]
+    assert [len(one.probes["pod-dns"]) for one in found] == [4, 1]
     assert [one.noise for one in found] == [(), ()]
-    assert found[0].lanes["pod-dns"][0].end == pytest.approx(7, abs=0.01)
+    assert found[0].probes["pod-dns"][0].end == pytest.approx(7, abs=0.01)
     assert [since == "" for _, since in cluster.asked] == [True, False, True, False]
 
 
@@ -64,7 +64,7 @@ def test_a_line_that_is_half_written_is_read_the_next_time() -> None:
     cluster.logs["a"][-1] = line(now)
     logs.look()
     (found,) = logs.samples(now - 10)
-    assert (len(found.lanes["pod-dns"]), found.noise) == (2, ())
+    assert (len(found.probes["pod-dns"]), found.noise) == (2, ())
 
 
 @pytest.mark.parametrize("ahead", [-60.0, 0.0, 5.0])
@@ -73,7 +73,7 @@ def test_times_of_a_node_with_another_clock_are_corrected(ahead: float) -> None:
     cluster.logs["a"] = [line(now - 1, ahead=ahead), line(now, ahead=ahead)]
     logs = PodLogs(cluster.pods, cluster.read)
     logs.look()
-    assert logs.samples(now - 10)[0].lanes["pod-dns"][-1].end == pytest.approx(10, abs=1)
+    assert logs.samples(now - 10)[0].probes["pod-dns"][-1].end == pytest.approx(10, abs=1)
 
 
 def test_a_long_silence_is_known_however_many_lanes_there_are() -> None:
@@ -125,7 +125,7 @@ def test_a_sleep_moves_no_sample(here: bool) -> None:
         told = probe.write() if here else elsewhere + run.now()
         cluster.logs["a"].append(line(told).replace(line(told)[:27], line(computer.wall)[:27]))
         logs.look()
-    ends = [one.end for one in logs.samples(run.started, run)[0].lanes["pod-dns"]]
+    ends = [one.end for one in logs.samples(run.started, run)[0].probes["pod-dns"]]
     assert ends == pytest.approx([*range(1, 9), *range(69, 81)], abs=0.1)
 
 
@@ -137,6 +137,6 @@ def test_a_node_whose_clock_is_set_moves_no_sample() -> None:
     stamp = line(now + 30)[:27]  # the probe goes on by the time of its beginning
     cluster.logs["a"].append(line(now + 0.1).replace(line(now + 0.1)[:27], stamp))
     logs.look()
-    assert [one.end for one in logs.samples(now - 10)[0].lanes["pod-dns"]] == pytest.approx(
+    assert [one.end for one in logs.samples(now - 10)[0].probes["pod-dns"]] == pytest.approx(
         [10, 10.1], abs=0.01
     )

@@ -26,11 +26,11 @@ from probe_server import (
 )
 
 from kubedrill.errors import KubedrillError
+from kubedrill.judge import writes
 from kubedrill.probes import write
 from kubedrill.probes.access import Access
 from kubedrill.probes.operations import read_numbers
 from kubedrill.probes.write import ApiWrite, ledger
-from kubedrill.results import availability
 from kubedrill.results.run import Outcome, Sample
 
 keys, server, way = probe_server.keys, probe_server.server, probe_server.way  # fixtures
@@ -108,7 +108,7 @@ def test_a_write_that_a_proxy_repeats_is_not_taken_for_a_failed_one(
     server.before, server.after_put = (lambda _: True), (lambda _: True)
     assert said[-1][0] == "unknown"
     samples = [Sample(at, at + 0.5, *answer) for at, answer in enumerate(said)]
-    assert availability.lost_writes(ledger(samples), probe.read_back()).intact
+    assert writes.lost_writes(ledger(samples), probe.read_back()).intact
 
 
 def test_a_second_run_of_the_same_name_is_an_error_not_a_success(
@@ -136,10 +136,10 @@ def test_lost_writes_are_found_from_the_samples_alone(
     ledger = write.ledger(recording.samples)
     found = probe.read_back()
     write.save_found(found, tmp_path / "found.json")
-    assert availability.lost_writes(ledger, write.load_found(tmp_path / "found.json")).intact
+    assert writes.lost_writes(ledger, write.load_found(tmp_path / "found.json")).intact
     last = max(item.number for item in ledger if item.outcome == "ok")
     forgotten = {name: [n for n in numbers if n != last] for name, numbers in found.items()}
-    assert availability.lost_writes(ledger, forgotten).lost == (last,)
+    assert writes.lost_writes(ledger, forgotten).lost == (last,)
 
 
 def test_writes_that_cannot_be_read_back_are_an_error(server: Server, way: Access) -> None:
@@ -151,4 +151,4 @@ def test_writes_that_cannot_be_read_back_are_an_error(server: Server, way: Acces
 
 def test_other_samples_are_no_ledger() -> None:
     with pytest.raises(ValueError, match="hello"):
-        write.ledger([availability.Sample(0, 1, "ok", "hello-1")])
+        write.ledger([Sample(0, 1, "ok", "hello-1")])

@@ -15,7 +15,7 @@ from kubedrill.providers.docker import labels as docker_metadata
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import ADDRESS, CLUSTER, META, ROLE, disk
 from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints
-from kubedrill.providers.metadata import RESTORING
+from kubedrill.providers.record import RESTORING
 from kubedrill.system.shell import Result
 
 NODES = ("lab-control-plane-1", "lab-worker-1")

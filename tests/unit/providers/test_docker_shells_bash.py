@@ -97,7 +97,9 @@ def test_what_a_process_that_is_left_says_later_is_not_the_next_one_s(
     ) == Result(0, "now\n", "")
     assert bash.is_idle()
     gate.write_text("go\n")
-    until(bash.idle, lambda idle: (not idle, "not yet"), within=5, every=0.01, what="the late word")
+    until(
+        bash.is_idle, lambda idle: (not idle, "not yet"), within=5, every=0.01, what="the late word"
+    )
     assert bash.run(["echo", "next"]) == Result(0, "next\n", "")
 
 

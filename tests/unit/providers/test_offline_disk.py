@@ -76,7 +76,7 @@ def test_it_is_copied_once_for_each_time_that_it_ran(offline: Offline, tmp_path:
     first = copy.stat().st_mtime_ns
     offline.tree("/var/lib/secret")
     assert copy.stat().st_mtime_ns == first
-    offline.forget()
+    offline.remove_cache()
     assert not copy.exists()
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kubedrill.providers import combined, metadata
+from kubedrill.providers import combined, metadata, record
 from kubedrill.providers.docker import labels, provider
 
 
@@ -24,7 +24,7 @@ def test_labels_of_containers_networks_and_volumes() -> None:
 
 
 def test_keys_of_metadata_and_files_in_nodes() -> None:
-    assert (metadata.UPGRADING, metadata.RESTORING, metadata.SOURCE) == (
+    assert (record.UPGRADING, record.RESTORING, record.SOURCE) == (
         "upgrading",
         "restoring",
         "source",

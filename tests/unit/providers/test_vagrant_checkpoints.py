@@ -13,7 +13,7 @@ import vm_world
 from vm_world import World
 
 from kubedrill.errors import KubedrillError
-from kubedrill.providers.metadata import RESTORING
+from kubedrill.providers.record import RESTORING
 from kubedrill.providers.vagrant.provider import VagrantProvider
 
 world = vm_world.world  # a fixture

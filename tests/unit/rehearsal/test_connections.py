@@ -34,7 +34,7 @@ def judge_both(new: list[Sample], kept: list[Sample], name: str = "rollout", **m
     """Judge the cart, whose kept connections borrow the lane of the database."""
     samples = {CART: new, DB: kept}
     record = evidence_of([CART], event(name), **more)
-    rows = (replace(record.rows[0], kept_lane=PROBES[DB].lane),)
+    rows = (replace(record.rows[0], kept_lane=PROBES[DB].probe_name),)
     return verdict.judge(measured(samples), by_lane(samples), replace(record, rows=rows))
 
 
@@ -78,7 +78,9 @@ def judge_crash(new: set[int], kept: set[int]) -> Cell:
     crash = EventPart("it dies", 10, (CART,), end=50, eviction=Eviction(17, 22, {CART: 0}, (), 15))
     samples = {CART: requests(new)[::2], DB: requests(kept)[::4]}
     record = evidence_of([CART], event("node-failure", crash))
-    record = replace(record, rows=(replace(record.rows[0], kept_lane=PROBES[DB].lane),), advice=())
+    record = replace(
+        record, rows=(replace(record.rows[0], kept_lane=PROBES[DB].probe_name),), advice=()
+    )
     return verdict.judge(measured(samples), by_lane(samples), record).cells[0]
 
 

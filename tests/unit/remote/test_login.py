@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite, NotFound
+from kubedrill.host import kubectl
 from kubedrill.remote import login
 from kubedrill.remote.login import Login
 
@@ -160,7 +161,7 @@ def test_kubectl_gets_the_users_files_and_context(
     tool.write_text('#!/bin/sh\necho "$KUBECONFIG"\nprintf "%s\\n" "$@"\ncat\n')
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", str(tool.parent), prepend=":")
-    assert login.program() == str(tool)
+    assert kubectl.program() == str(tool)
     said = Login.of().kubectl("apply", "-f", "-", stdin="a: $(b)").stdout
     assert said.splitlines() == [
         f"{files[0]}:{files[1]}",
@@ -198,8 +199,8 @@ def test_without_a_kubectl_the_newest_that_was_built_runs(
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(MissingPrerequisite, match="kubectl"):
-        login.program()
+        kubectl.program()
     built = tmp_path / "cache" / "kubedrill" / "components" / "kubernetes-1.37-abc" / "kubectl"
     built.parent.mkdir(parents=True)
     built.touch()
-    assert login.program() == str(built)
+    assert kubectl.program() == str(built)

@@ -10,15 +10,16 @@ from typing import Any
 
 import pytest
 
+from kubedrill._compat import judging
 from kubedrill.errors import KubedrillError
+from kubedrill.judge import requirements
 from kubedrill.results import linearizability, porcupine
 from kubedrill.results import run as history
-from kubedrill.results.linearizability import MISSING_VALUE, Judgement, Operation, value
+from kubedrill.results.linearizability import MISSING_VALUE, Judgement, Operation, summarize_numbers
 from kubedrill.results.run import Outcome, Requirement, Restored, Run
-from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.rejudge import rejudge
 
-ONE, TWO, THREE = value((1,)), value((1, 5)), value((1, 5, 9))
+ONE, TWO, THREE = summarize_numbers((1,)), summarize_numbers((1, 5)), summarize_numbers((1, 5, 9))
 
 
 def wrote(
@@ -65,14 +66,14 @@ def check(tmp_path: Path) -> Check:
 
 class TestValues:
     def test_nothing_is_the_value_of_what_is_not_there(self) -> None:
-        assert value(()) == MISSING_VALUE
+        assert summarize_numbers(()) == MISSING_VALUE
 
     def test_each_list_has_another(self) -> None:
         lists = [(), (1,), (15,), (1, 5), (5, 1), (1, 5, 9), (1, 9), (2, 5, 9)]
-        assert len({value(numbers) for numbers in lists}) == len(lists)
+        assert len({summarize_numbers(numbers) for numbers in lists}) == len(lists)
 
     def test_it_says_what_it_is(self) -> None:
-        assert value((1, 5, 9)).startswith("3 numbers up to 9 (")
+        assert summarize_numbers((1, 5, 9)).startswith("3 numbers up to 9 (")
 
 
 class TestChecker:
@@ -96,8 +97,8 @@ class TestChecker:
             pytest.param(4, saw(MISSING_VALUE, 4), "a read that saw nothing", id="a lost write"),
             pytest.param(
                 7,
-                saw(value((5,)), 7),
-                f"a read that saw '{value((5,))}'",
+                saw(summarize_numbers((5,)), 7),
+                f"a read that saw '{summarize_numbers((5,))}'",
                 id="one write of several is lost",
             ),
             pytest.param(
@@ -154,8 +155,8 @@ class TestChecker:
 class TestRestore:
     AFTER = (
         saw(TWO, 12, 12),
-        wrote(TWO, value((1, 5, 13)), 13, 40),
-        saw(value((1, 5, 13)), 14, 40),
+        wrote(TWO, summarize_numbers((1, 5, 13)), 13, 40),
+        saw(summarize_numbers((1, 5, 13)), 14, 40),
     )
 
     def test_what_was_younger_than_the_snapshot_may_be_lost(self, check: Check) -> None:
@@ -191,34 +192,38 @@ class TestRestore:
 
 class TestRule:
     def test_met(self) -> None:
-        one = rules.linearizable(Judgement("linearizable", "all of it", 5, 2))
+        one = requirements.linearizable(Judgement("linearizable", "all of it", 5, 2))
         assert one == Requirement(
             "one order explains all reads and writes of each object",
             "all of it",
             True,
             {"kind": "linearizable"},
         )
-        assert rules.undecided([one]) == []
+        assert requirements.describe_undecided([one]) == []
 
     @pytest.mark.parametrize(("reads", "writes"), [(0, 2), (5, 0), (0, 0)])
     def test_an_empty_history_is_no_pass(self, reads: int, writes: int) -> None:
-        assert not rules.linearizable(Judgement("linearizable", "", reads, writes)).ok
+        assert not requirements.linearizable(Judgement("linearizable", "", reads, writes)).ok
 
     def test_not_met(self) -> None:
-        one = rules.linearizable(Judgement("not linearizable", "stale", 5, 2))
-        assert (one.ok, rules.undecided([one]), rules.proven(one)) == (False, [], True)
+        one = requirements.linearizable(Judgement("not linearizable", "stale", 5, 2))
+        assert (
+            one.ok,
+            requirements.describe_undecided([one]),
+            requirements.is_proven_failure(one),
+        ) == (False, [], True)
 
     def test_undecided(self) -> None:
-        one = rules.linearizable(Judgement("unknown", "too long", 5, 2))
+        one = requirements.linearizable(Judgement("unknown", "too long", 5, 2))
         assert not one.ok
-        assert not rules.proven(one)
-        assert rules.undecided([one]) == [
+        assert not requirements.is_proven_failure(one)
+        assert requirements.describe_undecided([one]) == [
             "one order explains all reads and writes of each object: too long"
         ]
 
     def test_after_a_restore(self) -> None:
         restored = Restored(12, 9.0)
-        one = rules.linearizable(Judgement("linearizable", "", 5, 2), restored)
+        one = requirements.linearizable(Judgement("linearizable", "", 5, 2), restored)
         assert one.rule["restored"] == {"revision": 12, "at": 9.0}
         asked: list[Restored | None] = []
 
@@ -226,7 +231,7 @@ class TestRule:
             asked.append(put_back)
             return Judgement("not linearizable", "now", 5, 2)
 
-        again = rules.again(one, {}, {}, _never, judge)
+        again = judging.again(one, {}, {}, _never, judge)
         assert (again.ok, again.measured, asked) == (False, "now", [restored])
 
 
@@ -240,7 +245,9 @@ class TestASavedRun:
         """A run that passed."""
         (tmp_path / "samples").mkdir()
         linearizability.save(GOOD, tmp_path)
-        requirement = rules.linearizable(porcupine.check(GOOD, None, tmp_path, lambda _: None))
+        requirement = requirements.linearizable(
+            porcupine.check(GOOD, None, tmp_path, lambda _: None)
+        )
         assert requirement.ok
         run = Run(
             "partition",

@@ -104,7 +104,7 @@ def test_a_standby_pod_counts_only_while_the_first_does_not_sample() -> None:
 
     main, standby = [process(0, "..x."), process(6, "xx...")], [process(0, ".x..x......")]
     samples = sorted(
-        (s for pod in service_probes.fill_gaps(main, standby) for s in pod.lanes["web"]),
+        (s for pod in service_probes.fill_gaps(main, standby) for s in pod.probes["web"]),
         key=lambda s: s.start,
     )
     assert [sample.start for sample in samples if sample.outcome != "ok"] == [2, 4]

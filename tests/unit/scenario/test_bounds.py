@@ -7,10 +7,11 @@ from dataclasses import replace
 
 import pytest
 
+from kubedrill._compat import judging
 from kubedrill.judge import outages
+from kubedrill.judge.requirements import mark_undecided, never_together, within
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample
-from kubedrill.scenario import requirement_rules as rules
 
 LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 END = 30.0
@@ -135,14 +136,14 @@ def judged(one: Requirement) -> tuple[str, str, object]:
     ],
 )
 def test_a_gap(figures: ProbeFigures, at_most: float, expected: tuple[str, str, object]) -> None:
-    requirement = rules.gap("API", figures, at_most, None)
+    requirement = judging.gap("API", figures, at_most, None)
     assert judged(requirement) == expected
     failed = f"; {figures.failed} of {figures.samples} requests failed"
     assert requirement.measured.endswith(failed) == bool(figures.failed)
 
 
 def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
-    one = rules.gap("API", asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
+    one = judging.gap("API", asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
     assert (one.text, one.ok) == ("API: no outage longer than 3 s (while one is down)", True)
     assert one.measured == (
         "longest outage 1.00 s, at most 1.10 s; "
@@ -152,21 +153,21 @@ def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
 
 
 def test_no_failure() -> None:
-    assert judged(rules.no_failure("API", asked(late=[(12, 13.3)]))) == (
+    assert judged(judging.no_failure("API", asked(late=[(12, 13.3)]))) == (
         "met",
         "0 of 288 (0.00%)",
         "",
     )
     failed = replace(asked(away=[(3, 3.1)], late=[(12, 17)]), first_bad="3.0 s: timed out")
-    assert judged(rules.no_failure("API", failed)) == (
+    assert judged(judging.no_failure("API", failed)) == (
         "not met",
         "1 of 251 (0.40%), the first at 3.0 s: timed out",
         "",
     )
-    state, measured, cause = judged(rules.no_failure("API", asked(late=[(12, 17)])))
+    state, measured, cause = judged(judging.no_failure("API", asked(late=[(12, 17)])))
     assert (state, cause) == ("undecided", "busy")
     assert measured.startswith("0 of 251 (0.00%); but no request was sent for 4.9 s")
-    assert rules.no_failure("API", asked(late=[(12, 17)]), unseen=5).ok, (
+    assert judging.no_failure("API", asked(late=[(12, 17)]), unseen=5).ok, (
         "slow nodes are asked less often"
     )
 
@@ -178,14 +179,14 @@ def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
     figures = outages.compute_figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
     said = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
-    assert judged(rules.gap("API", figures, 2.5, None)) == ("undecided", said, "busy")
-    assert rules.gap("API", figures, 4, None).ok
+    assert judged(judging.gap("API", figures, 2.5, None)) == ("undecided", said, "busy")
+    assert judging.gap("API", figures, 4, None).ok
 
 
 def test_a_probe_that_died_is_no_busy_computer() -> None:
     figures = asked(late=[(22, 30)])
-    assert judged(rules.gap("API", figures, 3, None))[::2] == ("undecided", "other")
-    assert judged(rules.no_failure("API", figures))[::2] == ("undecided", "other")
+    assert judged(judging.gap("API", figures, 3, None))[::2] == ("undecided", "other")
+    assert judged(judging.no_failure("API", figures))[::2] == ("undecided", "other")
 
 
 @pytest.mark.parametrize(
@@ -199,7 +200,7 @@ def test_a_probe_that_died_is_no_busy_computer() -> None:
     ],
 )
 def test_within(took: float, every: float, state: str) -> None:
-    assert rules.within("the API is back", took, 25, every).state == state
+    assert within("the API is back", took, 25, every).state == state
 
 
 class TestAPartOfTheRun:
@@ -222,7 +223,7 @@ class TestAPartOfTheRun:
     def test_which_gaps_count(
         self, away: list[tuple[float, float]], late: list[tuple[float, float]], state: str
     ) -> None:
-        assert rules.gap("API", asked(away=away, late=late), 3, (10.0, 20.0)).state == state
+        assert judging.gap("API", asked(away=away, late=late), 3, (10.0, 20.0)).state == state
 
     def test_a_question_that_the_fault_caught_on_its_way(self) -> None:
         """It was put before the fault, and given up after it: the whole gap is the fault's."""
@@ -236,17 +237,17 @@ class TestAPartOfTheRun:
         ]
         figures = outages.compute_figures(LANE, samples, [(9.85, 20)], END)
         assert figures.windows[0][0] == 9.8
-        assert rules.gap("API", figures, 3, (9.85, 20.0)).state == "not met"
-        assert rules.gaps(figures, (9.85, 20.0), 3) == figures.windows
+        assert judging.gap("API", figures, 3, (9.85, 20.0)).state == "not met"
+        assert judging.gaps(figures, (9.85, 20.0), 3) == figures.windows
 
 
 def test_only_what_is_undecided_keeps_a_run_from_its_verdict() -> None:
-    met = rules.gap("API", asked(late=[(12, 13.3)]), 2, None)
-    unmet = rules.gap("API", asked(away=[(3, 9)]), 2, None)
-    late = rules.gap("API", asked(late=[(12, 17)]), 2, None)
-    close = rules.gap("API", asked(away=[(11, 13)]), 2, None)
-    full = rules.excused(unmet, "cores were full", "busy")
-    slow = rules.excused(unmet, "nodes are 17 times slower")
+    met = judging.gap("API", asked(late=[(12, 13.3)]), 2, None)
+    unmet = judging.gap("API", asked(away=[(3, 9)]), 2, None)
+    late = judging.gap("API", asked(late=[(12, 17)]), 2, None)
+    close = judging.gap("API", asked(away=[(11, 13)]), 2, None)
+    full = mark_undecided(unmet, "cores were full", "busy")
+    slow = mark_undecided(unmet, "nodes are 17 times slower")
 
     def verdict(*requirements: Requirement) -> tuple[str, str]:
         found = judge(Ending(), requirements, [])
@@ -261,10 +262,10 @@ def test_only_what_is_undecided_keeps_a_run_from_its_verdict() -> None:
 def test_an_outage_from_before_is_not_overlooked_where_none_is_allowed() -> None:
     """Nothing of it began in this part, but every request in this part failed."""
     figures = asked(away=[(9.9, 20.5)])
-    state, measured, cause = judged(rules.gap("API read", figures, 0, (10.0, 20.0)))
+    state, measured, cause = judged(judging.gap("API read", figures, 0, (10.0, 20.0)))
     assert (state, cause) == ("undecided", "other")
     assert "an outage from before went on for 10.00 s" in measured
-    assert judged(rules.gap("API read", asked(away=[(9.9, 11)]), 0, (10.0, 20.0)))[0] == "met", (
+    assert judged(judging.gap("API read", asked(away=[(9.9, 11)]), 0, (10.0, 20.0)))[0] == "met", (
         "it ended soon"
     )
 
@@ -278,11 +279,11 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
         for n in range(count)
     ]
     figures = outages.compute_figures(replace(LANE, interval=interval), away, [(10, 20)], END)
-    assert rules.gap("Service", figures, 5, None).state == "not met"
-    one = rules.gap("Service", figures, 5, None, in_a_row=rules.IN_A_ROW)
+    assert judging.gap("Service", figures, 5, None).state == "not met"
+    one = judging.gap("Service", figures, 5, None, in_a_row=judging.IN_A_ROW)
     assert one.state == state
     assert (
-        rules.again(
+        judging.again(
             one, {"api-read": "Service"}, {"api-read": figures}, lambda _: None, lambda _: None
         )
         == one
@@ -295,8 +296,8 @@ def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
     found = outages.compute_figures(
         ProbeInfo("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30
     )
-    assert rules.gap("API", found, 3, (2, 9)).state == "met"
-    late = rules.gap("API", found, 3, (12, 20))
+    assert judging.gap("API", found, 3, (2, 9)).state == "met"
+    late = judging.gap("API", found, 3, (12, 20))
     assert (late.state, late.measured, late.excuse) == (
         "undecided",
         "unknown",
@@ -309,4 +310,4 @@ def test_fewer_than_two_lanes_are_no_two_that_answer_in_turn(count: int) -> None
     found = outages.compute_figures(
         ProbeInfo("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1
     )
-    assert rules.never_together("API servers", [found] * count).state == "undecided"
+    assert never_together("API servers", [found] * count).state == "undecided"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from kubedrill.scenario.run_verdict import busy, verdict
 
+from kubedrill._compat.judging import busy, verdict
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.verdict import Ending, Inconclusive, Judged, judge
 from kubedrill.results.run import Requirement

@@ -9,8 +9,9 @@ import pytest
 from lab_world import OTHER, WORKER, FakeKube, Make, World, at_least
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
-from kubedrill.faults import FaultRefused, HealFailed, KillNode
+from kubedrill.faults.errors import FaultRefused, HealFailed
 from kubedrill.faults.model import NotUndone
+from kubedrill.faults.node.nodes import KillNode
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
 from kubedrill.judge.verdict import Inconclusive, Unmet

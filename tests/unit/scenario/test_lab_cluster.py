@@ -9,7 +9,7 @@ import pytest
 from lab_world import Make, World
 
 from kubedrill.errors import CommandFailed, NotFound
-from kubedrill.faults import Target
+from kubedrill.faults.model import Target
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import names

@@ -463,4 +463,4 @@ def test_a_users_service_is_awaited_until_its_requests_succeed(
     monkeypatch.setattr(
         monitor, "read_pod_samples", lambda: [SimpleNamespace(probes={service.probe_name: samples})]
     )
-    assert monitor.list_failing_own_probes() == [service.lane] * is_failing
+    assert monitor.list_failing_own_probes() == [service.probe_name] * is_failing

@@ -11,8 +11,8 @@ import drill_session
 import pytest
 from drill_session import HEADER, Fakes, drills, write
 
+from kubedrill._compat import matrix_run
 from kubedrill.faults import user_data
-from kubedrill.matrix import run as matrix
 from kubedrill.probes import own_service
 from kubedrill.scenario import discovery, pytest_plugin, runner
 from kubedrill.scenario.pytest_plugin import DrillItem
@@ -246,7 +246,7 @@ class TestADrillThatTheHostCannotPlay:
             "scenarios", f"--junitxml={junit}", *(f"--drill={name}" for name in names)
         )
         assert result.ret == pytest_plugin.INCONCLUSIVE
-        found = matrix.read("job", names, junit, TerminalExit(result.ret, interrupted=False))
+        found = matrix_run.read("job", names, junit, TerminalExit(result.ret, interrupted=False))
         assert [drill.outcome for drill in found] == ["passed", "inconclusive", "passed"]
         assert found[1].reason == "not on this host no NFQUEUE -> use another"
 

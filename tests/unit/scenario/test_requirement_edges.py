@@ -6,10 +6,11 @@ from dataclasses import replace
 
 import pytest
 
+from kubedrill._compat import judging
+from kubedrill.judge import outages, requirements
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Gap, ProbeFigures, Requirement
-from kubedrill.scenario import requirement_rules as rules
 
 HEALTHY = ProbeFigures("api", 300, 0, 0, 0, 0, (), until=30, interval=0.1)
 
@@ -37,16 +38,16 @@ def outcome(requirement: Requirement) -> str:
 
 def test_of_an_earlier_gap_only_the_time_in_this_part_counts() -> None:
     figures = lane_with(silence(5, 12))
-    assert rules.counted(figures, (10, 20)) == (silence(10, 12),)
-    assert rules.counted(figures, (11, 20)) == (silence(11, 12),)
-    assert [gap.longest for gap in rules.counted(figures, (11.5, 20))] == [0.5]
+    assert outages.list_gaps_in_period(figures, (10, 20)) == (silence(10, 12),)
+    assert outages.list_gaps_in_period(figures, (11, 20)) == (silence(11, 12),)
+    assert [gap.longest for gap in outages.list_gaps_in_period(figures, (11.5, 20))] == [0.5]
 
 
 def test_only_outages_of_this_part_and_beyond_a_length_are_listed() -> None:
     figures = lane_with(outage(1, 1.5), silence(3, 9), outage(11, 13))
-    assert rules.gaps(figures, None) == ((1, 1.5), (11, 13))
-    assert rules.gaps(figures, None, 0.5) == ((11, 13),)
-    assert rules.gaps(figures, (0, 10)) == ((1, 1.5),)
+    assert judging.gaps(figures, None) == ((1, 1.5), (11, 13))
+    assert judging.gaps(figures, None, 0.5) == ((11, 13),)
+    assert judging.gaps(figures, (0, 10)) == ((1, 1.5),)
 
 
 @pytest.mark.parametrize(
@@ -64,33 +65,33 @@ def test_the_host_is_the_cause_if_punctual_requests_would_have_decided(
     gap: Gap,
     expected: str,
 ) -> None:
-    assert outcome(rules.gap("API", lane_with(gap), 2, None)) == expected
+    assert outcome(judging.gap("API", lane_with(gap), 2, None)) == expected
 
 
 def test_a_gap_at_the_limit_does_not_change_why_another_is_undecided() -> None:
     ended_early = silence(28, 30)
-    assert outcome(rules.gap("API", lane_with(silence(3, 9), ended_early), 2, None)) == "busy"
+    assert outcome(judging.gap("API", lane_with(silence(3, 9), ended_early), 2, None)) == "busy"
 
 
 def test_a_limit_below_a_second_can_be_met() -> None:
-    assert rules.gap("API", HEALTHY, 0.5, None).ok
+    assert judging.gap("API", HEALTHY, 0.5, None).ok
 
 
 def test_an_exact_outage_has_no_bounds_in_its_description() -> None:
     measured = "longest outage 3.00 s; 10 of 300 requests failed"
-    assert rules.gap("API", lane_with(outage(10, 13)), 2, None).measured == measured
-    assert rules.gap("API", lane_with(outage(10, 13)), 4, None).measured == measured
+    assert judging.gap("API", lane_with(outage(10, 13)), 2, None).measured == measured
+    assert judging.gap("API", lane_with(outage(10, 13)), 4, None).measured == measured
 
 
 def test_enough_failures_in_a_row_prove_an_outage() -> None:
-    assert outcome(rules.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=10)) == "not met"
-    by_chance = rules.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=11)
+    assert outcome(judging.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=10)) == "not met"
+    by_chance = judging.gap("API", lane_with(outage(10, 16)), 5, None, in_a_row=11)
     assert by_chance.state == "undecided"
     assert "by chance" in by_chance.excuse
 
 
 def test_the_rule_of_a_gap_is_stored_as_before() -> None:
-    requirement = rules.gap("API", HEALTHY, 0, (2, 8))
+    requirement = judging.gap("API", HEALTHY, 0, (2, 8))
     when = "from 2 s to 8 s of the run"
     assert requirement.text == f"API: never down ({when})"
     assert requirement.rule == {
@@ -104,52 +105,52 @@ def test_the_rule_of_a_gap_is_stored_as_before() -> None:
 
 
 def test_a_part_is_judged_if_sampling_ended_in_it_but_not_before() -> None:
-    assert rules.gap("API", HEALTHY, 3, (29, 40)).ok
-    unsampled = rules.gap("API", HEALTHY, 3, (30, 40), "too late")
+    assert judging.gap("API", HEALTHY, 3, (29, 40)).ok
+    unsampled = judging.gap("API", HEALTHY, 3, (30, 40), "too late")
     assert outcome(unsampled) == "other"
     assert unsampled.text == "API: no outage longer than 3 s (too late)"
 
 
 def test_a_short_outage_in_another_part_is_mentioned() -> None:
     figures = replace(lane_with(outage(1, 1.5)), failed=6, unknown=4)
-    measured = rules.gap("API", figures, 3, (10, 20)).measured
+    measured = judging.gap("API", figures, 3, (10, 20)).measured
     assert "0 requests failed then, 10 of 300" in measured
     assert "an outage of 0.50 s" in measured
 
 
 @pytest.mark.parametrize(("end", "expected"), [(12, "met"), (12.5, "other")])
 def test_an_earlier_outage_may_go_on_for_two_seconds(end: float, expected: str) -> None:
-    requirement = rules.gap("API", lane_with(outage(5, end)), 0, (10, 20))
+    requirement = judging.gap("API", lane_with(outage(5, end)), 0, (10, 20))
     assert (requirement.text[:15], outcome(requirement)) == ("API: never down", expected)
 
 
 @pytest.mark.parametrize(("end", "expected"), [(12, "met"), (12.5, "busy")])
 def test_requests_may_be_two_seconds_late(end: float, expected: str) -> None:
-    assert outcome(rules.no_failure("API", lane_with(silence(10, end)))) == expected
+    assert outcome(judging.no_failure("API", lane_with(silence(10, end)))) == expected
 
 
 @pytest.mark.parametrize(("samples", "expected"), [(5, "met"), (4, "other")])
 def test_five_samples_are_needed(samples: int, expected: str) -> None:
-    assert outcome(rules.no_failure("API", replace(HEALTHY, samples=samples))) == expected
+    assert outcome(judging.no_failure("API", replace(HEALTHY, samples=samples))) == expected
 
 
 def test_a_time_limit_is_undecided_if_the_state_was_read_too_rarely() -> None:
-    assert outcome(rules.within("back", 25.5, 25)) == "not met"
-    unsure = rules.within("back", 25.5, 25, every=0.5)
+    assert outcome(requirements.within("back", 25.5, 25)) == "not met"
+    unsure = requirements.within("back", 25.5, 25, every=0.5)
     assert outcome(unsure) == "other"
     assert "every 0.5 s" in unsure.excuse
 
 
 def test_the_shortest_overlap_of_refusals_is_proof() -> None:
     lanes = [replace(HEALTHY, refused=((1, 2.25),)), replace(HEALTHY, refused=((2, 3),))]
-    assert rules.proven(rules.never_together("servers", lanes))
-    alone = rules.never_together("servers", lanes[:1])
+    assert requirements.is_proven_failure(requirements.never_together("servers", lanes))
+    alone = requirements.never_together("servers", lanes[:1])
     assert (outcome(alone), alone.measured) == ("other", "only 1 to compare")
 
 
 @pytest.mark.parametrize("acknowledged", [0, 1])
 def test_no_lost_write_means_nothing_without_a_write(acknowledged: int) -> None:
-    assert rules.writes(WritesCheck(acknowledged, (), (), 0, 0)).ok is bool(acknowledged)
+    assert requirements.writes(WritesCheck(acknowledged, (), (), 0, 0)).ok is bool(acknowledged)
 
 
 @pytest.mark.parametrize(
@@ -163,14 +164,14 @@ def test_no_lost_write_means_nothing_without_a_write(acknowledged: int) -> None:
     ],
 )
 def test_an_order_needs_reads_and_writes(judgement: Judgement, expected: str, proven: bool) -> None:
-    requirement = rules.linearizable(judgement)
+    requirement = requirements.linearizable(judgement)
     assert (outcome(requirement), requirement.proven) == (expected, proven)
 
 
 def test_sleep_and_dead_probes_are_not_the_fault_of_busy_cores() -> None:
-    assert outcome(rules.awake([(20, 10)])) == "other"
+    assert outcome(requirements.awake([(20, 10)])) == "other"
     dead = replace(HEALTHY, samples=5, failed=2, unknown=3)
     too_few = replace(HEALTHY, samples=4, failed=4)
-    requirement = rules.answered({"API": dead, "DNS": too_few, "Web": dead})
+    requirement = requirements.answered({"API": dead, "DNS": too_few, "Web": dead})
     assert outcome(requirement) == "other"
     assert requirement.measured.endswith(": API, Web")

@@ -6,11 +6,12 @@ import lab_world
 import pytest
 from lab_world import WORKER, Make, World, at_least
 
+from kubedrill._compat import judging
+from kubedrill.judge import requirements
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import Requirement, Restored
-from kubedrill.scenario import requirement_rules as rules
 
 make, world = lab_world.make, lab_world.world  # fixtures
 
@@ -137,7 +138,9 @@ class TestRequire:
         assert world.required() == [
             ("every acknowledged write is stored, in order", measured, ok, "writes")
         ]
-        assert rules.proven(world.lab.requirements[0]) == (check.acknowledged > 0 and not ok)
+        assert requirements.is_proven_failure(world.lab.requirements[0]) == (
+            check.acknowledged > 0 and not ok
+        )
 
     def test_writes_after_a_restore(self, world: World) -> None:
         world.monitor.check = WritesCheck(9, (), (), 0, 0, rolled_back=(7, 8))
@@ -153,7 +156,7 @@ class TestRequire:
             asked.append(restored)
             return world.monitor.check
 
-        assert rules.again(one, {}, {}, check, world.monitor.judge) == one
+        assert judging.again(one, {}, {}, check, world.monitor.judge) == one
         assert asked == [Restored(100, 5.0)]
 
     def test_linearizable(self, world: World) -> None:
@@ -177,7 +180,7 @@ class TestRequire:
         world.monitor.judgement = Judgement("unknown", "too long", 20, 9)
         world.lab.require_linearizable()
         assert world.lab.doubts == []
-        assert rules.undecided(world.lab.requirements) == [f"{text}: too long"]
+        assert requirements.describe_undecided(world.lab.requirements) == [f"{text}: too long"]
         assert world.kinds()[-1] == ("assumptions", "say", f"UNDECIDED: {text} (too long)")
 
     @pytest.mark.parametrize(
@@ -196,17 +199,17 @@ class TestRequire:
             ("API servers: never two down at a time", measured, ok, "together")
         ]
         (one,) = full.lab.requirements
-        assert rules.proven(one) != ok, "no cores were too full for it"
+        assert requirements.is_proven_failure(one) != ok, "no cores were too full for it"
         figures = {name: full.monitor.figures(name, ()) for name in full.monitor.names()}
         assert (
-            rules.again(one, {}, figures, lambda _: full.monitor.check, full.monitor.judge) == one
+            judging.again(one, {}, figures, lambda _: full.monitor.check, full.monitor.judge) == one
         )
 
     def test_lanes_without_samples_are_not_never_together(self, world: World) -> None:
         world.monitor.count = 0
         world.lab.require_never_together(["api-read", "service"], "API servers")
         (one,) = world.lab.requirements
-        assert (one.ok, rules.proven(one)) == (False, False)
+        assert (one.ok, requirements.is_proven_failure(one)) == (False, False)
         assert one.measured == "never two; no requests on api-read, service"
 
     def test_a_lane_without_samples_is_not_without_failure(self, world: World) -> None:

@@ -11,6 +11,7 @@ import run_world
 from rehearsed import requests
 from run_world import World, good
 
+from kubedrill._compat import judging
 from kubedrill.errors import Busy
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
@@ -18,7 +19,6 @@ from kubedrill.report import page
 from kubedrill.report.summary import stored
 from kubedrill.results.run import ProbeInfo, Run
 from kubedrill.scenario import Scenario, runner
-from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.locks import lock_cluster
@@ -99,7 +99,7 @@ def test_the_users_service_is_first_and_checkup_is_next(
     figures = tuple(
         outages.compute_figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
     )
-    missed = rules.gap("shop/web", figures[2], 0, None)
+    missed = judging.gap("shop/web", figures[2], 0, None)
     about = (
         "drain",
         "",

@@ -12,10 +12,10 @@ import pytest
 import run_world
 from fake_computer import Computer
 from fake_node import Call
-from kubedrill.scenario.run_verdict import verdict
 from run_world import KUBELET, World, engine_gone, good
 
 from kubedrill import report
+from kubedrill._compat.judging import verdict
 from kubedrill.api import ShrinkBack, inject
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.model import NotUndone

@@ -10,14 +10,14 @@ from functools import partial
 import pytest
 from drill_limits import require
 
-from kubedrill.judge import outages
+from kubedrill._compat import judging
+from kubedrill.judge import outages, requirements
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.judge.load import HostLoad
 from kubedrill.judge.saved import SavedEvidence
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Restored, Sample
-from kubedrill.scenario import requirement_rules as rules
 
 LANE = ProbeInfo("own-web", "Web", 0.1, "service", "new")
 RESTORED = Restored(revision=7, at=5)
@@ -71,8 +71,8 @@ def make_requirements(samples: list[Sample]) -> list[Requirement]:
         outage(RequestLimit(DOWNTIME, 1, (8, 15)), when="at the end"),
         never_down,
         outage(RequestLimit(DOWNTIME, 1), in_a_row=50),
-        rules.as_no_failure(never_down, "Web", figures),
-        rules.never_together("servers", [figures, replace(figures, lane="other")]),
+        requirements.as_no_failure(never_down, "Web", figures),
+        requirements.never_together("servers", [figures, replace(figures, lane="other")]),
         require(LANE, RequestLimit(FAILURES, 1), samples, until=15),
         require(LANE, RequestLimit(LATENCY, 1, (2, 9)), samples, until=15),
         require(LANE, RequestLimit(LATENCY, 1, ignores_refusals=True), samples, until=15),
@@ -92,10 +92,10 @@ def test_new_samples_give_what_the_drill_would_have_got(samples: list[Sample]) -
 
 
 def test_writes_are_judged_again_with_their_restore() -> None:
-    lost = rules.writes(replace(INTACT, lost=(1,)), RESTORED)
-    assert judge_again(lost, GOOD) == rules.writes(INTACT, RESTORED)
-    unknown = rules.linearizable(replace(LINEARIZABLE, result="unknown"), RESTORED)
-    assert judge_again(unknown, GOOD) == rules.linearizable(LINEARIZABLE, RESTORED)
+    lost = requirements.writes(replace(INTACT, lost=(1,)), RESTORED)
+    assert judge_again(lost, GOOD) == requirements.writes(INTACT, RESTORED)
+    unknown = requirements.linearizable(replace(LINEARIZABLE, result="unknown"), RESTORED)
+    assert judge_again(unknown, GOOD) == requirements.linearizable(LINEARIZABLE, RESTORED)
 
 
 def test_rules_of_older_versions_get_defaults() -> None:
@@ -125,12 +125,12 @@ def judge_excused(
     cause: str = "busy",
 ) -> tuple[str, str, str]:
     """The state, cause and excuse of a requirement that was saved with an excuse."""
-    judged = judge_again(rules.excused(requirement, "an excuse", cause), samples)
+    judged = judge_again(requirements.mark_undecided(requirement, "an excuse", cause), samples)
     return judged.state, judged.undecided, judged.excuse
 
 
 ONE_SECOND = require(LANE, RequestLimit(DOWNTIME, 1), GOOD, until=15)
-NO_FAILURE = rules.no_failure("Web", add_up(GOOD))
+NO_FAILURE = judging.no_failure("Web", add_up(GOOD))
 EXCUSED = ("undecided", "busy", "an excuse")
 
 
@@ -141,7 +141,7 @@ def test_an_excuse_stays_as_long_as_the_limit_is_missed() -> None:
 
 def test_a_kept_limit_stays_undecided_if_no_pod_was_hit() -> None:
     """Stored runs have these words, so they must not change."""
-    untested = rules.excused(ONE_SECOND, "the drill hit none of its pods")
+    untested = requirements.mark_undecided(ONE_SECOND, "the drill hit none of its pods")
     assert judge_again(untested, GOOD) == untested
 
 
@@ -154,7 +154,7 @@ def test_busy_cores_do_not_excuse_refused_connections() -> None:
 def test_refusals_count_only_in_outages_that_miss_the_limit() -> None:
     short_refusal = sample_lane(refused=(1, 1.5), timed_out=(9, 12))
     assert judge_excused(ONE_SECOND, short_refusal) == EXCUSED
-    second_half = rules.gap("Web", add_up(GOOD), 1, (8, 15))
+    second_half = judging.gap("Web", add_up(GOOD), 1, (8, 15))
     early_refusal = sample_lane(refused=(1, 4), timed_out=(9, 12))
     assert judge_excused(second_half, early_refusal) == EXCUSED
     too_close_to_tell = sample_lane(refused=(3, 4))

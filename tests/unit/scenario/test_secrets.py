@@ -57,8 +57,8 @@ def test_services_that_differ_in_a_token_have_lanes_and_limits_of_their_own() ->
     urls = [f"https://shop.example/health?key={TOKEN}{number}" for number in "ab"]
     watching = Watching.of(urls, [], [f"{urls[1]} 2s", f"{urls[0]} 3s"])
     lanes = ["own-https-shop-example-health", "own-https-shop-example-health-2"]
-    assert [one.lane for one in watching.services] == lanes
-    assert [one.lane for one in watching.judged()] == lanes[::-1]
+    assert [one.probe_name for one in watching.services] == lanes
+    assert [one.probe_name for one in watching.parse_limits()] == lanes[::-1]
     assert TOKEN not in f"{watching.services} {[one.title for one in watching.services]}"
 
 
@@ -125,7 +125,7 @@ def test_errors_of_the_probe_lose_their_url() -> None:
     )
     unknown = f'{json.dumps(f"own,own,1s,{CART.question()}")}: "own" is neither http nor dns'
     found = in_pod.parse([f"t stdout F {sample}\n", f"t stderr F {unknown}\n"], 0)
-    assert found.lanes["own"][0].detail == "context deadline exceeded"
+    assert found.probes["own"][0].detail == "context deadline exceeded"
     assert found.noise == ('"own" is neither http nor dns',)
 
 

@@ -22,14 +22,14 @@ PLENTY = 20.0
 
 
 def test_limits() -> None:
-    assert Limit.of("service 10s") == Limit("pod-service", 10)
-    assert Limit.of(" api  1m") == Limit("api-read", 60)
+    assert Limit.parse_outage("service 10s") == Limit("pod-service", 10)
+    assert Limit.parse_outage(" api  1m") == Limit("api-read", 60)
 
 
 @pytest.mark.parametrize("text", ["", "service", "10s", "disk 10s", "service soon"])
 def test_what_is_no_limit(text: str) -> None:
     with pytest.raises(InvalidSpec):
-        Limit.of(text)
+        Limit.parse_outage(text)
 
 
 @pytest.fixture(params=["default", "ignored"])
@@ -51,7 +51,7 @@ def test_the_drill_is_interrupted_once_the_lane_is_silent_for_too_long(sigint: o
         return 3.0 * len(asked)
 
     def drill() -> None:
-        with Limit("pod-service", 5).kept(silent_for):
+        with Limit("pod-service", 5).enforce(silent_for):
             try:
                 threading.Event().wait(PLENTY)
             finally:
@@ -66,9 +66,9 @@ def test_the_drill_is_interrupted_once_the_lane_is_silent_for_too_long(sigint: o
 
 
 def test_ctrl_c_stays_ctrl_c_and_a_good_lane_disturbs_nobody() -> None:
-    with Limit("pod-service", 5).kept(lambda _: 5.0):
+    with Limit("pod-service", 5).enforce(lambda _: 5.0):
         pass
-    with pytest.raises(KeyboardInterrupt), Limit("pod-service", 5).kept(lambda _: 0.0):
+    with pytest.raises(KeyboardInterrupt), Limit("pod-service", 5).enforce(lambda _: 0.0):
         raise KeyboardInterrupt
 
 
@@ -80,7 +80,7 @@ def test_a_failed_undo_after_it_is_no_ctrl_c_of_the_user(
 
     def body(lab: Lab) -> None:
         lab.baseline(0)
-        with Limit("pod-service", 5).kept(lambda _: 9.0), lab.fault(KUBELET):
+        with Limit("pod-service", 5).enforce(lambda _: 9.0), lab.fault(KUBELET):
             world.broken = lambda call: (
                 Result(1, "", "no") if call.argv[:2] == ("systemctl", "start") else None
             )

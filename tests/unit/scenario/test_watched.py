@@ -13,7 +13,7 @@ import shop_api
 from lab_world import World
 from shop_api import ShopApi, pod, policy
 
-from kubedrill.faults import KillNode
+from kubedrill.faults.node.nodes import KillNode
 from kubedrill.faults.node.scheduling import Drain
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.verdict import Inconclusive, Unmet

@@ -16,8 +16,8 @@ URL, CART = "https://shop.example/health", "shop/cart:8080/ready"
 
 def test_limits_name_them_or_lanes_of_the_drill() -> None:
     watching = Watching.of([URL], [CART], ["shop/cart 5s", "shop.example 1m", "api 2s"])
-    own = [one.lane for one in watching.services]
-    assert watching.judged() == [Limit(own[1], 5), Limit(own[0], 60), Limit("api-read", 2)]
+    own = [one.probe_name for one in watching.services]
+    assert watching.parse_limits() == [Limit(own[1], 5), Limit(own[0], 60), Limit("api-read", 2)]
 
 
 def test_they_pass_another_process_unchanged() -> None:
@@ -69,7 +69,7 @@ def test_the_moment_until_a_policy_admits_a_new_probe_is_no_outage(
 
 def test_who_asks() -> None:
     services = Watching.of([URL], [CART]).services
-    assert [probe.lane.title for probe in service_probes.own_probes(services, 0.1)] == [
+    assert [probe.probe_info.title for probe in service_probes.own_probes(services, 0.1)] == [
         f"{URL} from your machine"
     ]
     *_, own = service_probes.pod_probes("drill", services, 0.1)

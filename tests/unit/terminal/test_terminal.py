@@ -16,7 +16,7 @@ from kubedrill.terminal.terminal_text import width_of, wrapped
 PRELUDE = """
 import threading
 from kubedrill.system import live_line, shell
-from kubedrill.console import Console, Passing
+from kubedrill.terminal.console import Console, Passing
 console, pause = Console(), threading.Event().wait
 with live_line.enabled():
 """
