@@ -101,7 +101,7 @@ from kubedrill.kube.timers import Timers
 from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.results.run import Restored
+from kubedrill.results.run import Restored, Window
 from kubedrill.runbooks.runbook import EXAMPLE as EXAMPLE_RUNBOOK
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario import scenario, workload
@@ -120,6 +120,8 @@ from kubedrill.scenario.controllers.leaders import Leader, Leaders
 from kubedrill.scenario.controllers.watches import Interruption
 from kubedrill.scenario.controllers.workloads import is_users
 from kubedrill.scenario.lab import Lab, names
+from kubedrill.scenario.probe_limits import NODE_PORT_PROBE, POD_SERVICE_PROBE
+from kubedrill.scenario.recording.periods import FaultPeriod
 from kubedrill.scenario.safeguards import bystanders
 from kubedrill.scenario.sampling.controller_probes import ControllerProbes
 from kubedrill.system.shell import Result
@@ -133,6 +135,8 @@ __all__ = [
     "HELLO_IMAGE",
     "HOLLOW_LABEL",
     "NODE_GRACE",
+    "NODE_PORT_PROBE",
+    "POD_SERVICE_PROBE",
     "ZONE",
     "AgentsCheck",
     "ApiUnavailable",
@@ -161,6 +165,7 @@ __all__ = [
     "EtcdSnapshot",
     "FailoverCheck",
     "Fault",
+    "FaultPeriod",
     "FaultRefused",
     "File",
     "FillDisk",
@@ -236,6 +241,7 @@ __all__ = [
     "Unmet",
     "VisitingImage",
     "VisitingRegistry",
+    "Window",
     "WorkloadSnapshot",
     "addon_manager",
     "addon_manifests",

@@ -105,7 +105,7 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
 
 def change_config_map(
     lab: Lab, old_configuration: str, new_configuration: str
-) -> contextlib.AbstractContextManager[None]:
+) -> contextlib.AbstractContextManager[object]:
     """Keep a new ClusterConfiguration in kubeadm's ConfigMap for a block."""
     lab.say(
         "change the ConfigMap first, "

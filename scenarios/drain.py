@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
+    POD_SERVICE_PROBE,
     CheckResult,
     Cordon,
     Drain,
@@ -15,14 +17,18 @@ from kubedrill.api import (
     Target,
     bystanders,
     checks,
+    names,
     scenario,
     workload,
 )
 
 
-@scenario(workers=2, shared=True)
+@scenario(workers=2, pod_nodes=2, shared=True)
 def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s") -> None:
     """Drain a worker under load: no request may fail while its pods move.
+
+    It drains a control plane instead if that runs a pod of your Service, or if no worker takes
+    pods.
 
     If a Service of the user's is watched, the drill ends once that Service is judged. Otherwise it
     goes on to test a PodDisruptionBudget and taints with its own pods.
@@ -36,10 +42,7 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
     watched_services = lab.monitor.own_services
     tests_budget_and_taints = not watched_services
     victim = run_pods(lab, replicas, at_least, linger)
-    # Run the probe pod on a control plane if possible, so that it is not on the drained node.
-    # A cluster that kubedrill did not create may show no control planes.
-    probe_candidates = lab.control_planes() or lab.workers()
-    lab.baseline(seconds=5, inside=probe_candidates[-1].name)
+    lab.baseline(seconds=5, inside=choose_probe_node(lab, victim))
     drain_the_node(lab, victim, replicas, has_budget=at_least > 0 and tests_budget_and_taints)
     lab.verify()
     require_no_lost_request(lab)
@@ -51,10 +54,11 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
 
 
 def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
-    """Run hello with its Service and PodDisruptionBudget, and return the worker to drain."""
-    # On a shared cluster, the drain evicts only the drill's own pods, so any worker will do.
-    victim = None if lab.shared else _choose_worker(lab)
-    preferred_node = victim.node if victim else ""
+    """Run hello with its Service and PodDisruptionBudget, and return the node to drain."""
+    candidates = names(lab.target_nodes())
+    # On a shared cluster, the drain evicts only the drill's own pods, so any candidate will do.
+    victim = None if lab.shared else _choose_node(lab, candidates)
+    preferred_node = victim.node if victim else _choose_node_for_hello(lab, candidates)
     objects = [
         workload.deployment("hello", replicas, spread=False, linger=linger, near=preferred_node),
         workload.service("hello", workload.NODE_PORT),
@@ -64,7 +68,13 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     lab.probe_limits.hello_linger_seconds = float(linger.removesuffix("s"))
     lab.apply(*objects)
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
-    return lab.target(victim or Target(pods[0].node, "runs a pod of hello"))
+    return lab.target(victim or _find_node_with_pod(lab, pods, candidates))
+
+
+def choose_probe_node(lab: Lab, victim: Target) -> str:
+    """Return a node that is not drained, preferably a control plane."""
+    nodes = names([*lab.pod_nodes(), *lab.control_planes()])
+    return next(node for node in reversed(nodes) if node != victim.node)
 
 
 def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool) -> None:
@@ -93,8 +103,8 @@ def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool)
 
 
 def require_no_lost_request(lab: Lab) -> None:
-    lab.require_no_failure("service")
-    lab.require_no_failure("pod-service")
+    lab.require_no_failure(NODE_PORT_PROBE)
+    lab.require_no_failure(POD_SERVICE_PROBE)
 
 
 def try_each_taint(lab: Lab, node: str) -> None:
@@ -107,7 +117,7 @@ def try_each_taint(lab: Lab, node: str) -> None:
     with lab.folded("checking with the drill's own pods what each kind of taint does"):
         lab.apply(workload.deployment("tainted", replicas=2, grace=1, linger="0s", near=node))
         lab.expect(
-            "a pod runs on each worker",
+            "two pods run on different nodes",
             lambda: lab.pods("tainted"),
             lambda pods: checks.pods_running(pods, 2),
             within=60,
@@ -121,29 +131,42 @@ def try_each_taint(lab: Lab, node: str) -> None:
         _require_pod_avoids_taint(lab, node)
 
 
-def _choose_worker(lab: Lab) -> Target | None:
-    """Return the worker to drain, or None if any worker will do.
+def _choose_node(lab: Lab, candidates: list[str]) -> Target | None:
+    """Return the node to drain, or None if any candidate will do.
 
-    In order of preference: the worker with the pods of a watched Service, a worker on which a drain
-    deletes no data, and a worker with only data that the user allows to be deleted.
+    In order of preference: the node with the pods of a watched Service, a node on which a drain
+    deletes no data, and a node with only data that the user allows to be deleted.
     """
-    workers = [worker.name for worker in lab.workers()]
-    watched_worker = lab.aim(workers)
-    if watched_worker:
-        bystanders.assume_drainable(lab, watched_worker.node)
-        return watched_worker
-    safe_workers = [worker for worker in workers if not bystanders.lost_by_drain(lab, worker)]
-    if safe_workers == workers:
+    watched_node = lab.find_watched_node(candidates)
+    if watched_node:
+        bystanders.assume_drainable(lab, watched_node.node)
+        return watched_node
+    safe_nodes = [node for node in candidates if not bystanders.lost_by_drain(lab, node)]
+    if safe_nodes == candidates:
         return None
-    if safe_workers:
-        return Target(safe_workers[0], "has no data of other pods")
-    allowed_workers = [worker for worker in workers if bystanders.may_drain(lab, worker)]
-    if not allowed_workers:
-        # No worker may be drained. This call ends the drill and names the data at risk. It returns
+    if safe_nodes:
+        return Target(safe_nodes[0], "has no data of other pods")
+    allowed_nodes = [node for node in candidates if bystanders.may_drain(lab, node)]
+    if not allowed_nodes:
+        # No node may be drained. This call ends the drill and names the data at risk. It returns
         # only if that data has disappeared since the check above.
-        bystanders.assume_drainable(lab, workers[0])
+        bystanders.assume_drainable(lab, candidates[0])
         return None
-    return Target(allowed_workers[0], "has only data that may be deleted")
+    return Target(allowed_nodes[0], "has only data that may be deleted")
+
+
+def _choose_node_for_hello(lab: Lab, candidates: Sequence[str]) -> str:
+    """Return the node that the pods of hello should prefer; '' if only workers take pods."""
+    are_all_workers = all(node.role == "worker" for node in lab.pod_nodes())
+    return "" if are_all_workers else candidates[0]
+
+
+def _find_node_with_pod(lab: Lab, pods: Sequence[PodSnapshot], candidates: Sequence[str]) -> Target:
+    nodes = [node for node in candidates if any(pod.node == node for pod in pods)]
+    lab.assume_true(
+        "a node that may be drained runs a pod of hello", bool(nodes), _describe_placement(pods)
+    )
+    return Target(nodes[0], "runs a pod of hello")
 
 
 def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:

@@ -56,7 +56,7 @@ def choose_victims(lab: Lab, leaders: Sequence[Leader]) -> list[Leader]:
     return victims
 
 
-def freeze_pods(lab: Lab, full_names: Collection[str]) -> AbstractContextManager[None]:
+def freeze_pods(lab: Lab, full_names: Collection[str]) -> AbstractContextManager[object]:
     """Keep pods frozen for a block. Each is named as NAMESPACE/NAME."""
     pods = [pod for pod in lab.read(lab.api.pods) if f"{pod.namespace}/{pod.name}" in full_names]
     faults = [FreezePod(pod.node, pod.namespace, pod.name) for pod in pods]

@@ -2,6 +2,8 @@
 
 With a stacked etcd, the drill first moves etcd's leadership to the node of the active controller
 manager, so that one node's death hits both.
+
+Without workers, one control plane survives both faults, and runs all pods of the drill.
 """
 
 from __future__ import annotations
@@ -11,13 +13,16 @@ from dataclasses import dataclass
 from functools import partial
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     AgentsCheck,
     CheckResult,
     ControllerProbes,
+    FaultPeriod,
     KillNode,
     Lab,
     Target,
     Timers,
+    bystanders,
     checks,
     etcd,
     names,
@@ -26,6 +31,29 @@ from kubedrill.api import (
     targets,
     workload,
 )
+
+
+@scenario(control_planes=3, workers=2, pod_nodes=1, endpoint=True)
+def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
+    """Kill the control-plane node that leads etcd, then two nodes at once:
+    no acknowledged write may be lost.
+
+    If etcd has nodes of its own, its leader dies together with a control-plane node. Then two of
+    etcd's three nodes die.
+
+    Args:
+        balanced: False runs the negative control instead.
+    """
+    if not balanced:
+        negative_control(lab)
+        return
+    setup = prepare(lab)
+    one_member_down = kill_the_leader(lab, setup)
+    seconds_without_writes = lose_the_quorum(lab, setup)
+    lab.verify()
+    require_quick_failover(lab, setup, during=one_member_down)
+    require_consistent_writes(lab, seconds_without_writes)
+
 
 # Seconds. HAProxy removes a server after 2 failed checks, 0.5 s apart.
 BALANCER_SECONDS = 1.5
@@ -37,6 +65,8 @@ DEAD_MEMBER_SECONDS = 10
 # Seconds that a recovery may take beyond an outage: the kill itself, and a request that waits for
 # its timeout.
 KILL_SECONDS = 2
+# Seconds from a kill until its node is Ready again, at most, on a sound cluster.
+LONGEST_DEATH_SECONDS = 120
 # The longest outage of each probe that is allowed with a stacked etcd.
 OUTAGE_LIMIT_SECONDS = {"api-read": 3, "api-write": 6}
 CONTROLLER_MANAGER = "kube-controller-manager"
@@ -55,9 +85,6 @@ DEAD_MEMBER_EXPLANATION = (
 # How the report names the first victims if etcd is external.
 EXTERNAL_ETCD_VICTIMS = "etcd's leader and a control-plane node"
 
-# Start and end of a part of the run, in seconds.
-Window = tuple[float, float]
-
 
 @dataclass(frozen=True)
 class FailoverSetup:
@@ -68,6 +95,7 @@ class FailoverSetup:
         lease_holders: for each of LEASE_COMPONENTS, the node on which it is the leader.
         leader: the node of etcd's leader.
         control_plane: the control-plane node that dies first. With a stacked etcd, it is `leader`.
+        survivors: the nodes of the drill's pods, which no fault hits.
     """
 
     members: list[str]
@@ -75,6 +103,7 @@ class FailoverSetup:
     lease_holders: dict[str, Target]
     leader: Target
     control_plane: Target
+    survivors: list[str]
     controllers: ControllerProbes
     agents: AgentsCheck
     timers: Timers
@@ -98,79 +127,56 @@ class FailoverSetup:
         return DEAD_MEMBER_SECONDS if self.has_external_etcd else 0
 
 
-@scenario(control_planes=3, workers=2, endpoint=True)
-def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
-    """Kill the control-plane node that leads etcd, then two nodes at once:
-    no acknowledged write may be lost.
-
-    If etcd has nodes of its own, its leader dies together with a control-plane node. Then two of
-    etcd's three nodes die.
-
-    Args:
-        balanced: False runs the negative control instead.
-    """
-    if not balanced:
-        negative_control(lab)
-        return
-    setup = prepare(lab)
-    one_member_down = kill_the_leader(lab, setup)
-    seconds_without_writes = lose_the_quorum(lab, setup)
-    lab.verify()
-    require_quick_failover(lab, setup, during=one_member_down)
-    require_consistent_writes(lab, seconds_without_writes)
-
-
 def prepare(lab: Lab) -> FailoverSetup:
-    """Run the drill's pods, choose the node to kill first, and measure the healthy cluster."""
-    workload.run_hello(lab, replicas=2)
-    members = names(etcd.etcd_nodes(lab.cluster.nodes))
-    has_external_etcd = etcd.alone(members[0])
-    with lab.folded(""):
+    """Choose the node to kill first, run the drill's pods, and measure the healthy cluster."""
+    with lab.quietly():
         lease_holders = {
             component: _find_lease_holder(lab, component) for component in LEASE_COMPONENTS
         }
     agents = AgentsCheck(lab)
     node = _choose_control_plane(lab, agents, lease_holders[CONTROLLER_MANAGER].node)
-    if has_external_etcd:
+    survivors = _choose_survivors(lab, first_victim=node)
+    workload.run_hello(lab, replicas=2, only_on=survivors)
+    if lab.has_external_etcd:
         leader = lab.target(_find_etcd_leader(lab))
         control_plane = lab.target(Target(node, "control-plane node to kill"))
     else:
-        leader = lab.target(_move_etcd_leadership(lab, node))
+        reason = "so that one death hits as much as it can"
+        leader = lab.target(_move_etcd_leadership(lab, node, reason))
         control_plane = leader
     setup = FailoverSetup(
-        members=members,
-        has_external_etcd=has_external_etcd,
+        members=names(etcd.etcd_nodes(lab.cluster.nodes)),
+        has_external_etcd=lab.has_external_etcd,
         lease_holders=lease_holders,
         leader=leader,
         control_plane=control_plane,
+        survivors=survivors,
         controllers=ControllerProbes(lab),
         agents=agents,
         timers=recovery.read_timers(lab),
     )
-    lab.baseline(seconds=8)
+    lab.baseline(seconds=8, inside=survivors[-1], node_ports=survivors)
     setup.controllers.await_watches()
     return setup
 
 
-def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
-    """Keep etcd's leader dead until the control plane and its clients have recovered.
-
-    Return when it was down.
-    """
-    with kill_first_nodes(lab, setup), setup.agents.requiring_api_without(setup.control_plane.node):
+def kill_the_leader(lab: Lab, setup: FailoverSetup) -> FaultPeriod:
+    """Keep etcd's leader dead until the control plane and its clients have recovered."""
+    with (
+        kill_first_nodes(lab, setup) as one_member_down,
+        setup.agents.requiring_api_without(setup.control_plane.node),
+    ):
         await_failover(lab, setup)
         # Wait for the watches while the node is still dead. A rebooted node would reset the old
         # connections, and so help their clients.
         setup.controllers.await_resumed(predicted=setup.controllers.NOTICED)
         recovery.await_requests(lab)
-    # Of the latest victims, take the first, which is etcd's leader.
-    victim_count = len(setup.first_victims)
-    one_member_down = lab.windows()[-victim_count]
-    await_healthy_control_plane(lab, setup.timers)
+    recovery.await_control_plane(lab, setup.timers)
+    lab.await_watched()
     return one_member_down
 
 
-def kill_first_nodes(lab: Lab, setup: FailoverSetup) -> AbstractContextManager[None]:
+def kill_first_nodes(lab: Lab, setup: FailoverSetup) -> AbstractContextManager[FaultPeriod]:
     """Keep etcd's leader and a control plane dead for a block."""
     role = setup.leader.role
     if setup.has_external_etcd:
@@ -186,7 +192,7 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
     """
     # Repeated runs shall hit the periodic health checks at different moments.
     lab.moments.pause()
-    leader = _find_etcd_leader(lab).node
+    leader = _choose_last_member(lab, setup)
     followers = [member for member in setup.members if member != leader]
     lab.say("now kill two of three etcd members: without a quorum, the API must stop on purpose")
     with lab.fault(*(KillNode(follower) for follower in followers), role="etcd loses its quorum"):
@@ -203,13 +209,14 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
     recovery.await_answer(
         lab, "reads succeed again", ["api-read"], within=90 + setup.election_seconds, predicted=8
     )
-    await_healthy_control_plane(lab, setup.timers)
+    recovery.await_control_plane(lab, setup.timers)
     setup.controllers.await_resumed()
+    lab.await_watched()
     lab.hold(seconds=1)
     return seconds_without_writes
 
 
-def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: Window) -> None:
+def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: FaultPeriod) -> None:
     """Limit the outages while one member of etcd was down, and write the drill's summary."""
     api_recovery = 0.0
     for probe, seconds in OUTAGE_LIMIT_SECONDS.items():
@@ -220,7 +227,7 @@ def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: Window) ->
         )
         api_recovery = max(api_recovery, probe_recovery)
         lab.require_downtime(probe, limit, between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
-    lab.require_downtime("service", 2, between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
+    lab.require_downtime(NODE_PORT_PROBE, 2, between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
 
     controllers = setup.controllers
     pod_recovery = controllers.require_connections(between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
@@ -246,10 +253,9 @@ def negative_control(lab: Lab) -> None:
     This must fail.
     """
     setup = prepare(lab)
-    with kill_first_nodes(lab, setup):
+    with kill_first_nodes(lab, setup) as one_member_down:
         await_failover(lab, setup)
-    one_member_down = lab.span()
-    await_healthy_control_plane(lab, setup.timers)
+    recovery.await_control_plane(lab, setup.timers)
     lab.verify()
     _, _, node_number = setup.control_plane.node.rpartition("-")
     lab.require_downtime(
@@ -280,14 +286,6 @@ def await_failover(lab: Lab, setup: FailoverSetup) -> None:
     _schedule_a_third_pod(lab, setup)
 
 
-def await_healthy_control_plane(lab: Lab, timers: Timers) -> None:
-    with lab.folded("waiting until all API servers, members of etcd and nodes are back"):
-        recovery.await_apis(lab, within=180, predicted=12)
-        recovery.await_members(lab, within=90, predicted=15)
-        # A node that was back in time has never been NotReady.
-        recovery.await_nodes(lab, within=100 + timers.takeover)
-
-
 def _choose_control_plane(lab: Lab, agents: AgentsCheck, manager_node: str) -> str:
     """Return the control plane whose death hurts most.
 
@@ -300,7 +298,27 @@ def _choose_control_plane(lab: Lab, agents: AgentsCheck, manager_node: str) -> s
             "so that node will die"
         )
         return agents.only_server
-    return lab.endpoint.aim(manager_node)
+    return lab.endpoint.choose_control_plane(preferred=manager_node)
+
+
+def _choose_survivors(lab: Lab, first_victim: str) -> list[str]:
+    """Return the workers that take pods, or else one control plane."""
+    candidates = [node for node in lab.pod_nodes() if node.name != first_victim]
+    lab.assume_true(f"a node other than {first_victim} takes pods", bool(candidates))
+    workers = [node.name for node in candidates if node.role == "worker"]
+    survivors = workers or [candidates[-1].name]
+    for node in names(lab.control_planes()):
+        if node not in survivors:
+            bystanders.assume_killable(lab, node, seconds=LONGEST_DEATH_SECONDS)
+    return survivors
+
+
+def _choose_last_member(lab: Lab, setup: FailoverSetup) -> str:
+    """Return the member that outlives the quorum. It leads etcd, and so could accept writes."""
+    survivor = setup.survivors[-1]
+    if survivor in setup.members:
+        return _move_etcd_leadership(lab, survivor, "which runs the drill's pods").node
+    return _find_etcd_leader(lab).node
 
 
 def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> None:
@@ -326,7 +344,7 @@ def _schedule_a_third_pod(lab: Lab, setup: FailoverSetup) -> None:
     scale = partial(
         lab.kubectl, "scale", f"--namespace={lab.namespace}", "deployment/hello", "--replicas=3"
     )
-    with lab.folded(""):
+    with lab.quietly():
         lab.expect(
             "the API accepts a third replica", scale, lambda _: True, within=45 + takeover, every=1
         )
@@ -341,15 +359,12 @@ def _schedule_a_third_pod(lab: Lab, setup: FailoverSetup) -> None:
     )
 
 
-def _move_etcd_leadership(lab: Lab, node: str) -> Target:
+def _move_etcd_leadership(lab: Lab, node: str, reason: str) -> Target:
     """Make a node the leader of etcd, unless it leads already, and return it as a target."""
     old_leader = _find_etcd_leader(lab)
     if old_leader.node == node:
         return old_leader
-    lab.say(
-        f"move etcd's leadership from {old_leader.node} to {node}, "
-        "so that one death hits as much as it can"
-    )
+    lab.say(f"move etcd's leadership from {old_leader.node} to {node}, {reason}")
 
     def hand_over() -> Target:
         # On busy cores the handover may time out, and etcd may elect another leader meanwhile.

@@ -127,7 +127,7 @@ def freeze_under_a_watchdog(
     return began_at, lab.now()
 
 
-def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[None]:
+def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[object]:
     """Suspend each worker's kubelet for a `with` block.
 
     The kubelets are not stopped instead, because before Kubernetes 1.35 a restarted kubelet marks

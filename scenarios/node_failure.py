@@ -10,13 +10,17 @@ from dataclasses import dataclass
 
 from kubedrill.api import (
     NODE_GRACE,
+    NODE_PORT_PROBE,
+    POD_SERVICE_PROBE,
     CheckResult,
+    FaultPeriod,
     KillNode,
     Lab,
     NodeSnapshot,
     PodSnapshot,
     Target,
     Timers,
+    Window,
     bystanders,
     checks,
     metallb,
@@ -30,44 +34,22 @@ from kubedrill.api import (
 # node is NotReady, and the time for which the drill's pods tolerate that.
 GRACE_SECONDS = 20
 TOLERATION_SECONDS = 5
-# Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
-PROXY_SECONDS = 5
 # Flags for the controller manager, if a new cluster is created for the drill.
 SHORT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
 DEFAULT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
-# Parts of the run for which limits hold, as the report names them.
-UNTIL_REPLACED = "from the kill until the pods are replaced"
-WHILE_DEAD = "while the node is dead"
-
-# Start and end of a part of the run, in seconds.
-Window = tuple[float, float]
 
 
-@dataclass(frozen=True)
-class NodeFailureSetup:
-    """What the drill knows before the fault.
-
-    Args:
-        toleration: seconds for which the pods of hello stay on a node that is gone.
-        announces_address: whether the victim announces the address of hello's Service for MetalLB.
-    """
-
-    victim: Target
-    replicas: int
-    timers: Timers
-    toleration: float
-    announces_address: bool
-
-
-@scenario(workers=2, shared=True, extraArgs=SHORT_GRACE_FLAGS, prefers=["extraArgs"])
+@scenario(workers=2, pod_nodes=2, shared=True, extraArgs=SHORT_GRACE_FLAGS, prefers=["extraArgs"])
 def node_failure(lab: Lab) -> None:
     """Kill a worker; its pods must be replaced on another node in the time that the
     settings predict.
+
+    It kills a control plane instead if that runs a pod of your Service, or if no worker takes pods.
     """
     run(lab, tolerate=TOLERATION_SECONDS)
 
 
-@scenario(workers=2, slow=True, extraArgs=DEFAULT_GRACE_FLAGS, prefers=["extraArgs"])
+@scenario(workers=2, pod_nodes=2, slow=True, extraArgs=DEFAULT_GRACE_FLAGS, prefers=["extraArgs"])
 def node_failure_default(lab: Lab) -> None:
     """Kill a worker of a cluster with Kubernetes' defaults:
     replacing its pods takes about six minutes.
@@ -84,58 +66,97 @@ def run(lab: Lab, *, tolerate: int | None, replicas: int = 2) -> None:
         replicas: number of pods behind the Service. With a single pod, no other can take over.
     """
     setup = prepare(lab, tolerate, replicas)
-    until_replaced = kill_the_worker(lab, setup)
-    await_the_worker(lab, setup)
+    while_dead, replaced_at = kill_the_node(lab, setup)
+    await_the_node(lab, setup)
     lab.verify()
-    require_timely_replacement(lab, setup, until_replaced)
+    require_timely_replacement(lab, setup, while_dead, replaced_at)
+
+
+# Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
+PROXY_SECONDS = 5
+# Seconds in which a controller manager that has taken the Lease fills its caches.
+MANAGER_START_SECONDS = 5
+# Parts of the run for which limits hold, as the report names them.
+UNTIL_REPLACED = "from the kill until the pods are replaced"
+WHILE_DEAD = "while the node is dead"
+
+
+@dataclass(frozen=True)
+class NodeFailureSetup:
+    """What the drill knows before the fault.
+
+    Args:
+        toleration: seconds for which the pods of hello stay on a node that is gone.
+        announces_address: whether the victim announces the address of hello's Service for MetalLB.
+    """
+
+    victim: Target
+    replicas: int
+    timers: Timers
+    toleration: float
+    announces_address: bool
+    is_control_plane: bool
+
+    @property
+    def failover_seconds(self) -> float:
+        """By how much the loss of a control plane can delay Kubernetes' reaction; 0 for a worker.
+
+        etcd elects a leader, and another controller manager takes over. That one has seen no
+        heartbeat yet, so it counts the grace period from its own start.
+        """
+        if not self.is_control_plane:
+            return 0
+        return 2 * self.timers.etcd_timeout + self.timers.takeover + MANAGER_START_SECONDS
 
 
 def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
-    """Run the pods of hello, choose the worker to kill, and measure the healthy cluster."""
+    """Run the pods of hello, choose the node to kill, and measure the healthy cluster."""
     timers = recovery.read_timers(lab)
     toleration = timers.toleration if tolerate is None else tolerate
     _say_prediction(lab, timers, toleration)
 
-    workers = names(lab.workers())
-    watched_worker = lab.aim(workers)
-    near = watched_worker.node if watched_worker else ""
+    pod_nodes = names(lab.pod_nodes())
+    candidates = [node for node in names(lab.target_nodes()) if lab.survives_without(node)]
+    lab.assume_true("the cluster survives the loss of a node that takes pods", bool(candidates))
+    watched_node = lab.find_watched_node(candidates)
+    near = watched_node.node if watched_node else candidates[0]
     lab.apply(
         workload.deployment("hello", replicas, tolerate=tolerate, spread=replicas > 1, near=near),
         workload.service("hello", workload.NODE_PORT),
     )
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
 
-    announcer = None if watched_worker else workload.announce_hello(lab)
-    preferred_worker = watched_worker or announcer
-    victim = lab.target(preferred_worker or _find_worker_with_pod(pods, workers))
+    announcer = None if watched_node else _find_announcer(lab, candidates)
+    victim = lab.target(watched_node or announcer or _find_node_with_pod(pods, candidates))
     # The node stays down until its pods are evicted and replaced, and then has to boot.
     bystanders.assume_killable(lab, victim.node, seconds=toleration + 60)
     _note_missing_pod(lab, victim.node, pods)
 
-    survivor = next((worker for worker in workers if worker != victim.node), "")
+    survivor = next((node for node in pod_nodes if node != victim.node), "")
     # Only a high request rate tells random failures from an outage.
-    lab.baseline(seconds=5, inside=survivor, dense=True)
+    lab.baseline(seconds=5, inside=survivor, dense=True, node_ports=pod_nodes)
     return NodeFailureSetup(
-        victim, replicas, timers, toleration, announces_address=announcer is not None
+        victim,
+        replicas,
+        timers,
+        toleration,
+        announces_address=announcer is not None,
+        is_control_plane=victim.node in names(lab.control_planes()),
     )
 
 
-def kill_the_worker(lab: Lab, setup: NodeFailureSetup) -> Window:
-    """Keep the worker dead until requests succeed again.
-
-    Return when it died, and when its pods were replaced.
-    """
-    killed_at = lab.now()
-    with lab.fault(KillNode(setup.victim), role=setup.victim.role):
-        _await_taint(lab, setup.victim.node, setup.timers)
+def kill_the_node(lab: Lab, setup: NodeFailureSetup) -> tuple[FaultPeriod, float]:
+    """Keep the node dead until requests succeed again. Also return when its pods were replaced."""
+    with lab.fault(KillNode(setup.victim), role=setup.victim.role) as while_dead:
+        _await_taint(lab, setup)
         _await_replacement(lab, setup)
         replaced_at = lab.now()
         recovery.await_requests(lab)
-    return killed_at, replaced_at
+    return while_dead, replaced_at
 
 
-def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
-    """Wait until the restarted worker is Ready, and has removed its evicted pods."""
+def await_the_node(lab: Lab, setup: NodeFailureSetup) -> None:
+    """Wait until the restarted node is Ready, and has removed its evicted pods."""
     node = setup.victim.node
     lab.expect(
         f"{node} is Ready again",
@@ -144,36 +165,42 @@ def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
         within=120,
         predicted=5,
     )
+    if setup.is_control_plane:
+        recovery.await_control_plane(lab, setup.timers)
     recovery.await_plugin(lab)
     workload.await_hello(lab, setup.replicas, "the old pods are gone", predicted=5)
     lab.await_watched()
 
 
-def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced: Window) -> None:
+def require_timely_replacement(
+    lab: Lab, setup: NodeFailureSetup, while_dead: FaultPeriod, replaced_at: float
+) -> None:
     """Require that requests and pods recovered as soon as the timers allow; write the summary."""
     timers = setup.timers
-    killed_at, replaced_at = until_replaced
+    killed_at = while_dead.start
+    until_replaced = (killed_at, replaced_at)
     lab.fact("from the kill to all pods ready elsewhere", f"{replaced_at - killed_at:.1f} s")
 
     # Until the node is NotReady, kube-proxy sends every second new connection to the dead pod. So
-    # single requests fail at random, but there must be no long outage.
-    probe = "pod-service" if lab.shared else "service"
+    # single requests fail at random, but there must be no long outage. A shared cluster is judged
+    # from inside.
+    probe = POD_SERVICE_PROBE if lab.shared else NODE_PORT_PROBE
     lab.require_downtime(
         probe, at_most=5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True
     )
-    recovery_limit = timers.node_grace + timers.node_monitor + PROXY_SECONDS
+    seconds_to_not_ready = setup.failover_seconds + timers.node_grace + timers.node_monitor
+    recovery_limit = seconds_to_not_ready + PROXY_SECONDS
     recovery_seconds = lab.require_recovery(
-        "pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD
+        POD_SERVICE_PROBE, recovery_limit, between=while_dead, when=WHILE_DEAD
     )
     if setup.announces_address:
-        _require_address_moved(lab, until_replaced, recovery_limit)
+        _require_address_moved(lab, until_replaced, while_dead, recovery_limit)
 
-    # The worst case of each timer, plus 15 s for the new pods to start.
-    replacement_limit = (
-        timers.not_ready + timers.heartbeat / 2 + timers.node_monitor + setup.toleration + 15
-    )
+    # The taint may come one check later, and the new pods get 15 s to start.
+    replacement_limit = seconds_to_not_ready + timers.node_monitor / 2 + setup.toleration + 15
     lab.require_within("the pods were replaced", killed_at, replaced_at, replacement_limit)
-    lab.summary = _format_summary(recovery_seconds, replaced_at - killed_at)
+    lab.summary = _format_summary(setup, recovery_seconds, replaced_at - killed_at)
+    _note_failover(lab, setup)
     _note_dead_node_port(lab)
 
 
@@ -187,13 +214,17 @@ def _say_prediction(lab: Lab, timers: Timers, toleration: float) -> None:
     recovery.say_own_toleration(lab, timers, toleration)
 
 
-def _find_worker_with_pod(pods: Sequence[PodSnapshot], workers: Sequence[str]) -> Target:
-    """Return the node of a pod, preferably one of `workers`.
+def _find_announcer(lab: Lab, candidates: Sequence[str]) -> Target | None:
+    announcer = workload.announce_hello(lab)
+    return announcer if announcer and announcer.node in candidates else None
 
-    In a cluster that kubedrill did not create, a pod may run on a node that the drill cannot kill.
-    """
-    node = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
-    return Target(node, "runs a pod of hello", "kubectl get pods")
+
+def _find_node_with_pod(pods: Sequence[PodSnapshot], candidates: Sequence[str]) -> Target:
+    """Return the first candidate that runs a pod, or else the first one."""
+    for node in candidates:
+        if any(pod.node == node for pod in pods):
+            return Target(node, "runs a pod of hello", "kubectl get pods")
+    return Target(candidates[0], "takes pods")
 
 
 def _note_missing_pod(lab: Lab, node: str, pods: Sequence[PodSnapshot]) -> None:
@@ -204,13 +235,15 @@ def _note_missing_pod(lab: Lab, node: str, pods: Sequence[PodSnapshot]) -> None:
         )
 
 
-def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
-    """Wait until Kubernetes has marked a dead node as NotReady, and then as unreachable."""
+def _await_taint(lab: Lab, setup: NodeFailureSetup) -> None:
+    """Wait until Kubernetes has marked the dead node as NotReady, and then as unreachable."""
+    node = setup.victim.node
+    timers = setup.timers
     lab.expect(
         f"{node} is NotReady",
         lab.api.nodes,
         lambda nodes: _is_not_ready(nodes, node),
-        within=2 * timers.not_ready + 20,
+        within=setup.failover_seconds + 2 * timers.not_ready + 20,
         predicted=timers.not_ready,
     )
     lab.expect(
@@ -245,41 +278,55 @@ def _await_replacement(lab: Lab, setup: NodeFailureSetup) -> None:
     )
 
 
-def _require_address_moved(lab: Lab, until_replaced: Window, recovery_limit: float) -> None:
+def _require_address_moved(
+    lab: Lab, until_replaced: Window, while_dead: FaultPeriod, recovery_limit: float
+) -> None:
     """Require that MetalLB moved the Service's address to another node in time."""
     speaker_count = len(lab.workers()) + len(lab.control_planes())
     move_limit = metallb.longest_move(speaker_count)
     lab.require_downtime("address", move_limit, between=until_replaced, when=UNTIL_REPLACED)
     lab.require_recovery(
-        "address", max(move_limit, recovery_limit), between=lab.span(), when=WHILE_DEAD
+        "address", max(move_limit, recovery_limit), between=while_dead, when=WHILE_DEAD
     )
 
 
-def _format_summary(recovery_seconds: float, replacement_seconds: float) -> str:
+def _format_summary(
+    setup: NodeFailureSetup, recovery_seconds: float, replacement_seconds: float
+) -> str:
     has_lost_requests = bool(recovery_seconds)
     outcome = f"recovered in {recovery_seconds:.1f} s" if has_lost_requests else "lost no request"
+    victim = "a control plane" if setup.is_control_plane else "a worker"
     return (
-        f"a worker died; the drill's Service {outcome}, "
+        f"{victim} died; the drill's Service {outcome}, "
         f"and its pods were replaced in {replacement_seconds:.0f} s"
     )
 
 
-def _note_dead_node_port(lab: Lab) -> None:
-    """Add a note if requests to the dead worker's node port failed until the undo.
+def _note_failover(lab: Lab, setup: NodeFailureSetup) -> None:
+    if setup.is_control_plane:
+        lab.note(
+            f"the limits allow {setup.failover_seconds:g} s more than for a worker: "
+            "with its API server, the cluster may lose the leaders of etcd and of the "
+            "controller manager, and the next one starts the node's grace period anew"
+        )
 
-    The probe `service` calls each worker in turn, the dead one too, as a client without health
+
+def _note_dead_node_port(lab: Lab) -> None:
+    """Add a note if requests to the dead node's node port failed until the undo.
+
+    The probe calls each node in turn, the dead one too, as a client without health
     checks does.
     """
-    if not lab.has_probe("service"):
+    if not lab.has_probe(NODE_PORT_PROBE):
         return
     # The probe has a recovery after each fault and each undo. The first follows the kill.
-    after_kill = lab.figures("service").recoveries[0]
+    after_kill = lab.figures(NODE_PORT_PROBE).recoveries[0]
     if not after_kill:
         return
     has_recovered_before_undo = after_kill.seconds is not None
     if not has_recovered_before_undo:
         failed = f"{after_kill.failed} of {after_kill.samples} requests"
-        lab.note(f"the dead worker's node port failed until the undo ({failed} to all workers)")
+        lab.note(f"the dead node's node port failed until the undo ({failed} to all nodes)")
 
 
 def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:

@@ -109,7 +109,7 @@ def reboot_hastily(lab: Lab, first: Node, second: Node) -> None:
     await_control_plane(lab)
 
 
-def keep_drained(lab: Lab, node: Node) -> contextlib.AbstractContextManager[None]:
+def keep_drained(lab: Lab, node: Node) -> contextlib.AbstractContextManager[object]:
     """Keep a node drained for a `with` block. An external etcd node has nothing to drain."""
     if node.role == "etcd":
         return contextlib.nullcontext()

@@ -131,7 +131,7 @@ class ApiEndpoint:
             else:
                 link.close()
 
-    def aim(self, preferred: str) -> str:
+    def choose_control_plane(self, preferred: str) -> str:
         """Return the control plane whose loss would affect clients most.
 
         That is the holder of the floating address, or else a node that gets connections. Among
@@ -217,6 +217,9 @@ class ApiEndpoint:
     def _run(self, node: str, *argv: str) -> str:
         timeout = self._cluster.limit(30)
         return self._cluster.node(node).run(argv, check=False, show=False, timeout=timeout).stdout
+
+    # Name of earlier releases.
+    aim = choose_control_plane
 
 
 def parse_holding_periods(

@@ -10,20 +10,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from kubedrill.kube.client import ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.kube.plugins import Plugin, PluginWorkload
+from kubedrill.kube.scheduling import TEMPORARY_TAINTS
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
 
 _CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane:NoSchedule"
 _NOT_READY_TAINT = "node.kubernetes.io/not-ready:NoExecute"
-# Taints that the controller manager removes by itself once the node is healthy. All others, such as
-# `unschedulable` of a cordoned node, stay until somebody removes them.
-# https://kubernetes.io/docs/reference/labels-annotations-taints/#node-kubernetes-io-not-ready
-_TEMPORARY_TAINTS = (
-    "node.kubernetes.io/not-ready",
-    "node.kubernetes.io/unreachable",
-    "node.kubernetes.io/network-unavailable",
-    "node.cilium.io/agent-not-ready",  # Cilium's operator removes this one
-)
 # Matches the message of a kubelet whose only problem is a missing network plugin. With several
 # problems, the message is a list in brackets. The second alternative tolerates an uninitialized
 # CSINode in that list, because a new kubelet keeps reporting it for 10 s.
@@ -78,7 +70,7 @@ def _is_still_tainted(node: NodeSnapshot) -> bool:
             continue  # ordinary pods cannot run on this control plane anyway
         key_and_value, _, _effect = taint.partition(":")
         key, _, _value = key_and_value.partition("=")
-        if key in _TEMPORARY_TAINTS:
+        if key in TEMPORARY_TAINTS:
             return True
     return False
 

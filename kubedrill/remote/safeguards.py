@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.host import facts
-from kubedrill.kube import snapshots
+from kubedrill.kube import scheduling, snapshots
 from kubedrill.kube.objects import Object
 from kubedrill.kube.snapshots import CONTROL_PLANE, NodeSnapshot
 from kubedrill.remote.platform import platforms
@@ -60,17 +60,11 @@ def list_schedulable(
     Args:
         control_planes: whether the pods tolerate the usual taint of control planes.
     """
-    tolerated = CONTROL_PLANE_TAINT if control_planes else ""
-
-    def tolerates_taints(node: NodeSnapshot) -> bool:
-        return all(
-            taint == tolerated or taint.endswith(":PreferNoSchedule") for taint in node.taints
-        )
-
+    tolerated = [CONTROL_PLANE_TAINT] if control_planes else []
     return [
         node
         for node in nodes
-        if not node.unschedulable and runs_image(node.machine) and tolerates_taints(node)
+        if scheduling.takes_pods(node, tolerated) and runs_image(node.machine)
     ]
 
 

@@ -21,6 +21,7 @@ from kubedrill.config.spec_loader import load
 from kubedrill.scenario.settings import merge
 
 if TYPE_CHECKING:
+    from kubedrill.kube.snapshots import NodeSnapshot
     from kubedrill.scenario.lab import Lab
 
 # Settings that are minimums: a cluster may have more than a drill needs. All other settings must
@@ -48,6 +49,10 @@ class Scenario:
         kernel: what the drill needs of its nodes' kernel: keys of `KERNEL_FEATURES_BY_NEED` in
             faults/needs.py.
         runbook: a runbook changes the drill's cluster permanently.
+        pod_nodes: how many nodes must take the drill's pods.
+        any_role: whether control planes count among those nodes. If so, the workers in `needs` are
+            only those of a new cluster.
+        chosen_workers: the number of workers that the user has asked for; 0 if none.
     """
 
     name: str
@@ -64,6 +69,14 @@ class Scenario:
     reuse: bool = True
     endpoint: bool = False
     runbook: bool = False
+    pod_nodes: int = 0
+    any_role: bool = False
+    chosen_workers: int = 0
+
+    @property
+    def min_workers(self) -> int:
+        """The fewest workers that an existing cluster may have."""
+        return self.chosen_workers if self.any_role else self.spec("drill").workers
 
     def without_preferred_settings(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
@@ -78,6 +91,7 @@ class Scenario:
         """Return why an existing cluster does not fit: too few nodes, or another setting."""
         # Compare complete configurations, with defaults filled in, but only in the relevant keys.
         wanted = self.spec(spec.name).model_dump(by_alias=True)
+        wanted["workers"] = self.min_workers
         relevant_keys = (self.needs.keys() | set(COUNTS)) & wanted.keys()
         actual = spec.model_dump(by_alias=True)
         reasons = []
@@ -90,6 +104,13 @@ class Scenario:
             elif not _contains(actual[key], wanted[key]):
                 reasons.append(f"{key}: {actual[key]}, needed {wanted[key]}")
         return reasons
+
+    def explain_too_few_nodes(self, nodes: Sequence[NodeSnapshot]) -> str:
+        """Return why too few of a cluster's nodes take the drill's pods; '' if enough do."""
+        # Imported late: it is slow to import, and pytest always loads this module.
+        from kubedrill.scenario.fitting.pod_nodes import explain_shortage
+
+        return explain_shortage(nodes, self.pod_nodes, any_role=self.any_role)
 
     def conflicts(self, settings: Mapping[str, Any]) -> list[str]:
         """Return the conflicts between the user's settings and the drill's needs."""
@@ -109,6 +130,8 @@ class Scenario:
                 return _list_upgrade_conflicts(given)
             # Resolve an alias such as 'default' to a version number.
             needed = versions.in_components(needed) or needed
+        if key == "workers" and needed > given and self._can_do_with(settings):
+            return []
         if key in COUNTS:
             return [f"needs {key} {needed} or more"] if needed > given else []
         if isinstance(needed, Mapping):
@@ -119,11 +142,20 @@ class Scenario:
             is_compatible = needed == given
         return [] if is_compatible else [f"needs {key} {needed}"]
 
+    def _can_do_with(self, settings: Mapping[str, Any]) -> bool:
+        """Return whether a new cluster with these settings takes the pods, on nodes of any role."""
+        from kubedrill.scenario.fitting.pod_nodes import predict_nodes
+
+        if not self.any_role:
+            return False
+        return not self.explain_too_few_nodes(predict_nodes(self.within(settings).spec("drill")))
+
     def within(self, settings: Mapping[str, Any]) -> Scenario:
         """Return a copy of the drill whose needs also include the user's settings.
 
-        For node counts, the larger number wins. For other settings, the drill's value wins, except
-        for nested settings (component flags) that the drill lists in `prefers`.
+        For node counts, the larger number wins, but with `any_role` the user decides the workers.
+        For other settings, the drill's value wins, except for nested settings (component flags)
+        that the drill lists in `prefers`.
         """
         # Three layers are merged: the user's settings, the drill's settings, and the exceptions.
         drill_settings = {}
@@ -138,8 +170,10 @@ class Scenario:
         for key in COUNTS:
             if key in settings:
                 overrides[key] = max(settings[key], self.needs.get(key, 0))
-        needs = merge(settings, drill_settings)
-        return replace(self, needs=merge(needs, overrides))
+        if self.any_role and "workers" in settings:
+            overrides["workers"] = settings["workers"]
+        needs = merge(merge(settings, drill_settings), overrides)
+        return replace(self, needs=needs, chosen_workers=settings.get("workers", 0))
 
 
 def scenario(
@@ -155,6 +189,7 @@ def scenario(
     reuse: bool = True,
     endpoint: bool = False,
     runbook: bool = False,
+    pod_nodes: int | None = None,
     **settings: Any,
 ) -> Callable[[Callable[[Lab], None]], Scenario]:
     """Return a decorator that turns a function into a drill.
@@ -163,7 +198,7 @@ def scenario(
 
     Args:
         control_planes: minimum number of control planes.
-        workers: minimum number of workers.
+        workers: minimum number of workers. They must take pods, unless `settings` taint some.
         slow: whether the drill takes so long that it runs only if the user asks for it.
         builds: directories of images/components whose programs the drill uses. They are built
             before the drill begins, so the build takes none of its time.
@@ -179,6 +214,8 @@ def scenario(
             Drills of controllers always can.
         runbook: whether the function has a parameter `runbook`. Such a drill runs only if the user
             names it.
+        pod_nodes: lets the drill run on any cluster in which so many nodes take pods, whatever
+            their role. `workers` is then only the default for a new cluster.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
     # Imported late: it is slow to import, and pytest always loads this module.
@@ -186,6 +223,8 @@ def scenario(
 
     # Validates the names of the features.
     kernel_needs = validate_needs(kernel)
+    has_own_taints = any(node.get("taints") for node in settings.get("nodes", {}).values())
+    pod_workers = 0 if has_own_taints else workers
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
         title, text = _split_docstring(body.__doc__ or "")
@@ -206,6 +245,8 @@ def scenario(
             reuse=reuse and not controllers and not runbook,
             endpoint=endpoint or controllers,
             runbook=runbook,
+            pod_nodes=pod_workers if pod_nodes is None else pod_nodes,
+            any_role=pod_nodes is not None,
         )
 
     return declare

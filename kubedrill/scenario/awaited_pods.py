@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Collection
 
 from kubedrill.clusters.cluster import Cluster
@@ -15,6 +16,8 @@ from kubedrill.providers.base import KUBERNETES_ROLES
 # autoscaler may add a node. The wait itself tolerates a hopeless cause for a while longer.
 # Together, that is two rounds of the autoscaler, enough for it to announce a new node.
 _AUTOSCALER_GRACE_SECONDS = 9
+# How the scheduler and the API server say that a pod does not fit.
+_NO_ROOM = re.compile(r"\d Insufficient |\d Too many pods|exceeded quota")
 
 
 def explain(
@@ -45,3 +48,8 @@ def explain(
         api, name, nodes, [namespace], since=0, starting=scheduling_grace, foreign=is_shared
     )
     return missing_pods.why(workloads)
+
+
+def lacks_room(explanation: str) -> bool:
+    """Return whether Kubernetes has no room for a pod. That says nothing about a fault."""
+    return bool(_NO_ROOM.search(explanation))

@@ -29,9 +29,10 @@ from kubedrill.judge import requirements as rules
 from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, Doubt, RequestLimit
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.judge.verdict import Inconclusive, Unmet
-from kubedrill.kube import client, retry
+from kubedrill.kube import client, retry, scheduling
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
+from kubedrill.kube.components import etcd
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.probes import own_service
 from kubedrill.providers import speed
@@ -45,6 +46,7 @@ from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.moments import HEARTBEAT_SECONDS, Moments
 from kubedrill.scenario.output.narrator import Narrator, WaitProgress, describe_target
 from kubedrill.scenario.probe_limits import ProbeLimits
+from kubedrill.scenario.recording.periods import Between, FaultPeriod, as_window
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 from kubedrill.scenario.sampling import fault_effects, wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -55,7 +57,6 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
 T = TypeVar("T")
-_Window = tuple[float, float] | None
 # Errors that are expected while a cluster is broken on purpose.
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
 # Seconds between two reads of `expect`, unless a drill sets another interval.
@@ -162,6 +163,30 @@ class Lab:
         """Return the control planes, in order."""
         return [node for node in self.cluster.nodes if node.role == "control-plane"]
 
+    def pod_nodes(self) -> list[Node]:
+        """Return the nodes that take the drill's pods now: workers first, then control planes."""
+        usable_names = [node.name for node in self.read(self.api.nodes) if self._takes_pods(node)]
+        nodes = [*self.workers(), *self.control_planes()]
+        return [node for node in nodes if node.name in usable_names]
+
+    def _takes_pods(self, node: client.NodeSnapshot) -> bool:
+        return scheduling.takes_pods(node)
+
+    def target_nodes(self) -> list[Node]:
+        """Return the `pod_nodes` that the drill may hit: on a shared cluster, only workers."""
+        return self.pod_nodes()
+
+    @property
+    def has_external_etcd(self) -> bool:
+        return any(node.role == "etcd" for node in self.cluster.nodes)
+
+    def survives_without(self, node: str) -> bool:
+        """Return whether etcd keeps its quorum, and an API server is left, if this node stops."""
+        members = names(etcd.etcd_nodes(self.cluster.nodes))
+        if node in members and len(members) - 1 <= len(members) / 2:
+            return False
+        return names(self.control_planes()) != [node]
+
     def kubectl(
         self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
     ) -> Result:
@@ -265,6 +290,10 @@ class Lab:
         """
         return self._narrator.folded(summary)
 
+    def quietly(self) -> contextlib.AbstractContextManager[None]:
+        """Leave the log lines of the block to the report and `--verbose`."""
+        return self.folded("")
+
     # Sampling
 
     def watch(
@@ -291,7 +320,7 @@ class Lab:
         """
         return self.services.add(service)
 
-    def aim(self, nodes: Sequence[str]) -> Target | None:
+    def find_watched_node(self, nodes: Sequence[str]) -> Target | None:
         """Choose the node whose loss would hurt the user's watched Services most.
 
         Return None if none of the nodes has a pod of these Services. With `--target`, the result is
@@ -315,6 +344,7 @@ class Lab:
         inside: str | None = "",
         every: float = SHORTEST_INTERVAL,
         dense: bool = False,
+        node_ports: Sequence[str] = (),
     ) -> None:
         """Start the probes, and sample the healthy cluster for some seconds, before any fault.
 
@@ -325,11 +355,14 @@ class Lab:
                 keeps the host busy: requests that wait for a core look like an outage.
             dense: sample the drill's Service at that rate even on a busy host. Use it if single
                 requests fail by chance: only many samples can tell bad luck from an outage.
+            node_ports: the nodes at which NODE_PORT_PROBE calls hello. By default these are the
+                workers, or else the control planes.
         """
         self.monitor.dense = dense
+        self.monitor.node_port_hosts = list(node_ports)
         self._narrator.enter("baseline")
         self.from_now()
-        with self.folded(""):
+        with self.quietly():
             baseline.await_cluster(self, self.cluster)
         pod_node = self._choose_pod_node(inside)
         has_probe_pod = pod_node != ""
@@ -351,7 +384,8 @@ class Lab:
         """Return the node of the probe pod for the argument `inside`; '' for no such pod."""
         wants_default_node = wanted == ""
         if wants_default_node:
-            candidates = self.workers() or self.control_planes()
+            pod_workers = [node for node in self.pod_nodes() if node.role == "worker"]
+            candidates = pod_workers or self.workers() or self.control_planes()
             return candidates[-1].name
         return wanted or ""
 
@@ -377,15 +411,17 @@ class Lab:
     # Faults
 
     @must_be_entered
-    def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
+    def fault(self, *faults: Fault, role: str = "") -> Iterator[FaultPeriod]:
         """Inject faults for the duration of a `with` block, and always undo them at its end.
 
         The next expectations are timed from the injection, and after the block from the undo. Only
         a fault that is wrapped in `NotUndone` stays in place after the block.
 
         `role` describes the target of the faults in the report: 'a worker', 'holds a Lease'.
+        With `as period`, the block gives what a limit takes as `between`.
         """
         self._narrator.enter("fault")
+        period = FaultPeriod(self.now)
         injections: list[_Injection] = []
         stopped_nodes = fault_effects.list_stopped_nodes(faults, self.cluster)
         polling_often = partial(self.monitor.recorder.polling_often, stopped_nodes)
@@ -400,14 +436,17 @@ class Lab:
                     for fault in faults:
                         injections.append(self._inject(fault, undos))
                 self._timed_from = self.now()
+                if injections:
+                    period.start = injections[0].start
                 try:
-                    yield
+                    yield period
                 finally:
                     during_undo.enter_context(polling_often())
                     self._narrator.enter("heal")
                     during_undo.enter_context(live_line.waiting_for("the fault to be undone"))
         finally:  # also if a later fault could not be injected
             self._record_faults(injections, role)
+            period.close(self._timed_from)
         self._narrator.enter("converge")
 
     def _inject(self, fault: Fault, undos: contextlib.ExitStack) -> _Injection:
@@ -557,7 +596,7 @@ class Lab:
         """Return the exception that ends the drill after a wait of `expect` has timed out."""
         reason = "; ".join([error.what, *error.evidence, *error.todo])
         excuse = self.excuse([(began_at, self.now())])
-        if not is_before_faults and not excuse:
+        if not is_before_faults and not excuse and not awaited_pods.lacks_room(reason):
             return Unmet(reason)
         # An overloaded host explains only slowness, and not an error that kept recurring.
         valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
@@ -686,7 +725,7 @@ class Lab:
         probe: str,
         at_most: float,
         *,
-        between: _Window = None,
+        between: Between = None,
         when: str = "",
         by_chance: bool = False,
     ) -> None:
@@ -700,12 +739,12 @@ class Lab:
             by_chance: single requests fail by chance, as long as some of them still go to a dead
                 pod. On a busy host requests are rare, and many in a row may fail without an outage.
         """
-        limit = RequestLimit(DOWNTIME, at_most, between)
+        limit = RequestLimit(DOWNTIME, at_most, as_window(between))
         self.probe_limits.require(probe, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
 
     @old_parameters(lane="probe")
     def require_recovery(
-        self, probe: str, at_most: float, *, between: _Window = None, when: str = ""
+        self, probe: str, at_most: float, *, between: Between = None, when: str = ""
     ) -> float:
         """Require that a probe's requests stop failing within `at_most` seconds of each fault.
 
@@ -714,7 +753,7 @@ class Lab:
         `between` chooses the faults. Return the longest recovery in seconds; infinite if one never
         came.
         """
-        return self.probe_limits.require_recovery(probe, at_most, between, when)
+        return self.probe_limits.require_recovery(probe, at_most, as_window(between), when)
 
     @old_parameters(lane="probe")
     def require_no_failure(self, probe: str) -> None:
@@ -723,23 +762,23 @@ class Lab:
 
     @old_parameters(lane="probe")
     def require_failures(
-        self, probe: str, percent: float, *, between: _Window = None, when: str = ""
+        self, probe: str, percent: float, *, between: Between = None, when: str = ""
     ) -> None:
         """Require that at most so many percent of a probe's requests failed.
 
         `between` limits when they were sent.
         """
-        self.probe_limits.require(probe, RequestLimit(FAILURES, percent, between), when)
+        self.probe_limits.require(probe, RequestLimit(FAILURES, percent, as_window(between)), when)
 
     @old_parameters(lane="probe")
     def require_latency(
-        self, probe: str, p99: float, *, between: _Window = None, when: str = ""
+        self, probe: str, p99: float, *, between: Between = None, when: str = ""
     ) -> None:
         """Require that 99 % of a probe's requests took at most `p99` seconds.
 
         Refused ones do not count.
         """
-        limit = RequestLimit(LATENCY, p99, between, ignores_refusals=True)
+        limit = RequestLimit(LATENCY, p99, as_window(between), ignores_refusals=True)
         self.probe_limits.require(probe, limit, when)
 
     def require_within(
@@ -865,6 +904,7 @@ class Lab:
         return requirement
 
     # Names of earlier releases.
+    aim = find_watched_node
     computers = OldName("cluster_nodes")
     has_lane = OldName("has_probe")
     order = OldName("kubectl_retrying")

@@ -8,15 +8,16 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 
-from kubedrill.clusters import checkpoints, cluster, down, fault_journals, up
+from kubedrill.clusters import checkpoints, cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import status
 from kubedrill.config.network_plugin import HOW_TO_INSTALL
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
+from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import File, Node
 from kubedrill.scenario import Scenario, support
+from kubedrill.scenario.fitting import pod_nodes, rejections
+from kubedrill.scenario.fitting.rejections import Rejection
 from kubedrill.system import dry_run, locks
 from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal import program_name
@@ -43,6 +44,7 @@ class Pool:
         instead: the advice to give if the named cluster cannot be used; '' suggests `--fresh`.
         once_serving: called with the control plane of a new cluster, while its workers still join.
         plane_files: returns further files for the control planes of a new cluster.
+        needs_services: whether the drills measure Services that only a cluster of the user's has.
     """
 
     def __init__(
@@ -58,11 +60,13 @@ class Pool:
         instead: str = "",
         once_serving: Callable[[Node], None] | None = None,
         plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
+        needs_services: bool = False,
     ) -> None:
         self.console = Console(show_commands=show_commands, verbose=verbose)
         self._fresh_advice = instead
         self._once_serving = once_serving
         self._plane_files = plane_files
+        self._needs_services = needs_services
         self._name = name
         self._fresh = fresh
         self._keep = keep
@@ -97,7 +101,13 @@ class Pool:
             self._restore_checkpoint(self._platform, drill)
         self._remove_spent(self._platform)
         self._stop_if_planned_cluster_fits(drill)
-        chosen = self._find_existing(self._platform, drill) or self._create(self._platform, drill)
+        existing, passed_over = self._find_existing(self._platform, drill)
+        if existing:
+            program_name.set_hinted_cluster(existing.spec.name)
+            self._announce(drill, existing.spec.name, passed_over, is_new=False)
+        elif passed_over and self._needs_services:
+            raise self._build_rejection(drill, passed_over)
+        chosen = existing or self._create(self._platform, drill, passed_over)
         self._mark_if_spent(chosen.spec.name, drill)
         return chosen
 
@@ -150,57 +160,95 @@ class Pool:
                     f"{name} could not be removed (later: invoke down --name {name}): {error}"
                 )
 
-    def _find_existing(self, platform: Platform, drill: Scenario) -> Cluster | None:
-        """Return an existing cluster that a drill can use; None if there is none.
+    def _find_existing(
+        self, platform: Platform, drill: Scenario
+    ) -> tuple[Cluster | None, list[Rejection]]:
+        """Return the first existing cluster that a drill can use, and those that it passed over.
 
         If the user has named a cluster that cannot be used, raise instead.
         """
-        for name in self._list_candidates(platform, drill):
+        passed_over: list[Rejection] = []
+        for name in self._list_candidates(platform):
             candidate = self._attach(platform, name)
-            reasons = ["`invoke up` did not create it"]
-            if candidate:
-                reasons = _list_reasons_to_reject(drill, candidate)
-            if name in self._spent:
-                reasons = ["an earlier drill has changed it, and has no undo"]
-            if reasons and self._has_named_cluster:
-                raise self._build_rejection(name, drill, reasons)
-            if reasons or candidate is None:
-                continue
-            # Skip a cluster whose kernel lacks features, since a new cluster may do better.
-            missing_features = support.list_missing_on_nodes(candidate, drill.kernel)
-            may_try_new_cluster = not self._has_named_cluster and name not in self._created
-            if missing_features and may_try_new_cluster:
-                continue
-            support.require_none_missing(platform, drill, candidate.spec, missing_features)
-            # Make later hints to the user name this cluster.
-            program_name.set_hinted_cluster(name)
-            self.console.say(f"drill {drill.name} runs on the cluster {name}")
-            return candidate
+            rejection = self._examine(drill, name, candidate)
+            if rejection and self._has_named_cluster:
+                raise self._build_rejection(drill, [rejection])
+            if candidate and not rejection:
+                rejection = self._examine_kernel(platform, drill, candidate)
+            if not rejection:
+                return candidate, passed_over
+            if name not in self._created:
+                passed_over.append(rejection)
+        return None, passed_over
+
+    def _examine(self, drill: Scenario, name: str, candidate: Cluster | None) -> Rejection | None:
+        if name in self._spent:
+            return Rejection(name, ["an earlier drill has changed it, and has no undo"])
+        if candidate is None:
+            return Rejection(name, ["`invoke up` did not create it"])
+        if not (drill.reuse or self._has_named_cluster or name in self._created):
+            return Rejection(name, ["this drill takes a cluster of yours only with --name"])
+        return rejections.examine(drill, candidate)
+
+    def _examine_kernel(
+        self, platform: Platform, drill: Scenario, candidate: Cluster
+    ) -> Rejection | None:
+        """Reject a cluster whose kernel lacks features, or raise if no new one may do better."""
+        name = candidate.spec.name
+        missing_features = support.list_missing_on_nodes(candidate, drill.kernel)
+        if missing_features and not self._has_named_cluster and name not in self._created:
+            return Rejection(name, ["its kernel lacks what the drill's faults need"])
+        support.require_none_missing(platform, drill, candidate.spec, missing_features)
         return None
 
+    def _announce(
+        self, drill: Scenario, name: str, passed_over: Sequence[Rejection], *, is_new: bool
+    ) -> None:
+        if is_new:
+            place = f"the {'new' if self._keep else 'temporary'} cluster {name}"
+        elif name in self._created:
+            place = f"the cluster {name}, too"
+        else:
+            place = f"your cluster {name}"
+        self.console.say(f"drill {drill.name} runs on {place}")
+        for rejection in passed_over:
+            self.console.say(f"not on your cluster {rejection.cluster}: {rejection.reasons[0]}")
+
     def _build_rejection(
-        self, name: str, drill: Scenario, reasons: Sequence[str]
+        self, drill: Scenario, passed_over: Sequence[Rejection]
     ) -> MissingPrerequisite:
-        """Return the error for a cluster that the user has named, and that cannot be used."""
-        advice = self._fresh_advice or f"use a new cluster: invoke scenario {drill.name} --fresh"
+        """Return the error for clusters that cannot be used, and that no new one can replace."""
+        first, *others = passed_over
+        evidence = list(first.reasons[1:])
+        evidence += [f"nor can '{other.cluster}': {other.reasons[0]}" for other in others]
+        todo: list[str] = []
+        for rejection in passed_over:
+            todo += rejection.remedies
+        if self._needs_services:
+            evidence.append("a new cluster would lack the Services of --service")
+        elif not first.is_twin:
+            fresh = f"use a new cluster: invoke scenario {drill.name} --fresh"
+            todo.append(self._fresh_advice or fresh)
         return MissingPrerequisite(
-            f"the cluster '{name}' cannot be used for {drill.name}: {reasons[0]}",
-            evidence=reasons[1:],
-            todo=[advice, "see all clusters: invoke status"],
+            f"the cluster '{first.cluster}' cannot be used for {drill.name}: {first.reasons[0]}",
+            evidence=evidence,
+            todo=[*todo, "see all clusters: invoke status"],
         )
 
-    def _create(self, platform: Platform, drill: Scenario) -> Cluster:
-        """Create a cluster for a drill.
-
-        Raise before that if the host's kernel lacks something that the drill needs.
-        """
-        # Explain once why the user's clusters are passed over, unless `--fresh` has asked for that.
-        needs_explanation = not drill.reuse and not self._fresh and not self._created
-        if needs_explanation and platform.provider.clusters():
-            self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
+    def _create(
+        self, platform: Platform, drill: Scenario, passed_over: Sequence[Rejection]
+    ) -> Cluster:
+        """Create a cluster for a drill. Raise before that if the drill could not run on it."""
         name = self._choose_name(platform)
         self._spent.discard(name)  # a removed cluster may have had this name
         spec = drill.spec(name)
+        shortage = drill.explain_too_few_nodes(pod_nodes.predict_nodes(spec))
+        if shortage:
+            raise MissingPrerequisite(
+                f"a cluster with these settings cannot be used for {drill.name}: {shortage}",
+                todo=["give it a further worker without taints: --setting workers=NUMBER"],
+            )
+        self._announce(drill, name, passed_over, is_new=True)
         self._check_network(platform, drill, spec)
         missing_on_host = support.list_missing_on_host(platform, spec, drill.kernel, self.console)
         support.require_none_missing(platform, drill, spec, missing_on_host)
@@ -271,11 +319,11 @@ class Pool:
         names = (f"{_PREFIX}-{os.getpid()}-{number}" for number in itertools.count(1))
         return next(name for name in names if name not in used_names)
 
-    def _list_candidates(self, platform: Platform, drill: Scenario) -> list[str]:
+    def _list_candidates(self, platform: Platform) -> list[str]:
         """Return the names of the clusters that a drill may use, this pool's own first."""
         if self._has_named_cluster:
             return [self._name]
-        if self._fresh or not drill.reuse:
+        if self._fresh:
             return list(self._created)
         names = [
             name
@@ -312,41 +360,6 @@ class Pool:
             if self._has_named_cluster:
                 raise
             return None
-
-
-def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
-    """Return why a drill cannot use a cluster.
-
-    The cluster may have other settings, be in use, be broken, or have cordoned nodes.
-    """
-    name = candidate.spec.name
-    mismatched_settings = drill.misfits(candidate.spec)
-    if mismatched_settings:
-        return mismatched_settings
-    if candidate.interrupted:
-        return [f"the cluster has an {candidate.interrupted}"]
-    try:
-        with lock_cluster(name):
-            # A lab of the course leaves a fault in place for the student.
-            if fault_journals.has_lab(name):
-                return [f"a lab is open there; to end it: invoke course --undo --name {name}"]
-            if not Journal.of(name).is_empty():
-                return [
-                    f"a killed drill left faults in the cluster: run `invoke heal --name {name}`"
-                ]
-            health = status.cluster_status(candidate)
-    except Busy as error:
-        return [error.what]
-    if not health.healthy:
-        return [f"the cluster is not healthy: {health.summary}"]
-    # `waits` says what the user has yet to install before pods can run.
-    if health.waits:
-        return [health.waits]
-    cordoned_nodes = [node.name for node in health.nodes if node.cordoned]
-    return [
-        f"{node} takes no new pods; to change that: kubectl uncordon {node}"
-        for node in cordoned_nodes
-    ]
 
 
 def is_for_drills(name: str) -> bool:

@@ -20,7 +20,9 @@ from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.check_results import require_in_order
 
 # The probes that call `hello`.
-HELLO_PROBES = ("service", "pod-service")
+NODE_PORT_PROBE = "service"
+POD_SERVICE_PROBE = "pod-service"
+HELLO_PROBES = (NODE_PORT_PROBE, POD_SERVICE_PROBE)
 
 
 class UserLimit(NamedTuple):

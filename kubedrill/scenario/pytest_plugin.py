@@ -432,6 +432,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         show_commands=request.show_commands,
         verbose=request.verbose,
         checkpoint=request.checkpoint,
+        needs_services=request.needs_users_services,
         instead="use a new cluster: write --fresh in place of --name" if has_own_files else "",
     )
     stack.enter_context(live_line.breaking_silence(session.stash[_POOL].console.say))

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.faults.user_data import DataPolicy
+from kubedrill.probes import own_service
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
 from kubedrill.scenario.user_services.watching import Watching
@@ -67,6 +68,16 @@ class DrillRequest:
     def watches_services(self) -> bool:
         """Whether the user's Services in the cluster are sampled. A new cluster would lack them."""
         return any(service.inside for service in self.watching.services)
+
+    @property
+    def needs_users_services(self) -> bool:
+        """Whether a sampled Service is none of those that every cluster has."""
+        for service in self.watching.services:
+            if service.inside:
+                namespace, name = own_service.read_namespace_and_name(service)
+                if namespace != "kube-system" and (namespace, name) != ("default", "kubernetes"):
+                    return True
+        return False
 
     @property
     def data_policy(self) -> DataPolicy:

@@ -120,6 +120,7 @@ def deployment(
     everywhere: bool = False,
     near: str = "",
     over: str = "kubernetes.io/hostname",
+    only_on: Sequence[str] = (),
 ) -> dict[str, Any]:
     """Return a Deployment of the `hello` image.
 
@@ -134,6 +135,7 @@ def deployment(
         everywhere: whether pods may also run on control planes.
         near: name of a node that the pods prefer.
         over: the label of nodes by which the pods are spread, such as that of zones.
+        only_on: names of the only nodes on which the pods may run; empty for any.
     """
     labels = {"app": name}
     pod: dict[str, Any] = {
@@ -143,8 +145,8 @@ def deployment(
     tolerations = _list_tolerations(tolerate, on_control_planes=everywhere)
     if tolerations:
         pod["tolerations"] = tolerations
-    if near:
-        pod["affinity"] = _build_node_preference(near)
+    if near or only_on:
+        pod["affinity"] = {"nodeAffinity": _build_node_affinity(near, only_on)}
     if spread:
         pod["topologySpreadConstraints"] = [_build_spread_constraint(labels, topology_key=over)]
     return {
@@ -159,10 +161,18 @@ def deployment(
     }
 
 
-def _build_node_preference(node: str) -> dict[str, Any]:
-    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
-    preferred = [{"weight": 100, "preference": term}]
-    return {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+def _build_node_affinity(near: str, only_on: Sequence[str]) -> dict[str, Any]:
+    def select(node: str) -> dict[str, Any]:
+        return {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+
+    affinity: dict[str, Any] = {}
+    if near:
+        preference = {"weight": 100, "preference": select(near)}
+        affinity["preferredDuringSchedulingIgnoredDuringExecution"] = [preference]
+    if only_on:
+        terms = [select(node) for node in only_on]
+        affinity["requiredDuringSchedulingIgnoredDuringExecution"] = {"nodeSelectorTerms": terms}
+    return affinity
 
 
 def _build_spread_constraint(labels: dict[str, str], topology_key: str) -> dict[str, Any]:

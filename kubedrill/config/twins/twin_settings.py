@@ -195,6 +195,8 @@ def _describe_counts(twin: Twin, counts: Mapping[str, int]) -> list[str]:
         lines.append(
             f"control planes: the twin has {counts['controlPlanes']} instead of {source_count}"
         )
+    if counts["workers"] and not twin.workers:
+        lines.append(f"workers: the twin adds {counts['workers']}, and your cluster has none")
     if counts["workers"] < len(twin.workers):
         missing = [f"worker-{number + 1}" for number in range(counts["workers"], len(twin.workers))]
         lines.append(f"workers: the twin lacks {', '.join(missing)}, since you asked for fewer")

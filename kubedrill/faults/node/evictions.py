@@ -12,10 +12,11 @@ from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.pods import grace_period
 from kubedrill.clusters.membership import drain, drain_time
 from kubedrill.clusters.membership.drain import DrainFailed
-from kubedrill.errors import CommandFailed, NotFound
+from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.faults.model import Evictions
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
+from kubedrill.probes.manifest import OWNER
 from kubedrill.providers import speed
 from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.control_planes import running_control_planes
@@ -32,6 +33,7 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
 
     Raises:
         DrainFailed: the pods or their PodDisruptionBudgets are the reason why pods stay.
+        KubedrillError: only kubedrill's own pods stay, which is no finding.
         CommandFailed: the drain failed for another reason.
     """
     node = evictions.node
@@ -51,11 +53,24 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
         if not _has_timed_out(error):
             raise
         pods, budgets = _read_pods_and_budgets(control_planes, evictions)
-        reasons = _explain_remaining_pods(pods, budgets)
-        if not reasons:  # the application is not the cause
-            raise
-        message = f"the drain of {node} did not end within {limit:g} s: {reasons[0]}"
-        raise DrainFailed(message, evidence=reasons[1:], is_hopeless=False) from error
+        message = f"the drain of {node} did not end within {limit:g} s"
+        reasons = _explain_remaining_pods([pod for pod in pods if not _is_own(pod)], budgets)
+        if reasons:
+            raise DrainFailed(
+                f"{message}: {reasons[0]}", evidence=reasons[1:], is_hopeless=False
+            ) from error
+        own_reasons = _explain_remaining_pods(pods, budgets)
+        if own_reasons:
+            raise KubedrillError(
+                f"{message}, only because of the drill's own pods",
+                evidence=own_reasons,
+                todo=["see whether another node has room for them: kubectl describe nodes"],
+            ) from error
+        raise
+
+
+def _is_own(pod: Object) -> bool:
+    return OWNER.items() <= (pod["metadata"].get("labels") or {}).items()
 
 
 def _read_pods_and_budgets(

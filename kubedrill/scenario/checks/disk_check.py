@@ -88,7 +88,7 @@ class DiskCheck:
     def calibrate(self) -> None:
         """Measure each member's normal sync time, with strace attached but no delay."""
         faults = [SlowDisk(member, 0) for member in self.members]
-        with self._lab.folded(""), self._lab.fault(*faults, role="no delay"):
+        with self._lab.quietly(), self._lab.fault(*faults, role="no delay"):
             self._usual_sync_ms = self._measure_syncs()
         slowest_ms = max(self._usual_sync_ms.values())
         self._lab.say(f"without a delay, a sync takes {slowest_ms:.0f} ms")
@@ -99,7 +99,7 @@ class DiskCheck:
         Otherwise, chance would decide whether the controller manager uses a slow member.
         """
         lab = self._lab
-        with lab.folded(""):
+        with lab.quietly():
             lab.expect(
                 "every API server is ready",
                 lambda: client.list_unready_servers(self._servers),
@@ -135,7 +135,7 @@ class DiskCheck:
         lab.moments.pause()
 
         before_fault = self._read_metrics(self.members)
-        with lab.folded(""), lab.fault(*faults, role=role):
+        with lab.quietly(), lab.fault(*faults, role=role):
             at_start = self._read_metrics(members)
             with live_line.waiting_for(f"writes with {role}"):
                 seconds = lab.cluster.limit(_STEP_SECONDS) + _STEP_SYNCS * delay / 1000

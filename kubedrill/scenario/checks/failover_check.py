@@ -189,7 +189,7 @@ class FailoverCheck:
     def _await_return(self, title: str, servers: Collection[str]) -> None:
         """Wait until the control plane is healthy, and the endpoint uses its servers again."""
         lab = self._lab
-        with lab.folded(""):
+        with lab.quietly():
             recovery.await_apis(lab, within=180)
             recovery.await_members(lab, within=120)
         for host, program in self._endpoint.list_stopped():

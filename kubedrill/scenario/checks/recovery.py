@@ -238,6 +238,15 @@ def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> N
     await_plugin(lab)
 
 
+def await_control_plane(lab: Lab, timers: Timers) -> None:
+    """Wait until all API servers, members of etcd and nodes are back."""
+    with lab.folded("waiting until all API servers, members of etcd and nodes are back"):
+        await_apis(lab, within=180, predicted=12)
+        await_members(lab, within=90, predicted=15)
+        # A node that was back in time has never been NotReady.
+        await_nodes(lab, within=100 + timers.takeover)
+
+
 def await_plugin(lab: Lab) -> None:
     """Wait until all pods of the user's network plugin are ready.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +12,7 @@ from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Fault, OnNode
 from kubedrill.host.cpu import TimeAndLoad
-from kubedrill.kube.client import Kube, PodSnapshot
+from kubedrill.kube.client import Kube, NodeSnapshot, PodSnapshot
 from kubedrill.kube.diagnosis.refusals import ReadOnlyHint
 from kubedrill.kube.namespace_removal import NamespaceStuck
 from kubedrill.kube.network import to_yaml
@@ -24,12 +24,13 @@ from kubedrill.remote.doctor import list_nodes
 from kubedrill.remote.faults import SilenceNode, for_shared_cluster
 from kubedrill.remote.node import RemoteNode, RemoteNodes
 from kubedrill.remote.objects import OWNER, adapt_object
-from kubedrill.remote.safeguards import explain_refusals, explain_why_needed
+from kubedrill.remote.safeguards import explain_refusals, explain_why_needed, list_schedulable
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.results.run import Run
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.other_clusters.remote_monitor import LABEL, RemoteMonitor
+from kubedrill.scenario.recording.periods import FaultPeriod
 from kubedrill.scenario.runner import Parts
 from kubedrill.scenario.safeguards.stop_when import Limit
 from kubedrill.scenario.sampling.monitor import POD
@@ -76,6 +77,12 @@ class RemoteLab(Lab):
         """Return the workers on which faults are possible; if there are none, all."""
         return self._list_breakable_workers() or super().workers()
 
+    def _takes_pods(self, node: NodeSnapshot) -> bool:
+        return bool(list_schedulable([node]))
+
+    def target_nodes(self) -> list[Node]:
+        return [node for node in self.pod_nodes() if node.role == "worker"]
+
     def _list_breakable_workers(self) -> list[Node]:
         workers = [node.name for node in super().workers()]
         return [
@@ -117,7 +124,13 @@ class RemoteLab(Lab):
         return pods
 
     def baseline(
-        self, seconds: float, *, inside: str | None = "", every: float = 0.1, dense: bool = False
+        self,
+        seconds: float,
+        *,
+        inside: str | None = "",
+        every: float = 0.1,
+        dense: bool = False,
+        node_ports: Sequence[str] = (),
     ) -> None:
         """Sample the healthy cluster for a while, as `Lab.baseline` does.
 
@@ -127,7 +140,7 @@ class RemoteLab(Lab):
         super().baseline(seconds, inside=node, every=every, dense=dense)
 
     @must_be_entered
-    def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
+    def fault(self, *faults: Fault, role: str = "") -> Iterator[FaultPeriod]:
         """Inject faults as `Lab.fault` does, each in a milder form for shared clusters.
 
         Raises:
@@ -144,8 +157,8 @@ class RemoteLab(Lab):
             if self._outage_limit
             else contextlib.nullcontext()
         )
-        with enforcement, super().fault(*gentle_faults, role=role):
-            yield
+        with enforcement, super().fault(*gentle_faults, role=role) as period:
+            yield period
 
     def _note_surviving_pods(self, faults: list[Fault]) -> None:
         """Tell the user that their pods survive: here, "killing" a node only stops its kubelet."""
@@ -190,7 +203,7 @@ class RemoteLab(Lab):
         def has_started(pods: tuple[PodSnapshot, ...]) -> tuple[bool, str]:
             return any(pod.started for pod in pods), "none has started"
 
-        with self.folded(""):
+        with self.quietly():
             self.expect("a probe pod runs", list_probe_pods, has_started, within=300)
 
     def context(self) -> str:

@@ -31,6 +31,7 @@ PROBES = {
     "write": "api-write",
     "watch": "watch",
     "service": "pod-service",
+    "pod-service": "pod-service",
     "dns": "pod-dns",
 }
 _POLL_INTERVAL = 0.2

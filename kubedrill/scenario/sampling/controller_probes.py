@@ -19,6 +19,7 @@ from kubedrill.probes.api_from_pod import (
 )
 from kubedrill.results.run import Requirement, Sample
 from kubedrill.scenario.lab import Lab, names
+from kubedrill.scenario.recording.periods import Between
 from kubedrill.system.wait import CheckResult
 
 # Seconds for a watch to find an API server that works, once it has given its connection up.
@@ -74,7 +75,7 @@ class ControllerProbes:
                     return False, f"{probe}: {detail}"
             return True, "all are open"
 
-        with lab.folded(""):
+        with lab.quietly():
             newest_samples = lab.assume(
                 "a pod watches each API server", lab.monitor.read_newest_pod_samples, are_open
             )
@@ -94,7 +95,7 @@ class ControllerProbes:
                 every=1,
             )
 
-    def require_connections(self, *, between: tuple[float, float], when: str) -> float | None:
+    def require_connections(self, *, between: Between, when: str) -> float | None:
         """Require that a pod's new connections stop failing in the time that the settings predict.
 
         Return the seconds that this took; None if the cluster's probe cannot measure it.
@@ -105,7 +106,7 @@ class ControllerProbes:
             READ_PROBE, _STALE_ENDPOINT_SECONDS, between=between, when=when
         )
 
-    def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
+    def require_resumed(self, *, between: Between, when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
         limit = self.NOTICED + _RECONNECT_SECONDS
         if self._are_probes_running:
@@ -117,6 +118,8 @@ class ControllerProbes:
 
     def require_ready_workers(self) -> None:
         """Require that no worker has been NotReady since this object was created."""
+        if not self._lab.workers():
+            return
         unsteady_workers = []
         for name, since in self._lab.read(self._read_ready_times).items():
             is_ready = since != ""

@@ -77,6 +77,7 @@ class Monitor:
     Attributes:
         namespace: holds the Service `hello`, which pods call.
         node_port: port of that Service on all nodes.
+        node_port_hosts: the nodes at which that port is called; empty for the default.
         address: the address that a load balancer gave to the pods of `hello`; '' for none.
         own_services: the user's own services to sample.
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not
@@ -116,6 +117,7 @@ class Monitor:
         self._interval = INTERVAL * cluster.slowdown
         self._timeout = cluster.limit(1.0)
         self.node_port = workload.NODE_PORT
+        self.node_port_hosts: list[str] = []
         self.address = ""
         self.own_services: list[UserService] = []
         self.api_servers: list[str] = []
@@ -613,7 +615,8 @@ class Monitor:
         """
         control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
         workers = [node for node in self._cluster.nodes if node.role == "worker"]
-        probes = self._build_hello_probes(workers or control_planes)
+        chosen_hosts = [self._cluster.node(name) for name in self.node_port_hosts]
+        probes = self._build_hello_probes(chosen_hosts or workers or control_planes)
         if len(control_planes) > 1:
             for node in control_planes:
                 number = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")

@@ -1,0 +1,1 @@
+"""Decide whether a drill can run on a cluster. Begin with `rejections.py`."""

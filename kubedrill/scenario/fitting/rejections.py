@@ -1,0 +1,96 @@
+"""Find out why a drill cannot use a running cluster, and what would change that."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from kubedrill.clusters import fault_journals
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.health import status
+from kubedrill.errors import Busy
+from kubedrill.faults.undo.journal import Journal
+from kubedrill.kube.snapshots import NodeSnapshot
+from kubedrill.scenario import Scenario
+from kubedrill.system.locks import lock_cluster
+
+
+@dataclass(frozen=True)
+class Rejection:
+    """Why a drill cannot use a cluster.
+
+    Args:
+        remedies: advice that makes this very cluster fit.
+    """
+
+    cluster: str
+    reasons: Sequence[str]
+    remedies: Sequence[str] = ()
+    is_twin: bool = False
+
+
+def examine(drill: Scenario, candidate: Cluster) -> Rejection | None:
+    """Return None if the cluster has the drill's settings, is free and healthy, and takes pods."""
+    rejection = _examine_settings(drill, candidate) or _examine_state(drill, candidate)
+    return rejection and replace(rejection, is_twin=bool(candidate.spec.imported.like))
+
+
+def _examine_settings(drill: Scenario, candidate: Cluster) -> Rejection | None:
+    spec = candidate.spec
+    misfits = drill.misfits(spec)
+    if not misfits:
+        return None
+    wanted = drill.spec(spec.name)
+    remedies = []
+    if spec.control_planes < wanted.control_planes:
+        command = f"invoke add-node --control-plane --name {spec.name}"
+        remedies.append(f"add control planes until it has {wanted.control_planes}: {command}")
+    if spec.workers < drill.min_workers:
+        remedies.append(_advise_on_worker(spec.name))
+    return Rejection(spec.name, misfits, remedies)
+
+
+def _examine_state(drill: Scenario, candidate: Cluster) -> Rejection | None:
+    name = candidate.spec.name
+    nodes: list[NodeSnapshot] = []
+    try:
+        with lock_cluster(name):
+            unfinished_work = _find_unfinished_work(candidate)
+            if unfinished_work:
+                return Rejection(name, [unfinished_work])
+            health = status.cluster_status(candidate, also=lambda api: nodes.extend(api.nodes()))
+    except Busy as error:
+        return Rejection(name, [error.what])
+    if not health.healthy:
+        return Rejection(name, [f"the cluster is not healthy: {health.summary}"])
+    if health.waits:
+        return Rejection(name, [health.waits])
+    return _examine_nodes(drill, name, nodes)
+
+
+def _find_unfinished_work(candidate: Cluster) -> str:
+    name = candidate.spec.name
+    if candidate.interrupted:
+        return f"the cluster has an {candidate.interrupted}"
+    if fault_journals.has_lab(name):
+        return f"a lab is open there; to end it: invoke course --undo --name {name}"
+    if not Journal.of(name).is_empty():
+        return f"a killed drill left faults in the cluster: run `invoke heal --name {name}`"
+    return ""
+
+
+def _examine_nodes(drill: Scenario, name: str, nodes: Sequence[NodeSnapshot]) -> Rejection | None:
+    cordons = [
+        f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}"
+        for node in nodes
+        if node.unschedulable
+    ]
+    # A drill that takes its nodes by their role may drain a cordoned one, and then uncordon it.
+    if cordons and not drill.any_role:
+        return Rejection(name, cordons)
+    shortage = drill.explain_too_few_nodes(nodes)
+    return Rejection(name, [shortage, *cordons], [_advise_on_worker(name)]) if shortage else None
+
+
+def _advise_on_worker(name: str) -> str:
+    return f"add a worker: invoke add-node --name {name}"
