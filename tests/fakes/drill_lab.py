@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from types import SimpleNamespace
 from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints.running import ApiEndpoint
+from kubedrill.faults.model import Target
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.providers.base import Node
+from kubedrill.scenario.lab import Lab
 
 # What a drill calls without a result.
 SILENT = re.compile(
@@ -23,17 +25,21 @@ class DrillLab:
     """Base of the labs of single drills.
 
     Attributes:
+        tainted: the nodes that take no pods. At first, these are the control planes.
         required: whether each requirement was met, each time.
         unmet: expectations that were not seen.
     """
 
     shared = False
+    has_external_etcd = Lab.has_external_etcd
+    survives_without = Lab.survives_without
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.endpoint = ApiEndpoint(cluster, float)
         self.services = SimpleNamespace(is_rehearsal=False)
         self.probe_limits = SimpleNamespace()
+        self.tainted = {node.name for node in cluster.nodes if node.role == "control-plane"}
         self.faults: list[Any] = []
         self.required: dict[str, bool] = {}
         self.unmet: list[str] = []
@@ -46,6 +52,16 @@ class DrillLab:
 
     def workers(self) -> list[Node]:
         return self.nodes("worker")
+
+    def pod_nodes(self) -> list[Node]:
+        nodes = [*self.workers(), *self.control_planes()]
+        return [node for node in nodes if node.name not in self.tainted]
+
+    def target_nodes(self) -> list[Node]:
+        return [node for node in self.pod_nodes() if node.role == "worker" or not self.shared]
+
+    def find_watched_node(self, _nodes: Sequence[str]) -> Target | None:
+        return None
 
     def node(self, name: str) -> Node:
         return self.cluster.node(name)
@@ -78,6 +94,9 @@ class DrillLab:
         return 0.0
 
     def folded(self, _summary: str) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
+    def quietly(self) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext()
 
     def __getattr__(self, name: str) -> Callable[..., None]:
