@@ -159,6 +159,7 @@ TESTS: dict[str, float] = {
     "test_slow_drills.py": 400,
     "test_stock_kernel.py": 9,
     "test_stop_and_restore.py": 40,
+    "test_tainted_worker.py": 90,
     "test_transcripts.py": 180,
     "test_twin.py": 560,
     "test_upgrade_behind_balancer.py": 900,
@@ -167,6 +168,12 @@ TESTS: dict[str, float] = {
     "test_used_cluster.py*kill_9": 150,
     **{f"test_used_cluster.py*passes[{name}]": 100 for name in _SHORT_DRILLS},
     "test_used_cluster.py": 360,
+    "test_without_workers.py*test_drain": 70,
+    "test_without_workers.py*test_node_failure": 110,
+    "test_without_workers.py*test_ha_failover": 170,
+    "test_without_workers.py*fails[drain": 40,
+    "test_without_workers.py*fails[node-failure": 100,
+    "test_without_workers.py*fails[ha-failover": 80,
 }
 # For all other tests. Most of them are drills.
 USUAL = 120
