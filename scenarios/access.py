@@ -17,6 +17,7 @@ import yaml
 from kubedrill.api import (
     API_PORT,
     HELLO_IMAGE,
+    NODE_PORT_PROBE,
     CheckResult,
     Lab,
     Node,
@@ -31,6 +32,40 @@ from kubedrill.api import (
     to_yaml,
     workload,
 )
+
+
+@scenario(control_planes=1, workers=2, reuse=False)
+def access(lab: Lab, *, guarded: bool = True) -> None:
+    """Send forbidden requests: with a token, a kubelet's certificate, no credentials;
+    find each one in the audit log.
+
+    The audit log is switched on for the first control plane, whose API server is asked directly.
+
+    In its negative control, a RoleBinding lets all nodes read Secrets.
+    """
+    plane = lab.control_planes()[0]
+    worker, other_worker = lab.pod_nodes()[:2]
+    cluster_configuration = _read_cluster_configuration(lab)
+    _require_default_api_server(plane, cluster_configuration)
+    run_pods(lab, (worker.name, other_worker.name), guarded=guarded)
+    lab.baseline(seconds=5)
+
+    with audit_log_switched_on(lab, plane, cluster_configuration):
+        await_audited_api_server(lab, plane, worker)
+        for check in list_checks(worker.name, other_worker.name):
+            require_response_and_audit_entry(lab, plane, worker, check)
+        grant_and_revoke_secrets(lab, plane, worker)
+        report_api_server_log(lab, plane)
+    await_controller_manager(lab)
+    lab.hold(seconds=3)
+
+    lab.verify()
+    probe = "cp-1" if _has_load_balancer(lab) else "api-read"
+    outage = lab.figures(probe).longest
+    lab.fact("the API of the audited control plane was down at most", f"{outage:.1f} s")
+    lab.require_no_failure(NODE_PORT_PROBE)
+    lab.require_writes()
+
 
 COMPONENT = "kube-apiserver"
 AUDIT_DIRECTORY = "/etc/kubernetes/kubedrill-audit"
@@ -110,39 +145,6 @@ class ApiResponse:
 READER_POD = Requester(
     AS_READER, f"system:serviceaccount:{workload.NAMESPACE}:{READER}", is_in_pod=True
 )
-
-
-@scenario(control_planes=1, workers=2, reuse=False)
-def access(lab: Lab, *, guarded: bool = True) -> None:
-    """Send forbidden requests: with a token, a kubelet's certificate, no credentials;
-    find each one in the audit log.
-
-    The audit log is switched on for the first control plane, whose API server is asked directly.
-
-    In its negative control, a RoleBinding lets all nodes read Secrets.
-    """
-    plane = lab.control_planes()[0]
-    worker, other_worker = lab.workers()[:2]
-    cluster_configuration = _read_cluster_configuration(lab)
-    _require_default_api_server(plane, cluster_configuration)
-    run_pods(lab, (worker.name, other_worker.name), guarded=guarded)
-    lab.baseline(seconds=5)
-
-    with audit_log_switched_on(lab, plane, cluster_configuration):
-        await_audited_api_server(lab, plane, worker)
-        for check in list_checks(worker.name, other_worker.name):
-            require_response_and_audit_entry(lab, plane, worker, check)
-        grant_and_revoke_secrets(lab, plane, worker)
-        report_api_server_log(lab, plane)
-    await_controller_manager(lab)
-    lab.hold(seconds=3)
-
-    lab.verify()
-    probe = "cp-1" if _has_load_balancer(lab) else "api-read"
-    outage = lab.figures(probe).longest
-    lab.fact("the API of the audited control plane was down at most", f"{outage:.1f} s")
-    lab.require_no_failure("service")
-    lab.require_writes()
 
 
 def run_pods(lab: Lab, workers: Sequence[str], *, guarded: bool) -> None:
@@ -560,7 +562,7 @@ def _build_pod(name: str, node: str, extra_spec: Mapping[str, Any]) -> dict[str,
         "name": "hello",
         "image": HELLO_IMAGE,
         "imagePullPolicy": "IfNotPresent",
-        "resources": {"requests": workload.REQUESTS},
+        "resources": workload.build_resources(),
     }
     pod = _build_object("v1", "Pod", name)
     pod["metadata"]["labels"] = {"app": READER}

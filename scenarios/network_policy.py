@@ -11,13 +11,6 @@ from typing import Any
 
 from kubedrill.api import CheckResult, Lab, Result, scenario, workload
 
-DENY_ALL_SPEC = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
-REQUEST_HELLO = "curl -sS -m 2 -o /dev/null http://hello/healthz"
-# CoreDNS is in another namespace, so only the client's egress policy can block this query.
-DNS_QUERY = ["dig", "+time=2", "+tries=1", "+search", "kubernetes.default.svc"]
-# dig's exit status if no server responds.
-DIG_TIMED_OUT = 9
-
 
 @scenario(workers=2, kernel=["nfqueue"])
 def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
@@ -52,6 +45,14 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
         dig_status == DIG_TIMED_OUT,
         f"dig exited with {dig_status}",
     )
+
+
+DENY_ALL_SPEC = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
+REQUEST_HELLO = "curl -sS -m 2 -o /dev/null http://hello/healthz"
+# CoreDNS is in another namespace, so only the client's egress policy can block this query.
+DNS_QUERY = ["dig", "+time=2", "+tries=1", "+search", "kubernetes.default.svc"]
+# dig's exit status if no server responds.
+DIG_TIMED_OUT = 9
 
 
 def run_clients(lab: Lab) -> dict[str, str]:
@@ -124,6 +125,7 @@ def _build_dig_pod() -> dict[str, Any]:
         "image": hello["image"],
         "imagePullPolicy": "IfNotPresent",
         "command": DNS_QUERY,
+        "resources": hello["resources"],
     }
     metadata = {"name": "newcomer", "namespace": workload.NAMESPACE}
     spec = {"restartPolicy": "Never", "containers": [container]}

@@ -27,6 +27,7 @@ from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE, OWNER
+from kubedrill.probes.resources import MEBIBYTES, MILLICORES, build_resources
 from kubedrill.results import stored_words
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system.redaction import without_url
@@ -36,6 +37,8 @@ POD_LOGS_DIRECTORY = "/var/log/pods"
 SECRET = "probe-requests"
 # Name of the service account, and of its role, with which the probe pod uses the API.
 ACCOUNT = "kubedrill-probe"
+# A pod with more probes than this gets the higher CPU limit.
+_FEW_PROBES = 10
 # For each kind of probe that uses the API, the name by which the Go program knows it.
 _API_KINDS = {"read": "api", "watch": "watches"}
 # A line of a container's log: TIME, STREAM, TAGS and, unless the line is empty, TEXT.
@@ -101,7 +104,7 @@ class ProbePodTuning:
         addresses: the address of each host name that the pod need not look up in DNS.
     """
 
-    millicores: int = 50
+    millicores: int = MILLICORES
     addresses: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -162,6 +165,18 @@ def build_environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
     return fields
 
 
+def build_probe_resources(
+    probes: Sequence[PodProbe], millicores: int = MILLICORES
+) -> dict[str, dict[str, str]]:
+    """Return the container's `resources`, which grow with the number of probes."""
+    return build_resources(
+        millicores=millicores,
+        # During an outage, each probe has a dozen requests open.
+        mebibytes=MEBIBYTES + len(probes),
+        is_busy=len(probes) > _FEW_PROBES or millicores > MILLICORES,
+    )
+
+
 @old_parameters(lanes="probes")
 def pod_manifest(
     name: str,
@@ -190,9 +205,7 @@ def pod_manifest(
         "imagePullPolicy": "Never",
         "command": ["/usr/local/bin/probe", *build_arguments(probes, timeout)],
         **build_environment(probes),
-        # Without a CPU request, the pod would be the last on its node to get CPU, and its samples
-        # would be late.
-        "resources": {"requests": {"cpu": f"{tuning.millicores}m"}},
+        "resources": build_probe_resources(probes, tuning.millicores),
     }
     aliases = [{"ip": address, "hostnames": [host]} for host, address in tuning.addresses.items()]
     uses_api = any(probe.uses_api or probe.reads_endpoints for probe in probes)

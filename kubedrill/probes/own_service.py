@@ -25,7 +25,9 @@ from kubedrill.system.wait import until
 
 _SERVICE = re.compile(
     r"(?P<namespace>[a-z0-9-]+)/(?P<name>[a-z0-9-]+)"
-    r"(:(?P<port>[0-9]{1,5}))?(?P<grpc>:grpc)?(?P<path>/\S*)?"
+    # A port's name has a letter. A last ':grpc' is the protocol.
+    r"(:(?P<port>[0-9]{1,5})|:(?!grpc(/|$))(?P<port_name>(?=[0-9-]*[a-z])[a-z0-9-]+))?"
+    r"(?P<grpc>:grpc)?(?P<path>/\S*)?"
 )
 _CODES = re.compile(r"([1-5]\d\d)(?:-([1-5]\d\d))?")
 _HEADER = re.compile(r"([A-Za-z0-9!#$%&'*+.^_`|~-]+):\s*([\x20-\x7e\x80-\xff]*)")
@@ -234,10 +236,55 @@ def read_namespace_and_name(service: UserService) -> tuple[str, str]:
     return parts["namespace"], parts["name"]
 
 
-def choose_port(service: UserService, manifest: Mapping[str, Any] | None) -> int:
-    """Return the port that the user names, or else the Service's first port, or else 80."""
+def read_port_number(service: UserService) -> int | None:
+    """Return the port that the user has given as a number, if any."""
+    number = _split_service(service)["port"]
+    return int(number) if number else None
+
+
+def find_port(service: UserService, manifest: Mapping[str, Any] | None) -> int | None:
+    """Return the port that the user names, or else the Service's first port, or else 80.
+
+    Returns None if no port has the name that the user has given.
+    """
+    parts = _split_service(service)
+    if parts["port"]:
+        return int(parts["port"])
     ports = _list_ports(manifest) or [{"port": 80}]
-    return int(_split_service(service)["port"] or ports[0]["port"])
+    numbers = {entry.get("name"): int(entry["port"]) for entry in ports}
+    if parts["port_name"]:
+        return numbers.get(parts["port_name"])
+    # In shop/cart:grpc, the word is the protocol, and may be a port's name as well.
+    if parts["grpc"] and "grpc" in numbers:
+        return numbers["grpc"]
+    return int(ports[0]["port"])
+
+
+def choose_port(service: UserService, manifest: Mapping[str, Any] | None) -> int:
+    """Return the port of `find_port`, or raise InvalidSpec if there is none."""
+    port = find_port(service, manifest)
+    if port is None:
+        raise _explain_missing_port(service, manifest)
+    return port
+
+
+def _explain_missing_port(service: UserService, manifest: Mapping[str, Any] | None) -> InvalidSpec:
+    parts = _split_service(service)
+    name = f"{parts['namespace']}/{parts['name']}"
+    port = parts["port"] or parts["port_name"]
+    if manifest is None:
+        return InvalidSpec(
+            f"cannot read the Service {name} to look up its port {port}",
+            todo=[f"write the port's number instead, such as {name}:8080"],
+        )
+    ports = [
+        f"{entry['port']} ({entry['name']})" if entry.get("name") else str(entry["port"])
+        for entry in _list_ports(manifest)
+    ]
+    return InvalidSpec(
+        f"the Service {name} has no port {port}",
+        evidence=[f"its ports: {', '.join(ports) or 'none'}"],
+    )
 
 
 def add_held_port(service: UserService, manifest: Mapping[str, Any]) -> UserService:
@@ -251,16 +298,13 @@ def add_service_url(service: UserService, found: Mapping[str, Any] | None) -> Us
 
     Args:
         found: the Service object; None if the user may not read it. The port is then 80, unless the
-            user has named one.
+            user has given a number.
     """
     parts = _split_service(service)
     ports = {int(entry["port"]): entry for entry in _list_ports(found)}
     port_number = choose_port(service, found)
     if ports and port_number not in ports:
-        raise InvalidSpec(
-            f"the Service {parts['namespace']}/{parts['name']} has no port {port_number}",
-            evidence=[f"its ports: {', '.join(map(str, ports))}"],
-        )
+        raise _explain_missing_port(service, found)
     port_entry = ports.get(port_number, {})
     uses_tls = _guess_tls(port_number, port_entry) if service.secure is None else service.secure
     target_port = port_entry.get("targetPort")
@@ -271,6 +315,13 @@ def add_service_url(service: UserService, found: Mapping[str, Any] | None) -> Us
     # The pod's own search list adds the cluster's domain, whatever that is.
     host = f"{parts['name']}.{parts['namespace']}"
     return replace(service, url=f"{scheme}://{host}:{port_number}{parts['path'] or ''}")
+
+
+def preview_url(service: UserService) -> str:
+    """Return the URL as far as it is known without the Service: it has no port, and no TLS."""
+    parts = _split_service(service)
+    scheme = _choose_scheme(parts, uses_tls=False)
+    return f"{scheme}://{parts['name']}.{parts['namespace']}{parts['path'] or ''}"
 
 
 def _guess_tls(port_number: int, port_entry: Mapping[str, Any]) -> bool:

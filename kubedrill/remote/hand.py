@@ -10,8 +10,10 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from kubedrill.errors import Busy, CommandFailed, KubedrillError
+from kubedrill.kube.diagnosis import refusals
 from kubedrill.kube.namespace_removal import NamespaceRemover
 from kubedrill.kube.network import to_yaml
+from kubedrill.probes.resources import build_resources
 from kubedrill.remote import rights, switch
 from kubedrill.remote.objects import OWNER
 from kubedrill.remote.rights import Kubectl
@@ -143,6 +145,7 @@ class NodeShell:
 
         Raises:
             Busy: the pod belongs to another drill.
+            KubedrillError: the node has no room for the pod.
         """
         target = ("pod", "--namespace", rights.NODE_SHELL_NAMESPACE, POD, "--ignore-not-found")
         output = self._kubectl("get", *target, "-o", "json").stdout
@@ -150,9 +153,17 @@ class NodeShell:
             self._create_objects([self._pod])
             return {}
         live_pod: dict[str, Any] = json.loads(output)
-        if live_pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
-            # The pod has reached its deadline. The next call creates a new one.
+        status = live_pod.get("status", {})
+        if status.get("phase") in ("Succeeded", "Failed"):
             self._kubectl("delete", *target)
+            is_rejected = status.get("reason", "").startswith("OutOf")
+            if is_rejected and live_pod["spec"]["nodeName"] == self._node:
+                raise KubedrillError(
+                    f"{self._node} has no room for the privileged pod",
+                    evidence=[status.get("message", status["reason"])],
+                    todo=[f"see what its pods request: kubectl describe node {self._node}"],
+                )
+            # The pod has reached its deadline. The next call creates a new one.
             return {}
         # The caller waits until a terminating pod is gone, whichever drill created it.
         if "deletionTimestamp" in live_pod["metadata"]:
@@ -170,10 +181,15 @@ class NodeShell:
         result = self._kubectl("create", "-f", "-", stdin=to_yaml(objects), check=False)
         is_transient = any(message in result.stderr for message in _TRANSIENT_MESSAGES)
         if result.status != 0 and not is_transient:
+            hints = refusals.suggest_fixes(
+                None, result.output, rights.NODE_SHELL_NAMESPACE, is_shared=True
+            )
+            todo = [hint for hint in hints if isinstance(hint, refusals.ReadOnlyHint)]
+            todo.append("see what the cluster allows: invoke doctor --allow nodes --context NAME")
             raise KubedrillError(
                 f"the cluster refuses a privileged pod on {self._node}",
                 evidence=result.output.splitlines()[-5:],
-                todo=["see what the cluster allows: invoke doctor --allow nodes --context NAME"],
+                todo=todo,
             )
 
 
@@ -205,6 +221,8 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
         # The second 'sh' is the script's $0.
         "command": ["sh", "-c", _AWAIT_DELETION_SCRIPT, "sh", *script_arguments],
         "securityContext": {"privileged": True},
+        # The commands on the node count against these limits, too.
+        "resources": build_resources(mebibytes=64),
     }
     pull_settings = {"imagePullSecrets": [{"name": pull_secret}]} if pull_secret else {}
     return {

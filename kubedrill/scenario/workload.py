@@ -15,6 +15,7 @@ from kubedrill.kube.client import PodSnapshot
 from kubedrill.kube.components import metallb
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes.manifest import OWNER
+from kubedrill.probes.resources import build_resources as build_resources
 from kubedrill.remote.objects import build_pod_selector
 from kubedrill.scenario.observer import Observer
 
@@ -23,9 +24,6 @@ NODE_PORT = 30080
 PORT = 8080
 # The name of a second Service for `hello`, of the type LoadBalancer, on clusters with MetalLB.
 ADDRESS = "hello-address"
-# Without a CPU request, a pod is the last to get CPU on its node, and a drill would measure that
-# starvation instead of the cluster.
-REQUESTS = {"cpu": "50m"}
 
 
 class _AddressSampler(Protocol):
@@ -203,7 +201,7 @@ def _build_container(linger: str) -> dict[str, Any]:
         "env": env,
         "ports": [{"containerPort": PORT}],
         "readinessProbe": {"httpGet": {"path": "/healthz", "port": PORT}, "periodSeconds": 1},
-        "resources": {"requests": REQUESTS},
+        "resources": build_resources(),
     }
 
 
@@ -319,5 +317,6 @@ def manifest(*objects: dict[str, Any]) -> str:
 
 
 # Names of earlier releases.
+REQUESTS = {"cpu": build_resources()["requests"]["cpu"]}
 patient = tune_for_slow_nodes
 on_any_port = without_node_ports

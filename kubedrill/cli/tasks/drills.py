@@ -26,7 +26,10 @@ _Repeated = Sequence[str] | None
 _REPEATABLE_WATCH_FLAGS = ["url", "service", "within", "header"]
 _WATCH_HELP = {
     "url": "sample this URL of yours, too, from your machine; repeatable",
-    "service": "sample this Service of yours, too, from pods: shop/cart:8080/ready; repeatable",
+    "service": (
+        "sample this Service of yours, too, from pods: shop/cart:8080/ready, "
+        "shop/cart:http/ready; repeatable"
+    ),
     "within": (
         "what you accept: 'shop/db 5s' down, 'shop/db 1%', 'shop/db recovery 9s', "
         "'shop/db p99 1s'; repeatable"

@@ -103,7 +103,9 @@ def is_user_probe(run: Run, probe: str) -> bool:
 
 def _strip_port_and_path(name: str) -> str:
     """Return NAMESPACE/NAME of NAMESPACE/NAME:PORT/PATH. Other names stay as they are."""
-    service = re.fullmatch(r"([a-z0-9-]+/[a-z0-9-]+)(:\d+(:grpc)?)?(/\S*)?", name)
+    # In a rehearsal, NAMESPACE/NAME:slow is the label of a slow request, and names no port.
+    port = r":(?!slow\d*$)[a-z0-9-]+(:grpc)?"
+    service = re.fullmatch(rf"([a-z0-9-]+/[a-z0-9-]+)({port})?(/\S*)?", name)
     return service[1] if service else name
 
 

@@ -112,7 +112,7 @@ class MissingPods:
             if event.reason == _REFUSAL_REASON and _belongs_to(controller_name, workloads):
                 message = _CONTROLLERS_PREFIX.sub("", event.message)
                 # Advice exists only for refusals that last until somebody changes the cluster.
-                todo = refusals.suggest_fixes(self.api, message, namespace)
+                todo = refusals.suggest_fixes(self.api, message, namespace, is_shared=self.foreign)
                 error_class = Hopeless if todo else KubedrillError
                 return error_class(f"the API refuses pods of {event.subject}: {message}", todo=todo)
         return None

@@ -1,6 +1,7 @@
 """Turn an admission error of the API server into advice for the user.
 
-Each hint is a sentence that ends in a command.
+Each hint is a sentence that ends in a command. None deletes a policy, a quota or a webhook: these
+protect other workloads, too.
 https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 
 import re
 
+from kubedrill.kube import namespaces
 from kubedrill.kube.client import ApiUnavailable, Kube
 
 # Part of the error for a Service whose nodePort another Service already uses.
@@ -15,30 +17,8 @@ PORT_TAKEN = "provided port is already allocated"
 _WEBHOOK = re.compile(r'webhook "(?P<name>[^"]+)"')
 # Extracts a webhook's Service and namespace from the URL in the error for an unreachable webhook.
 _SERVICE = re.compile(r'"https://(?P<name>[^./"]+)\.(?P<namespace>[^./":]+)\.svc[:/]')
-# Refusals that last until somebody changes a setting of the cluster, each with its hint.
-_HINTS_BY_PATTERN = (
-    (
-        r"failed quota: (?P<name>[^\s,:]+): must specify",
-        "let a LimitRange give pods these values, or remove the quota: "
-        "kubectl --namespace {namespace} delete resourcequota {name}",
-    ),
-    (
-        r"(?:exceeded|failed) quota: (?P<name>[^\s,:]+)",
-        "raise this quota, or remove it: "
-        "kubectl --namespace {namespace} delete resourcequota {name}",
-    ),
-    (
-        r"ValidatingAdmissionPolicy '[^']+' with binding '(?P<name>[^']+)' denied",
-        "change this policy, or remove its binding: "
-        "kubectl delete validatingadmissionpolicybinding {name}",
-    ),
-    (
-        r"violates PodSecurity",
-        "allow such pods: "
-        "kubectl label --overwrite namespace {namespace} "
-        "pod-security.kubernetes.io/enforce=privileged",
-    ),
-)
+_POLICY = re.compile(r"ValidatingAdmissionPolicy '[^']+' with binding '(?P<binding>[^']+)' denied")
+_QUOTA = re.compile(r"(?:exceeded|failed) quota: (?P<name>[^\s,:]+)(?P<lacks>: must specify)?")
 # Matches the errors for resources that violate a LimitRange.
 _LIMIT_RANGE = re.compile(
     r"(?:minimum|maximum) \S+ usage per |limit to request ratio per "
@@ -51,7 +31,9 @@ class ReadOnlyHint(str):
     """A hint whose command changes nothing, so that it is safe to show for a shared cluster."""
 
 
-def suggest_fixes(api: Kube | None, said: str, namespace: str) -> list[str]:
+def suggest_fixes(
+    api: Kube | None, said: str, namespace: str, *, is_shared: bool = False
+) -> list[str]:
     """Return hints for a refusal; none if it is not recognized, or may go away by itself.
 
     Args:
@@ -59,26 +41,41 @@ def suggest_fixes(api: Kube | None, said: str, namespace: str) -> list[str]:
         said: the API server's error message.
         namespace: the namespace of the refused object.
     """
-    webhook = _WEBHOOK.search(said)
-    if webhook:
-        return _advise_on_webhook(api, said, webhook["name"])
-    for pattern, hint in _HINTS_BY_PATTERN:
-        match = re.search(pattern, said)
-        if match:
-            return [hint.format(namespace=namespace, **match.groupdict())]
-    if _LIMIT_RANGE.search(said):
-        command = f"kubectl --namespace {namespace} describe limitrange"
-        return [ReadOnlyHint(f"see the limits of the namespace: {command}")]
-    return []
-
-
-def _advise_on_webhook(api: Kube | None, message: str, webhook: str) -> list[str]:
-    if "denied the request" in message:
-        return [f"do what this webhook demands, {_suggest_removal(api, webhook)}"]
-    # The webhook did not respond. If its pods are just starting, waiting is enough.
-    if api and _may_be_starting(api, message):
+    if "violates PodSecurity" in said:
+        label = "pod-security.kubernetes.io/enforce=privileged"
+        return [f"allow such pods: kubectl label --overwrite namespace {namespace} {label}"]
+    exemption = _suggest_exemption(namespace, is_shared=is_shared)
+    describe = f"kubectl --namespace {namespace} describe"
+    if webhook := _WEBHOOK.search(said):
+        if "denied the request" in said:
+            remedy = f"{exemption} this webhook" if exemption else "do what this webhook demands"
+        elif api and _may_be_starting(api, said):
+            return []
+        else:
+            remedy = "start the server of this webhook"
+        command = _build_webhook_command(api, webhook["name"])
+    elif policy := _POLICY.search(said):
+        remedy = f"{exemption} this policy" if exemption else "do what this policy demands"
+        command = f"kubectl describe validatingadmissionpolicybinding {policy['binding']}"
+    elif quota := _QUOTA.search(said):
+        remedy = "let a LimitRange give pods these values" if quota["lacks"] else "raise this quota"
+        remedy += f", or {exemption} such quotas" if exemption else ""
+        command = f"{describe} resourcequota {quota['name']}"
+    elif _LIMIT_RANGE.search(said):
+        remedy = f"{exemption} these limits" if exemption else "see the limits of the namespace"
+        command = f"{describe} limitrange"
+    else:
         return []
-    return [f"start the server of this webhook, {_suggest_removal(api, webhook)}"]
+    return [ReadOnlyHint(f"{remedy}: {command}")]
+
+
+def _suggest_exemption(namespace: str, *, is_shared: bool) -> str:
+    """Return a hint's beginning, up to the word 'from'; '' if the namespace is not kubedrill's."""
+    if is_shared and namespace in (namespaces.PROBES, namespaces.NODE_AGENTS):
+        return f"ask the administrator to exempt the namespace {namespace} from"
+    if not is_shared and namespace in (namespaces.DRILLS, namespaces.PROBES):
+        return f"exempt the namespaces {namespaces.DRILLS} and {namespaces.PROBES} from"
+    return ""
 
 
 def _may_be_starting(api: Kube, message: str) -> bool:
@@ -100,8 +97,8 @@ def _may_be_starting(api: Kube, message: str) -> bool:
         return True  # unknown, so do not claim that the refusal is permanent
 
 
-def _suggest_removal(api: Kube | None, webhook: str) -> str:
-    """Return the second half of a hint: how to remove a webhook.
+def _build_webhook_command(api: Kube | None, webhook: str) -> str:
+    """Return the command that shows a webhook's configuration.
 
     The error names only the webhook, so search for the configuration object that contains it.
     """
@@ -114,8 +111,8 @@ def _suggest_removal(api: Kube | None, webhook: str) -> str:
         for configuration in configurations:
             if any(entry["name"] == webhook for entry in configuration.get("webhooks") or []):
                 name = configuration["metadata"]["name"]
-                return f"or remove it: kubectl delete {kind.removesuffix('s')} {name}"
-    return f"or find it, and remove it: kubectl get {','.join(_WEBHOOK_CONFIGURATION_KINDS)}"
+                return f"kubectl describe {kind.removesuffix('s')} {name}"
+    return f"kubectl get {','.join(_WEBHOOK_CONFIGURATION_KINDS)}"
 
 
 # Alias under the name that earlier releases used.

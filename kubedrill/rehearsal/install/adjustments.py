@@ -29,6 +29,7 @@ from kubedrill.kube.selectors import Labels
 from kubedrill.kube.volumes import HOSTNAME_LABEL
 from kubedrill.probes import manifest
 from kubedrill.probes.in_pod import ACCOUNT, ProbePodTuning
+from kubedrill.probes.resources import build_resources
 from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, ClusterResources
 from kubedrill.rehearsal.install.guards import ObjectKey
@@ -153,13 +154,18 @@ def as_yaml(objects: Sequence[Object]) -> str:
     return to_yaml([dict(item) for item in objects])
 
 
+def list_pod_workers(lab: Lab) -> list[Node]:
+    """Return the workers that take pods now."""
+    return [node for node in lab.pod_nodes() if node.role == "worker"]
+
+
 def find_undisturbed_node(lab: Lab) -> Node:
     """Return a node that the run does not disrupt, for kubedrill's own pods.
 
     Normal events disrupt workers, so this is a control plane node. In a drill of controllers, it is
-    a worker.
+    a worker. Call this before a fault.
     """
-    return lab.workers()[-1] if lab.controllers.is_audited else lab.control_planes()[0]
+    return list_pod_workers(lab)[-1] if lab.controllers.is_audited else lab.control_planes()[0]
 
 
 def build_helper_pod(name: str, node: str, container: Object) -> dict[str, Any]:
@@ -178,8 +184,7 @@ def build_helper_pod(name: str, node: str, container: Object) -> dict[str, Any]:
             "automountServiceAccountToken": False,
             "terminationGracePeriodSeconds": 0,
             "tolerations": [{"operator": "Exists"}],
-            # Without a request, the pod would be the last on its node to get CPU.
-            "containers": [{**container, "resources": {"requests": {"cpu": "50m"}}}],
+            "containers": [{"resources": build_resources(), **container}],
         },
     }
 
@@ -224,7 +229,9 @@ def read_cluster_resources(lab: Lab) -> ClusterResources:
         return lab.read(lambda: lab.api.items(path))
 
     nodes = {node["metadata"]["name"]: node for node in list_items("/api/v1/nodes")}
-    workers = [nodes[name] for name in names(lab.workers())]
+    pod_workers = names(list_pod_workers(lab))
+    workers = [nodes[name] for name in pod_workers]
+    tainted_workers = [nodes[name] for name in names(lab.workers()) if name not in pod_workers]
     room = {}
     for resource in ("cpu", "memory"):
         amounts = [parse_quantity(node["status"]["allocatable"][resource]) for node in workers]
@@ -237,23 +244,25 @@ def read_cluster_resources(lab: Lab) -> ClusterResources:
         room=room,
         storage_classes=[*CLASSES, *(item["metadata"]["name"] for item in storage_classes)],
         priority_classes=[item["metadata"]["name"] for item in priority_classes],
+        tainted_workers=[labels_of(node) for node in tainted_workers],
     )
 
 
 @contextlib.contextmanager
 def label_workers(lab: Lab, labels: Labels, *, leave_in_place: bool) -> Iterator[None]:
-    """Add labels to all workers for a `with` block, or for good if `leave_in_place`.
+    """Label the workers that take pods for a `with` block, or for good if `leave_in_place`.
 
-    No node may have these labels yet.
+    None of them may have these labels yet.
     """
-    command = ["kubectl", "label", "nodes", "--", *names(lab.workers())]
+    worker_names = names(list_pod_workers(lab))
+    command = ["kubectl", "label", "nodes", "--", *worker_names]
     add = [*command, *(f"{key}={value}" for key, value in labels.items())]
     node = lab.control_planes()[0]
     if leave_in_place:
         node.run(add)
         yield
         return
-    workers = f"{HOSTNAME_LABEL} in ({','.join(names(lab.workers()))})"
+    workers = f"{HOSTNAME_LABEL} in ({','.join(worker_names)})"
     remove = []
     # Select by value, so that a label that the user has changed in the meantime is kept.
     for key, value in labels.items():

@@ -23,6 +23,7 @@ from kubedrill.images.formats import archives
 from kubedrill.kube.components import storage
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
+from kubedrill.probes.resources import build_resources
 from kubedrill.providers.base import names
 from kubedrill.rehearsal.install import adjustments, admission_api
 from kubedrill.rehearsal.install.admission_api import GROUP, KIND
@@ -341,7 +342,9 @@ def _enable_policy_api(lab: Lab, undo: contextlib.ExitStack | None) -> None:
 def _await_effect(lab: Lab) -> None:
     """Wait until a dry-run pod gets the annotation. A new policy takes a moment to apply."""
     namespace = f"--namespace={manifest.NAMESPACE}"
-    arguments = ("run", _NAME, "--image=none", namespace, "--dry-run=server")
+    container = {"name": _NAME, "image": "none", "resources": build_resources()}
+    overrides = f"--overrides={json.dumps({'spec': {'containers': [container]}})}"
+    arguments = ("run", _NAME, "--image=none", overrides, namespace, "--dry-run=server")
     lab.expect_quietly(
         lambda: lab.kubectl(*arguments, "--output=json").stdout,
         lambda pod: (_ADAPTED_ANNOTATION in pod, "it has no effect yet"),

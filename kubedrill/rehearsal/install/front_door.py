@@ -14,6 +14,7 @@ from kubedrill.images.nodes.store import HELLO
 from kubedrill.judge.verdict import Unmet
 from kubedrill.kube.access import rbac
 from kubedrill.probes import manifest
+from kubedrill.probes.resources import build_resources
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan import routing
@@ -114,6 +115,7 @@ def build_test_objects(routes: Sequence[PlannedRoute], node: str) -> list[dict[s
         "image": HELLO,
         "command": ["/traefik", *_TRAEFIK_ARGUMENTS],
         "volumeMounts": [{"name": "binary", "mountPath": "/traefik", "readOnly": True}],
+        "resources": build_resources(mebibytes=128, is_busy=True),
     }
     pod = adjustments.build_helper_pod(TRAEFIK, node, container)
     pod["spec"] |= {

@@ -100,7 +100,7 @@ class Upgrade:
         for name, probe in rows.probes.items():
             service = old.by_key.get(("Service", *own_service.read_namespace_and_name(probe)))
             service_name = service_probes.get_service_name(probe)
-            port = own_service.choose_port(probe, service)
+            port = own_service.find_port(probe, service)
             if (service_name, port) in lacking:
                 retired.append(name)
         return retired
@@ -126,7 +126,8 @@ def narrow_settings(settings: Settings, old: Inventory, new: Inventory) -> Setti
         for text in texts:
             probe = service_probes.parse_request(text, settings)
             key = ("Service", *own_service.read_namespace_and_name(probe))
-            port = own_service.choose_port(probe, old.by_key.get(key) or new.by_key.get(key))
+            port = own_service.find_port(probe, old.by_key.get(key) or new.by_key.get(key))
+            port = port or own_service.find_port(probe, new.by_key.get(key))
             if (service_probes.get_service_name(probe), port) not in added:
                 staying.append(text)
         return tuple(staying)

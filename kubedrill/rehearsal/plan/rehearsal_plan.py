@@ -120,11 +120,7 @@ class RehearsalPlan:
         """Return the Services and ports that the measurements call. None stands for any port."""
         called: set[tuple[str, int | None]] = set()
         for probe in self.rows.probe_pod_requests.values():
-            # `probe.text` is NAMESPACE/NAME[:PORT][/PATH].
-            after_namespace = probe.text.partition("/")[2]
-            name_and_port = after_namespace.partition("/")[0]
-            port = own_service.choose_port(probe, None) if ":" in name_and_port else None
-            called.add((get_service_name(probe), port))
+            called.add((get_service_name(probe), own_service.read_port_number(probe)))
         for route in self.routes.all:
             called |= {(route.backend, route.backend_port), (route.controller, route.port)}
         services = [client.service for client in self.settings.clients]

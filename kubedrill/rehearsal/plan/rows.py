@@ -276,7 +276,7 @@ def _find_client_workloads(
 def _build_row(name: str, probe: UserService, *, is_given: bool) -> TableRow:
     """Return the row of a probe. `is_given` is true if the user wrote its request."""
     service = service_probes.get_service_name(probe)
-    address = urlsplit(own_service.add_service_url(probe, None).url)
+    address = urlsplit(own_service.preview_url(probe))
     if address.scheme == "tcp":
         return TableRow(name, service, probe.probe_name, "only connects", RowKind.CONNECTION)
     if address.scheme.startswith("grpc"):

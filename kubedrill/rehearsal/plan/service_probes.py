@@ -136,7 +136,7 @@ def parse_request(text: str, settings: Settings) -> UserService:
         raise InvalidSpec(
             f"{probe.name} needs one of the methods {', '.join(_METHODS)}, in capitals", todo=todo
         )
-    if not own_service.add_service_url(probe, None).url.startswith("http"):
+    if not own_service.preview_url(probe).startswith("http"):
         raise InvalidSpec(f"a {method} to {probe.name} needs an HTTP path", todo=todo)
     if len(body) > MAX_BODY:
         raise InvalidSpec(f"the body for {probe.name} has over {MAX_BODY:,} characters")
@@ -185,7 +185,7 @@ def parse_slow_flags(
     for text in dict.fromkeys(settings.slow):
         probe = parse_request(text, settings)
         _require_service(probe, services, allow_unknown=allow_unknown)
-        if not own_service.add_service_url(probe, None).url.startswith("http"):
+        if not own_service.preview_url(probe).startswith("http"):
             example = "write NAMESPACE/NAME:PORT/PATH, such as --slow shop/web:80/export"
             raise InvalidSpec(f"--slow takes an HTTP request, not '{probe.name}'", todo=[example])
         # Label the probe 'NAMESPACE/NAME:slow', ':slow2' and so on, rather than by its request:

@@ -21,6 +21,7 @@ from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod, manifest
+from kubedrill.probes.resources import build_resources
 from kubedrill.rehearsal.evidence import CLIENT_TIMEOUT_SECONDS, TableRow
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.site import Site
@@ -128,6 +129,8 @@ def build_pod(client: UserClient, name: str, node: str) -> dict[str, Any]:
         "imagePullPolicy": "IfNotPresent",
         # Escape '$', because the kubelet expands $(NAME) in a command, and turns $$ into $.
         "command": [word.replace("$", "$$") for word in client.command],
+        # The user's command may start a JVM.
+        "resources": build_resources(mebibytes=128, is_busy=True),
     }
     if client.secret:
         container["envFrom"] = [{"secretRef": {"name": name}}]
@@ -205,7 +208,7 @@ class _RunningClient:
             f"{in_pod.POD_LOGS_DIRECTORY}/{name}/client",
             lines,
         ]
-        output = adjustments.find_undisturbed_node(self._lab).run(command, show=False).stdout
+        output = self._lab.node(pod["spec"]["nodeName"]).run(command, show=False).stdout
         now = self._lab.now()
         *log, clock = output.splitlines()
         return _LogExcerpt(log, run_start=float(clock) - now, now=now)

@@ -183,7 +183,7 @@ def _build_deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict
         "name": "probe",
         "command": ["/usr/local/bin/probe", *in_pod.build_arguments(probes, timeout)],
         **in_pod.build_environment(probes),
-        "resources": {"requests": {"cpu": "50m"}},
+        "resources": in_pod.build_probe_resources(probes),
         "lifecycle": {"preStop": {"exec": {"command": ["sleep", str(STOP_DELAY_SECONDS)]}}},
     }
     pod = {"topologySpreadConstraints": [spread], "containers": [container]}

@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING
 from kubedrill._renamed import MovedMember, OldName, moved_names
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import ipv6
-from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
 from kubedrill.judge import outages
 from kubedrill.judge.recoveries import SUCCESSES_NEEDED, has_clear_ending
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.judge.writes import WritesCheck, lost_writes
+from kubedrill.kube.diagnosis import refusals
 from kubedrill.probes import api_from_pod, in_pod, manifest
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
@@ -231,9 +232,16 @@ class Monitor:
         if pod:
             objects += f"---\n{pod}"
         # kubectl would spend a second on the API's schema, which our own objects do not need.
-        self._kubectl(
-            "apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects
-        )
+        flags = ("--validate=false", "--openapi-patch=false")
+        try:
+            self._kubectl("apply", *flags, "-f", "-", stdin=objects)
+        except CommandFailed as error:
+            todo = refusals.suggest_fixes(None, error.output, manifest.NAMESPACE)
+            if not todo:
+                raise
+            raise CommandFailed(
+                error.command, error.status, error.output, error.where, todo=todo
+            ) from error
 
     def _choose_interval(self, api_access: Access, every: float) -> str:
         """Choose the interval of the probes, and return it with the reason, in words.

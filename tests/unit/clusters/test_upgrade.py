@@ -85,7 +85,7 @@ class TestRefused:
                 "quota",
                 NEW,
                 r"^the API refuses new pods: exceeded quota: tight(.|\n"
-                r")*delete resourcequota tight",
+                r")*describe resourcequota tight",
             ),
             (
                 "budget",

@@ -78,16 +78,16 @@ def pod(
 @pytest.mark.parametrize(
     ("said", "todo"),
     [
-        (QUOTA, "kubectl --namespace shop delete resourcequota few"),
+        (QUOTA, "kubectl --namespace shop describe resourcequota few"),
         (
             'pods "a" is forbidden: failed quota: strict: must specify limits.cpu for: a; '
             "limits.memory for: a",
-            "kubectl --namespace shop delete resourcequota strict",
+            "kubectl --namespace shop describe resourcequota strict",
         ),
         (
             'pods "a" is forbidden: '
             "ValidatingAdmissionPolicy 'signed' with binding 'signed-here' denied request: no",
-            "kubectl delete validatingadmissionpolicybinding signed-here",
+            "kubectl describe validatingadmissionpolicybinding signed-here",
         ),
         (
             'pods "a" is forbidden: violates PodSecurity "restricted:latest": '
@@ -101,13 +101,13 @@ def pod(
         ),
         (
             'admission webhook "sign.example.com" denied the request: unsigned image',
-            "kubectl delete mutatingwebhookconfiguration signing",
+            "kubectl describe mutatingwebhookconfiguration signing",
         ),
         (
             'Internal error occurred: failed calling webhook "sign.example.com": '
             "failed to call webhook: Post "
             '"https://signer.tools.svc:443/pods?timeout=10s": service "signer" not found',
-            "kubectl delete mutatingwebhookconfiguration signing",
+            "kubectl describe mutatingwebhookconfiguration signing",
         ),
         (
             'Internal error occurred: failed calling webhook "gone.example.com": '
@@ -118,7 +118,7 @@ def pod(
         ),
     ],
 )
-def test_a_refusal_that_stays_is_quoted_with_the_command_that_ends_it(
+def test_a_refusal_that_stays_is_quoted_with_the_command_that_shows_its_cause(
     api: Api, said: str, todo: str
 ) -> None:
     api.objects["mutatingwebhookconfigurations"] = [

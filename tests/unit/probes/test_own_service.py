@@ -144,7 +144,7 @@ def test_a_port_that_is_not_there() -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["shop", "shop/", "Shop/cart", "shop/cart:http", "shop/cart ready", "", "a/b:123456"]
+    "text", ["shop", "shop/", "Shop/cart", "shop/cart:HTTP", "shop/cart ready", "", "a/b:123456"]
 )
 def test_no_service(text: str) -> None:
     with pytest.raises(InvalidSpec):

@@ -57,7 +57,10 @@ def test_an_object_that_the_api_refuses(world: World) -> None:
     with pytest.raises(CommandFailed) as caught:
         world.lab.apply(workload.deployment("hello", 1))
     assert caught.value.what.endswith(said)
-    assert caught.value.todo[0].endswith("kubectl delete validatingadmissionpolicybinding all")
+    assert caught.value.todo[0] == (
+        "exempt the namespaces drill and kubedrill from this policy: "
+        "kubectl describe validatingadmissionpolicybinding all"
+    )
 
 
 def test_a_node_that_rejects_the_pod_of_the_probes(world: World) -> None:
