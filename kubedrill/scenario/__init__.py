@@ -81,7 +81,8 @@ class Scenario:
     def without_preferred_settings(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
         needs = {key: value for key, value in self.needs.items() if key not in self.prefers}
-        return replace(self, needs=needs)
+        pod_nodes = 0 if "workers" in self.prefers else self.pod_nodes
+        return replace(self, needs=needs, pod_nodes=pod_nodes)
 
     def spec(self, name: str) -> ClusterSpec:
         """Return the configuration of a new cluster for this drill."""
