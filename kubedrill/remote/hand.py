@@ -184,7 +184,7 @@ class NodeShell:
             hints = refusals.suggest_fixes(
                 None, result.output, rights.NODE_SHELL_NAMESPACE, is_shared=True
             )
-            todo = [hint for hint in hints if isinstance(hint, refusals.ReadOnlyHint)]
+            todo: list[str] = [hint for hint in hints if isinstance(hint, refusals.ReadOnlyHint)]
             todo.append("see what the cluster allows: invoke doctor --allow nodes --context NAME")
             raise KubedrillError(
                 f"the cluster refuses a privileged pod on {self._node}",

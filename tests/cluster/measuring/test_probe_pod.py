@@ -31,10 +31,23 @@ def play(cluster: Cluster, console: Console, damage: Callable[[Lab, str], None])
     return runner.run(Scenario("probe-pod", "Hit the last worker.", "", body), cluster, console)[0]
 
 
-def test_a_drain_spares_it(lab: Cluster, console: Console) -> None:
+def count_throttled_periods(lab: Lab) -> int:
+    # The second path is that of cgroup v1.
+    script = "cat /sys/fs/cgroup/cpu.stat || cat /sys/fs/cgroup/cpu/cpu.stat"
+    (pod,) = lab.read(lambda: lab.api.pods("kubedrill"))
+    stat = lab.kubectl("exec", "--namespace=kubedrill", pod.name, "--", "sh", "-c", script).stdout
+    return int(dict(line.split() for line in stat.splitlines())["nr_throttled"])
+
+
+def test_a_drain_spares_it_and_its_limit_does_not_throttle_it(
+    lab: Cluster, console: Console
+) -> None:
     def drain(lab: Lab, node: str) -> None:
+        throttled_at_start = count_throttled_periods(lab)
         with lab.fault(Drain(node)):
             assert [pod.deleting for pod in lab.read(lambda: lab.api.pods("kubedrill"))] == [False]
+        # The command that reads the count may itself be throttled once.
+        assert count_throttled_periods(lab) <= throttled_at_start + 1
 
     demand(play(lab, console, drain), "passed")
 

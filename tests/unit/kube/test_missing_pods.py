@@ -13,7 +13,7 @@ from lab_world import Clock
 
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnapshot, PodSnapshot
-from kubedrill.kube.diagnosis import missing_pods
+from kubedrill.kube.diagnosis import missing_pods, refusals
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -260,3 +260,25 @@ def test_a_rollout_whose_pods_are_refused_ends_early(
     ):
         search.until_rolled_out(node, "daemonset", "kube-proxy", within=180)
     assert clock.time < 25
+
+
+@pytest.mark.parametrize(
+    "said",
+    [
+        QUOTA,
+        "failed quota: strict: must specify limits.cpu",
+        "ValidatingAdmissionPolicy 'limits' with binding 'all' denied request: no",
+        'admission webhook "validate.kyverno.svc" denied the request: no',
+        "maximum cpu usage per Container is 20m, but limit is 500m",
+    ],
+)
+@pytest.mark.parametrize(
+    ("is_shared", "exempted"),
+    [(False, "namespaces drill and kubedrill"), (True, "namespace kubedrill")],
+)
+def test_advice_on_our_pods_names_the_namespaces_to_exempt(
+    said: str, is_shared: bool, exempted: str
+) -> None:
+    (hint,) = refusals.suggest_fixes(None, said, "kubedrill", is_shared=is_shared)
+    assert f"exempt the {exempted} from" in hint
+    assert "delete" not in hint

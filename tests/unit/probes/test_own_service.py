@@ -195,3 +195,42 @@ def test_names_of_lanes_are_names_of_files() -> None:
 )
 def test_what_a_user_may_call_a_service(name: str, means: bool) -> None:
     assert parse_service_flag("shop/cart:8080/ready").is_called(name) == means
+
+
+NAMED_PORTS = {
+    "spec": {
+        "ports": [
+            {"name": "metrics", "port": 9090},
+            {"name": "http", "port": 8080},
+            {"name": "https", "port": 444},
+            {"name": "grpc", "port": 70},
+            {"name": "grpc-web", "port": 71},
+        ]
+    }
+}
+
+
+@pytest.mark.parametrize(
+    ("text", "url"),
+    [
+        ("shop/cart:http/ready", "http://cart.shop:8080/ready"),
+        ("shop/cart:http", "tcp://cart.shop:8080"),
+        ("shop/cart:https/", "https://cart.shop:444/"),
+        ("shop/cart:http:grpc", "grpc://cart.shop:8080"),
+        ("shop/cart:grpc", "grpc://cart.shop:70"),
+        ("shop/cart:grpc-web/", "http://cart.shop:71/"),
+    ],
+)
+def test_a_port_may_be_given_by_its_name(text: str, url: str) -> None:
+    assert add_service_url(parse_service_flag(text), NAMED_PORTS).url == url
+
+
+def test_an_unknown_port_name_lists_the_ports() -> None:
+    with pytest.raises(InvalidSpec, match="shop/cart has no port web") as caught:
+        add_service_url(parse_service_flag("shop/cart:web/"), NAMED_PORTS)
+    assert "its ports: 9090 (metrics), 8080 (http), " in str(caught.value)
+
+
+def test_a_service_that_cannot_be_read_needs_a_port_number() -> None:
+    with pytest.raises(InvalidSpec, match="write the port's number"):
+        add_service_url(parse_service_flag("shop/cart:http/"), None)

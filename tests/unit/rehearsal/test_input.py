@@ -64,6 +64,16 @@ def test_named_probes_replace_the_found_one_and_what_is_left_out_is_said() -> No
     )
 
 
+def test_a_request_may_name_its_port() -> None:
+    named = {**SERVICE, "spec": {**SERVICE["spec"], "ports": [{"name": "web", "port": 8080}]}}
+    inventory = manifests(deployment(), named).inventory
+    given = Settings(("-",), service=("POST shop/cart:web/ {}",), slow=("shop/cart:web/",))
+    probes, _ = service_probes.choose_probes(inventory, given, allow_unknown=False)
+    (slow,) = service_probes.parse_slow_flags(inventory, given, allow_unknown=False)
+    for probe in (probes["shop/cart"], slow):
+        assert own_service.add_service_url(probe, named).url == "http://cart.shop:8080/"
+
+
 def test_a_loaded_image_is_not_pulled() -> None:
     made = deployment(containers=[{**SERVER, "image": "cart"}, {"name": "log", "image": "log"}])
     (applied,) = manifests(made).copy_for_install({"docker.io/library/cart:latest"})

@@ -192,3 +192,17 @@ def test_a_namespace_that_kubedrill_created_goes_with_the_pod(api: Api) -> None:
     deletion = ("delete", "namespace", "kubedrill-nodes", "--ignore-not-found", "--timeout=8s")
     assert deletion in api.kubectl.calls
     assert not api.namespace
+
+
+def test_a_refusal_names_the_namespace_to_exempt(api: Api) -> None:
+    api.refuses = DENIED
+    with pytest.raises(KubedrillError, match="exempt the namespace kubedrill-nodes from"):
+        one(api).run(["true"])
+
+
+def test_a_full_node_is_named_at_once(api: Api) -> None:
+    rejected = {"phase": "Failed", "reason": "OutOfcpu", "message": "Pod was rejected"}
+    api.pod = {**hand.pod("worker-1", "image"), "status": rejected}
+    with pytest.raises(KubedrillError, match="worker-1 has no room"):
+        one(api).run(["true"])
+    assert api.pod is None
