@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-import sys
 import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -14,7 +13,7 @@ from xml.etree import ElementTree
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.matrix.plan import Group, Job
 from kubedrill.scenario import settings
-from kubedrill.system import endings, paths, shell
+from kubedrill.system import endings, paths, python, shell
 from kubedrill.system.shell import TerminalExit
 
 Run = Callable[[Sequence[str]], TerminalExit]
@@ -49,7 +48,7 @@ def run(
             f"job {number} of {len(jobs)}: {job.name}, about {job.minutes:.0f} minutes: "
             f"{', '.join(job.drills)}"
         )
-        ending = attended([sys.executable, "-m", "kubedrill", "setup", *_provider_flags(job)])
+        ending = attended(python.build_command("kubedrill", "setup", *_provider_flags(job)))
         if _was_interrupted(ending):
             return results + _list_not_run(jobs, results)
         if ending.status:
@@ -79,7 +78,7 @@ def exit_status(results: Sequence[DrillResult]) -> int:
 def command(group: Group, junit: Path) -> list[str]:
     """Return the pytest command that runs a group's drills on a new cluster, which they share."""
     directory = paths.repository()
-    argv = [sys.executable, "-m", "pytest"]
+    argv = python.build_command("pytest")
     argv += ["--capture=no", "--show-capture=no", "-q", "-p", "no:cacheprovider"]
     argv += [f"--rootdir={directory}", f"--junitxml={junit}"]
     argv += ["--drill-fresh", str(directory / "scenarios")]

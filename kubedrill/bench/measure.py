@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import statistics
-import sys
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -34,7 +33,7 @@ from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.providers.base import Node
 from kubedrill.results import porcupine
-from kubedrill.system import paths, shell, wait
+from kubedrill.system import paths, python, shell, wait
 from kubedrill.terminal.console import Console
 
 
@@ -335,7 +334,7 @@ def _read_sizes(control_plane: Node) -> dict[str, float]:
 
 
 def _list_tasks() -> None:
-    shell.run([sys.executable, "-m", "invoke", "--list"], cwd=paths.repository())
+    shell.run(python.build_command("invoke", "--list"), cwd=paths.repository())
 
 
 # Aliases under which earlier releases exported these names.

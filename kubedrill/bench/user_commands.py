@@ -8,7 +8,6 @@ the user's own is not changed.
 from __future__ import annotations
 
 import contextlib
-import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node, Provider
-from kubedrill.system import paths, shell
+from kubedrill.system import paths, python, shell
 from kubedrill.system.locks import lock_briefly
 from kubedrill.terminal.console import Console
 
@@ -47,7 +46,6 @@ class UserCommands:
 
     def run(self, *words: str) -> None:
         env = {"KUBECONFIG": str(self.kubeconfig)}
-        # In a checkout, `python -m` finds the package in the current directory.
         result = shell.run(
             build_argv(*words),
             env=env,
@@ -125,7 +123,7 @@ def reserve(platform: Platform, console: Console) -> Iterator[UserCommands]:
 
 def build_argv(*words: str) -> list[str]:
     """Return the command line that runs kubedrill with this process's Python interpreter."""
-    return [sys.executable, "-m", "kubedrill", *words]
+    return python.build_command("kubedrill", *words)
 
 
 def require_no_other_cluster(provider: Provider) -> None:

@@ -22,7 +22,7 @@ from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host import kernel
 from kubedrill.host.docker import capabilities
 from kubedrill.host.docker.capabilities import process_name
-from kubedrill.system import shell
+from kubedrill.system import python, shell
 
 PROC = Path("/proc")
 MIB = 2**20
@@ -293,7 +293,7 @@ def kvm(*, device: Path = Path("/dev/kvm"), run: Callable[..., shell.Result] = s
     """
     if not device.exists():
         return Kvm(works=False, reason=f"there is no {device}")
-    argv = [sys.executable, "-m", "kubedrill.host.vms.kvm_probe"]
+    argv = python.build_command("kubedrill.host.vms.kvm_probe")
     try:
         result = run(argv, check=False, timeout=_KVM_PROBE_SECONDS)
     except CommandFailed:

@@ -5,7 +5,6 @@ The tag is a hash of the inputs, so a change of the inputs causes a new build.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -17,7 +16,7 @@ from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_stream
 from kubedrill.runbooks import preparation
 from kubedrill.runbooks.assets import read_asset
-from kubedrill.system import dry_run, paths, shell
+from kubedrill.system import dry_run, paths, python, shell
 
 IMAGE = "kubedrill/ansible"
 # The version of ansible-core.
@@ -78,7 +77,7 @@ def _download_wheels(directory: Path) -> list[Path]:
     """Download with this host's pip, which knows the user's index, proxy and certificates."""
     requirements = directory / "requirements.txt"
     requirements.write_text(_PIP_REQUIREMENTS)
-    pip = [sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:"]
+    pip = python.build_command("pip", "download", "--quiet", "--no-deps", "--only-binary=:all:")
     try:
         shell.run(
             [*pip, f"--requirement={requirements}", f"--dest={directory}"],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib.util
 import inspect
+import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -15,6 +16,7 @@ from kubedrill.scenario import Scenario
 from kubedrill.system import paths
 
 T = TypeVar("T")
+_KUBEDRILL_IMPORT = re.compile(r"^[ \t]*(from|import) +kubedrill\b", re.MULTILINE)
 
 
 def built_in_directory() -> Path:
@@ -30,9 +32,27 @@ def folders(here: Path | None = None) -> list[Path]:
         here: replaces the current directory.
     """
     user_directory = (here or Path.cwd()) / "scenarios"
-    if user_directory.is_dir() and not user_directory.samefile(built_in_directory()):
+    if holds_drills(user_directory) and not user_directory.samefile(built_in_directory()):
         return [built_in_directory(), user_directory]
     return [built_in_directory()]
+
+
+def holds_drills(directory: Path) -> bool:
+    """Return whether a module or package in a directory imports kubedrill, without running any.
+
+    Other projects have directories named scenarios, too. One file decides for all, since a drill
+    may get `scenario` from a neighbour.
+    """
+    files = [*directory.glob("*.py"), *directory.glob("*/*.py")]
+    return any(_imports_kubedrill(file) for file in files)
+
+
+def _imports_kubedrill(file: Path) -> bool:
+    try:
+        source = file.read_text(encoding="utf-8-sig", errors="replace")
+    except OSError:  # such as a broken link
+        return False
+    return bool(_KUBEDRILL_IMPORT.search(source))
 
 
 def is_users(drill: Scenario) -> bool:

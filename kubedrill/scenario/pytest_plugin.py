@@ -290,6 +290,7 @@ _OTHER_CLUSTER_OPTIONS = {
     "allow": "api, or nodes for drills that break nodes, too",
 }
 _POOL = pytest.StashKey["Pool"]()
+_HOLDS_DRILLS = pytest.StashKey[dict[Path, bool]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -346,12 +347,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_collect_file(
     file_path: Path, parent: pytest.Collector
 ) -> Generator[None, list[pytest.Collector], list[pytest.Collector]]:
-    """Collect the files of directories named scenarios, since they hold drills.
+    """Collect the files of directories named scenarios, if these hold drills.
 
     pytest itself collects the files that are named on its command line.
     """
     collectors = yield
-    if not _is_drill_file(file_path):
+    if not _is_drill_file(file_path) or not _holds_drills(parent.config, file_path.parent):
         return collectors
     discovery.allow_imports(file_path.parent)
     if file_path.parent == discovery.built_in_directory():
@@ -493,6 +494,14 @@ def _is_only_inconclusive(reports_by_outcome: Mapping[str, Sequence[Any]]) -> bo
 
 def _has_drills(session: pytest.Session) -> bool:
     return any(isinstance(item, DrillItem) for item in getattr(session, "items", []))
+
+
+def _holds_drills(config: pytest.Config, directory: Path) -> bool:
+    """Read a directory once in a session, not once for each of its files."""
+    answers = config.stash.setdefault(_HOLDS_DRILLS, {})
+    if directory not in answers:
+        answers[directory] = discovery.holds_drills(directory)
+    return answers[directory]
 
 
 def _is_drill_file(file: Path) -> bool:

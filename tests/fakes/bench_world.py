@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -19,7 +18,7 @@ from kubedrill.errors import CommandFailed
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
 from kubedrill.providers import text_files
-from kubedrill.system import paths, shell
+from kubedrill.system import paths, python, shell
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
@@ -49,17 +48,18 @@ class Place:
     ) -> Result:
         before = self.clock
         self.clock += 0.5
-        assert argv[0] == sys.executable
         assert cwd == paths.repository()
-        if argv[1:3] == ["-m", "invoke"]:
+        if argv == python.build_command("invoke", "--list"):
             return OK
-        assert argv[1:3] == ["-m", "kubedrill"]
+        program = python.build_command("kubedrill")
+        assert argv[: len(program)] == program
+        words = argv[len(program) :]
         assert env is not None
         assert "kubedrill-bench-" in env["KUBECONFIG"], "a bench leaves the user's kubeconfig alone"
         assert more == {"check": False, "timeout": 3600}
-        line = " ".join(argv[3:])
+        line = " ".join(words)
         self.commands.append(line)
-        said = self.broken(line) or self._kubedrill(argv[3], argv[4:], line)
+        said = self.broken(line) or self._kubedrill(words[0], words[1:], line)
         self.stolen += (self.clock - before) * self.taken
         return said
 

@@ -6,7 +6,6 @@ The drill runs exactly as it does for users, on a temporary cluster.
 from __future__ import annotations
 
 import json
-import sys
 import tempfile
 import time
 from collections import Counter
@@ -21,7 +20,7 @@ from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery
 from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import paths, shell
+from kubedrill.system import paths, python, shell
 from kubedrill.terminal.console import Console
 
 DRILL = "ha-failover"
@@ -78,7 +77,7 @@ def list_parallel_options() -> list[str]:
 
 def build_pytest_command(*arguments: str | Path) -> list[str]:
     """Return the command that runs pytest in this checkout."""
-    return [sys.executable, "-m", "pytest", f"--rootdir={paths.repository()}", *map(str, arguments)]
+    return python.build_command("pytest", f"--rootdir={paths.repository()}", *map(str, arguments))
 
 
 def _run_unit_tests(result_file: Path) -> tuple[int, Counter[str]]:

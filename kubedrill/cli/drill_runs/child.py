@@ -47,12 +47,23 @@ def run(request: object, reply: Callable[[object], None]) -> int:
 
     assert isinstance(request, DrillRequest)
     command_line.remember(request.command_line)  # for messages that repeat the user's command
+    _allow_project_imports(request)
     session = CommandSession(request, reply)
     with dry_run.enabled() if request.is_dry else contextlib.nullcontext():
         pytest.main(_list_pytest_arguments(request), plugins=[session])
     if session.is_interrupted:
         return _EXIT_INTERRUPTED
     return 0 if session.has_finished else _EXIT_ABORTED
+
+
+def _allow_project_imports(request: DrillRequest) -> None:
+    """Let a user's drills and conftest.py import from their project, after all else on sys.path."""
+    from kubedrill.scenario import discovery
+
+    for directory in request.directories:
+        if directory != discovery.built_in_directory():
+            discovery.allow_imports(directory)
+            discovery.allow_imports(directory.parent)
 
 
 def _list_pytest_arguments(request: DrillRequest) -> list[str]:
@@ -65,6 +76,8 @@ def _list_pytest_arguments(request: DrillRequest) -> list[str]:
         "-pno:cacheprovider",
         # Ignore `addopts` in a pytest.ini or pyproject.toml: it is meant for the user's own tests.
         "--override-ini=addopts=",
+        # Likewise `pythonpath`, whose directories would come before the standard library.
+        "--override-ini=pythonpath=",
         f"--rootdir={paths.repository()}",
         *map(str, request.directories),
     ]

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
 
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import shell
+from kubedrill.system import python, shell
 from kubedrill.terminal.console import Console
 
 _CHILD_MODULE = "kubedrill.cli.drill_runs.child"
@@ -32,7 +31,7 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
             ledger.update(index_by_run[_identify_run(reply)], reply)
 
     child_exit = shell.run_tied_child(
-        [sys.executable, "-m", _CHILD_MODULE], request, record_reply, env=_build_environment()
+        python.build_command(_CHILD_MODULE), request, record_reply, env=_build_environment()
     )
 
     if child_exit.status < 0 and not child_exit.interrupted:

@@ -10,14 +10,13 @@ import hashlib
 import json
 import platform
 import re
-import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host import cache, facts
-from kubedrill.system import paths, shell
+from kubedrill.system import paths, python, shell
 
 _CHANNEL = "conda-forge"
 # conda's platform names, by (operating system, architecture).
@@ -69,7 +68,7 @@ def _version_numbers(package: dict[str, str]) -> list[int]:
 
 def _fetch(conda_platform: str, target: Path) -> None:
     """Download the newest Go package, unpack it next to `target`, and move its root to `target`."""
-    client = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client"]
+    client = python.build_command("kubedrill.images.prebuilt.conda_client")
     try:
         listing = shell.run(
             [*client, "list", _CHANNEL, conda_platform, "go"], timeout=_INDEX_SECONDS

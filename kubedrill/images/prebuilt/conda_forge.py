@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,7 +17,7 @@ from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, processor
 from kubedrill.images import digest
 from kubedrill.images.prebuilt import pinned
-from kubedrill.system import paths, shell
+from kubedrill.system import paths, python, shell
 
 CHANNEL = "conda-forge"
 # The packages of one Kubernetes release. In this order, they hold: kube-apiserver and the other
@@ -166,7 +165,7 @@ def _releases_file() -> Path:
 
 def _client(*arguments: str, timeout: float) -> str:
     """Run conda_client.py in a process of its own, and return its output."""
-    command = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client", *arguments]
+    command = python.build_command("kubedrill.images.prebuilt.conda_client", *arguments)
     return shell.run(command, timeout=timeout).stdout
 
 

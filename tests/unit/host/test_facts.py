@@ -230,7 +230,7 @@ def test_kvm_is_what_the_probe_says(
     tmp_path: Path, result: Result | None, expected: facts.Kvm
 ) -> None:
     def run(argv: Sequence[str], **_: Any) -> Result:
-        assert list(argv[1:]) == ["-m", "kubedrill.host.vms.kvm_probe"]
+        assert argv[-1] == "kubedrill.host.vms.kvm_probe"
         if result is None:
             raise CommandFailed("probe", None, "", "this machine")
         return result

@@ -29,10 +29,11 @@ class Channel:
     def run(self, argv: Sequence[str], **_: object) -> Result:
         if argv[1] == "version":
             return Result(0, f"go version {self.release} darwin/arm64", "")
-        self.asked.append(list(argv[3:]))
-        if argv[3] == "list":
+        words = argv[argv.index("kubedrill.images.prebuilt.conda_client") + 1 :]
+        self.asked.append(list(words))
+        if words[0] == "list":
             return Result(0, json.dumps(self.has), "")
-        program = Path(argv[4], "go", "bin", "go")
+        program = Path(words[1], "go", "bin", "go")
         program.parent.mkdir(parents=True)
         program.write_text("#!/bin/sh\necho go version go1.26.3 linux/amd64\n")
         program.chmod(0o755)

@@ -83,7 +83,7 @@ class TestRun:
 
         def __call__(self, argv: Sequence[str]) -> TerminalExit:
             if "pytest" not in argv:
-                self.setups.append(list(argv)[4:])
+                self.setups.append(list(argv)[argv.index("setup") + 1 :])
                 return TerminalExit(int(self.ends.get("setup", "0")))
             names = [word.removeprefix("--drill=") for word in argv if word.startswith("--drill=")]
             self.runs.append(names)

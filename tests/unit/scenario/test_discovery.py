@@ -41,7 +41,16 @@ class TestFolders:
     def test_own_ones_and_those_of_where_one_is(self, tmp_path: Path) -> None:
         assert discovery.folders(tmp_path) == discovery.folders(paths.repository()) == [SCENARIOS]
         (tmp_path / "scenarios").mkdir()
+        (tmp_path / "scenarios" / "mine.py").write_text(HEADER, encoding="utf-8-sig")
         assert discovery.folders(tmp_path) == [SCENARIOS, tmp_path / "scenarios"]
+
+    def test_a_directory_that_does_not_import_kubedrill_is_left_out(self, tmp_path: Path) -> None:
+        directory = tmp_path / "scenarios"
+        directory.mkdir()
+        (directory / "load.py").write_text("# from kubedrill\nimport kubedrill_notes\n")
+        (directory / "latin.py").write_bytes(b"# caf\xe9\n")
+        (directory / "link.py").symlink_to("missing.py")
+        assert discovery.folders(tmp_path) == [SCENARIOS]
 
     def test_another_repository_s_drill_is_listed_and_run(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
