@@ -27,7 +27,7 @@ import promises
 # Oldest first. These three offered every public name of every module.
 EARLY_RELEASES = ("400d4fa", "f72cc32", "5a8ca14")
 # The others offer only kubedrill.api.
-RELEASES = (*EARLY_RELEASES, "e010544", "e8bfc682", "8726b058", "b2230a5d", "ff5e346d")
+RELEASES = (*EARLY_RELEASES, "e010544", "e8bfc682", "8726b058", "b2230a5d", "ff5e346d", "b16bde3c")
 # The classes behind `lab.monitor` and the like. What shipped drills use of them is promised, too.
 PARTS_OF_LAB = {
     "api": "Kube",
