@@ -155,7 +155,12 @@ class ScriptedCluster:
         self.controllers = ControllerDemands()
         self._numbers = itertools.count()
         self._nodes = [
-            SimpleNamespace(name=name, run=partial(self._run, name)) for name in ("plane", *WORKERS)
+            SimpleNamespace(
+                name=name,
+                role="worker" if name in WORKERS else "control-plane",
+                run=partial(self._run, name),
+            )
+            for name in ("plane", *WORKERS)
         ]
         self.cluster = SimpleNamespace(
             nodes=self._nodes,
@@ -572,6 +577,9 @@ class ScriptedCluster:
 
     def workers(self) -> list[Any]:
         return self._nodes[1:]
+
+    def pod_nodes(self) -> list[Any]:
+        return self.workers()
 
     def note(self, text: str) -> None:
         self.notes.append(text)

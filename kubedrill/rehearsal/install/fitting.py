@@ -34,9 +34,11 @@ class ClusterResources:
     """What a cluster offers to pods: node labels, capacity, and the names of its classes.
 
     Args:
-        workers: the labels of each worker.
+        workers: the labels of each worker that takes pods.
         control_planes: the labels of each control plane node.
-        room: the cores ('cpu') and bytes ('memory') of the smallest worker.
+        room: the cores ('cpu') and bytes ('memory') of the smallest of `workers`.
+        tainted_workers: the labels of each other worker. Pods may ask for these, but are never
+            sent there.
     """
 
     workers: Sequence[Labels]
@@ -44,6 +46,7 @@ class ClusterResources:
     room: Mapping[str, float]
     storage_classes: Collection[str] = storage.CLASSES
     priority_classes: Collection[str] = ("system-cluster-critical", "system-node-critical")
+    tainted_workers: Sequence[Labels] = ()
 
 
 @dataclass
@@ -190,9 +193,9 @@ class _NodeLabels:
 
     def resolve_values(self, key: str, wanted: Sequence[str]) -> list[str]:
         """Return the label values that a pod should ask for. Plan a new label if necessary."""
-        present = self._list_values(key)
-        if set(present).intersection(wanted):
+        if self._collect_all_values(key).intersection(wanted):
             return list(wanted)
+        present = self._list_values(key)
         if present:
             return [self._assign_alias(key, value, present) for value in wanted]
         label = f"{key}={wanted[0]}"
@@ -211,13 +214,18 @@ class _NodeLabels:
         return aliases[value]
 
     def _is_met(self, requirement: _Fields) -> bool:
-        present = set(self._list_values(requirement["key"]))
+        present = self._collect_all_values(requirement["key"])
         if requirement["operator"] == "Exists":
             return bool(present)
         return not present.isdisjoint(requirement["values"])
 
+    def _collect_all_values(self, key: str) -> set[str]:
+        tainted_workers = self._cluster_resources.tainted_workers
+        tainted_values = [labels[key] for labels in tainted_workers if key in labels]
+        return {*self._list_values(key), *tainted_values}
+
     def _list_values(self, key: str) -> list[str]:
-        """Return the values of a label, those of workers first."""
+        """Return the values of a label that may become aliases, those of workers first."""
         nodes = [
             self._fitted.labels,
             *self._cluster_resources.workers,

@@ -235,11 +235,12 @@ def merge_cluster_needs(plan: RehearsalPlan, *, is_borrowed: bool, kept: bool) -
     if is_borrowed:
         # An existing cluster keeps its own settings. It only needs enough workers.
         settings = {"workers": 2}
-    needs = Scenario(EVENTS_RUN_NAME, "", "", lambda _: None, settings)
+    needs = Scenario(EVENTS_RUN_NAME, "", "", lambda _: None, settings, pod_nodes=2)
     for drill in plan.drills:
         wanted = drill.without_preferred_settings() if is_borrowed or drill.controllers else drill
         merged = wanted.within(needs.needs)
-        needs = replace(needs, needs=merged.needs)
+        pod_nodes = max(needs.pod_nodes, wanted.pod_nodes)
+        needs = replace(needs, needs=merged.needs, pod_nodes=pod_nodes)
     if is_borrowed:
         return needs
     for drill in plan.drills:

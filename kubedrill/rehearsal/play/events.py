@@ -225,9 +225,11 @@ def node_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
 )
 def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Cut zones off in the same way, one at a time. Their pods go on running."""
+    pod_nodes = names(lab.pod_nodes())
+    workers = [name for name in names(lab.workers()) if name in pod_nodes or app.pods_on([name])]
     zones: dict[str, list[str]] = {}
     for node in lab.read(lab.api.nodes):
-        if node.zone and node.name in names(lab.workers()):
+        if node.zone and node.name in workers:
             zones.setdefault(node.zone, []).append(node.name)
     if len(zones) < 2:
         raise EventNotPlayable("the workers are not in several zones (invoke up --zones 3)")

@@ -135,10 +135,9 @@ def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(
         content = "".join(lines).encode()
         (directory / name).write_bytes(gzip.compress(content) if ".gz" in name else content)
 
-    pod = {"metadata": {"uid": "7"}, "status": {"phase": "Running"}}
+    pod = {"metadata": {"uid": "7"}, "spec": {"nodeName": "n"}, "status": {"phase": "Running"}}
     node = SimpleNamespace(run=lambda command, show: shell.run(command))
-    lab: Any = SimpleNamespace(read=lambda _: [pod], now=lambda: 9, control_planes=lambda: [node])
-    lab.controllers = SimpleNamespace(is_audited=False)
+    lab: Any = SimpleNamespace(read=lambda _: [pod], now=lambda: 9, node={"n": node}.get)
     monkeypatch.setattr(in_pod, "POD_LOGS_DIRECTORY", str(tmp_path))
     source = clients._RunningClient(lab, TableRow("a/b", "a/b", "lane"), "client-1", ())
     write("0.log", 0, ["ok", "fail"])
