@@ -16,6 +16,7 @@ from typing import Any
 import yaml
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     CheckResult,
     Lab,
     ManageAddOns,
@@ -28,23 +29,6 @@ from kubedrill.api import (
     workload,
 )
 from kubedrill.api import addon_manager as manager
-
-# Seconds until the manager reverts a change: it checks every 5 s, and its kubectl calls take one
-# more second. On average, a restore takes half of this time.
-RESTORE_SECONDS = addon_manifests.PERIOD + 1
-# Seconds. A manager that takes ten times as long is not slow: it does not work.
-RESTORE_LIMIT_SECONDS = 10 * RESTORE_SECONDS
-# Seconds. metrics-server starts, and needs two samples of each kubelet.
-FIRST_METRICS_SECONDS = 10 + 2 * metrics_server.RESOLUTION
-# The line that the drill adds to the Corefile, as a user's edit.
-COREFILE_COMMENT = "# written by kubedrill's drill\n"
-UNLABELLED_MANIFEST = (
-    "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
-)
-IN_KUBE_SYSTEM = ("--namespace", "kube-system")
-
-# An object of the API, or None if it does not exist.
-MaybeObject = dict[str, Any] | None
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
@@ -78,7 +62,25 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
 
     lab.verify()
     lab.require_downtime("pod-dns", at_most=15)
-    lab.require_downtime("service", at_most=2)
+    lab.require_downtime(NODE_PORT_PROBE, at_most=2)
+
+
+# Seconds until the manager reverts a change: it checks every 5 s, and its kubectl calls take one
+# more second. On average, a restore takes half of this time.
+RESTORE_SECONDS = addon_manifests.PERIOD + 1
+# Seconds. A manager that takes ten times as long is not slow: it does not work.
+RESTORE_LIMIT_SECONDS = 10 * RESTORE_SECONDS
+# Seconds. metrics-server starts, and needs two samples of each kubelet.
+FIRST_METRICS_SECONDS = 10 + 2 * metrics_server.RESOLUTION
+# The line that the drill adds to the Corefile, as a user's edit.
+COREFILE_COMMENT = "# written by kubedrill's drill\n"
+UNLABELLED_MANIFEST = (
+    "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
+)
+IN_KUBE_SYSTEM = ("--namespace", "kube-system")
+
+# An object of the API, or None if it does not exist.
+MaybeObject = dict[str, Any] | None
 
 
 def await_metrics(lab: Lab) -> None:

@@ -14,6 +14,7 @@ import yaml
 
 from kubedrill.api import (
     API_PORT,
+    NODE_PORT_PROBE,
     CheckResult,
     File,
     JoinToken,
@@ -22,6 +23,7 @@ from kubedrill.api import (
     RenewCertificates,
     Result,
     ShortKubeletCertificate,
+    Window,
     certificate_faults,
     checks,
     kubeadm_config,
@@ -33,6 +35,41 @@ from kubedrill.api import (
     to_yaml,
     workload,
 )
+
+
+@scenario(control_planes=1, workers=1, etcd="stacked", reuse=False)
+def certificates(lab: Lab, *, renewed: bool = True) -> None:
+    """Let a control plane's certificates expire, renew those of all control planes in turn,
+    and refuse a false CA.
+
+    In its negative control, nobody renews the expired certificates.
+    """
+    workload.run_hello(lab, replicas=1)
+    planes = lab.control_planes()
+    worker = lab.workers()[-1]
+    configuration = _read_cluster_configuration(lab)
+    lab.baseline(seconds=8)
+
+    join_with_false_and_true_ca(lab, worker)
+    *other_planes, last_plane = planes
+    expired_at, trusted_at = let_certificates_expire(lab, last_plane, configuration, renew=renewed)
+    for plane in other_planes:
+        renew_in_time(lab, plane, configuration)
+    rotate_kubelet_certificate(lab, worker)
+    lab.hold(seconds=3)
+
+    lab.verify()
+    recovery.note_help_of_balancer(lab)
+    for plane in planes:
+        require_valid_for_a_year(lab, plane, configuration)
+    untrusted_seconds = trusted_at - expired_at
+    lab.fact(
+        "from the expiry to a control plane that is trusted again", f"{untrusted_seconds:.1f} s"
+    )
+    require_short_api_outage(lab, around_expiry=(expired_at - 5, trusted_at))
+    lab.require_no_failure(NODE_PORT_PROBE)
+    lab.require_writes()
+
 
 # Files on a node: the link to the kubelet's client certificate, and the drill's short-lived one.
 CURRENT_KUBELET_CERT = certificate_faults.CURRENT
@@ -69,40 +106,6 @@ PRINT_NODE_STATE = (
     "/etc/kubernetes/kubedrill-removed "
     "-prune -o -type f -exec sha256sum {} + | sort -k 2; systemctl show kubelet --property MainPID"
 )
-
-
-@scenario(control_planes=1, workers=1, etcd="stacked", reuse=False)
-def certificates(lab: Lab, *, renewed: bool = True) -> None:
-    """Let a control plane's certificates expire, renew those of all control planes in turn,
-    and refuse a false CA.
-
-    In its negative control, nobody renews the expired certificates.
-    """
-    workload.run_hello(lab, replicas=1)
-    planes = lab.control_planes()
-    worker = lab.workers()[-1]
-    configuration = _read_cluster_configuration(lab)
-    lab.baseline(seconds=8)
-
-    join_with_false_and_true_ca(lab, worker)
-    *other_planes, last_plane = planes
-    expired_at, trusted_at = let_certificates_expire(lab, last_plane, configuration, renew=renewed)
-    for plane in other_planes:
-        renew_in_time(lab, plane, configuration)
-    rotate_kubelet_certificate(lab, worker)
-    lab.hold(seconds=3)
-
-    lab.verify()
-    recovery.note_help_of_balancer(lab)
-    for plane in planes:
-        require_valid_for_a_year(lab, plane, configuration)
-    untrusted_seconds = trusted_at - expired_at
-    lab.fact(
-        "from the expiry to a control plane that is trusted again", f"{untrusted_seconds:.1f} s"
-    )
-    require_short_api_outage(lab, around_expiry=(expired_at - 5, trusted_at))
-    lab.require_no_failure("service")
-    lab.require_writes()
 
 
 def join_with_false_and_true_ca(lab: Lab, worker: Node) -> None:
@@ -205,7 +208,7 @@ def require_valid_for_a_year(lab: Lab, plane: Node, configuration: str) -> None:
     )
 
 
-def require_short_api_outage(lab: Lab, *, around_expiry: tuple[float, float]) -> None:
+def require_short_api_outage(lab: Lab, *, around_expiry: Window) -> None:
     """Limit the API's downtime. A single API server is down until its certificate is renewed."""
     if _has_load_balancer(lab):
         lab.require_downtime("api-read", at_most=2)

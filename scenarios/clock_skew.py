@@ -7,9 +7,6 @@ from __future__ import annotations
 
 from kubedrill.api import Fault, Lab, NotUndone, SkewClock, recovery, scenario, workload
 
-# Seconds, longer than kubeadm's certificates are valid (365 days). Its CA is valid for ten years.
-SKEW_SECONDS = 400 * 24 * 3600
-
 
 @scenario(workers=0, provider="vagrant")
 def clock_skew(lab: Lab, *, healed: bool = True) -> None:
@@ -40,3 +37,7 @@ def clock_skew(lab: Lab, *, healed: bool = True) -> None:
     if is_api_back:  # checking the writes needs a working API
         lab.verify()
         lab.require_writes()
+
+
+# Seconds, longer than kubeadm's certificates are valid (365 days). Its CA is valid for ten years.
+SKEW_SECONDS = 400 * 24 * 3600

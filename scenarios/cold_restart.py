@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     Cluster,
     DisableUnit,
     Docker,
@@ -27,33 +28,6 @@ from kubedrill.api import (
     scenario,
     workload,
 )
-
-CONFIG_MAP = "cold-restart"
-WORD_KEY = "word"
-# Seconds within which the API must be back after the nodes start, however they were switched off.
-# On two slow cores it takes 19 s, because all pods start at the same time.
-API_LIMIT_SECONDS = 25
-# A script that prints the checksums of all certificates by which nodes recognize each other. Which
-# of these files exist depends on the node's role. A load balancer has none.
-PRINT_CERTIFICATE_CHECKSUMS = (
-    "cd / && for file in etc/kubernetes/pki/*.crt etc/kubernetes/pki/etcd/*.crt "
-    "var/lib/kubelet/pki/*.pem; do "
-    'if [ -e "$file" ]; then sha256sum "$file" || exit 1; fi; done'
-)
-# States of the containers that would be stopped together with Docker.
-ALIVE_STATES = ("running", "paused", "restarting")
-
-
-class Prediction(NamedTuple):
-    """Seconds from the start of the nodes until the API responds, and until all is healthy."""
-
-    api: float
-    cluster: float
-
-
-ONE_CONTROL_PLANE = Prediction(api=8, cluster=20)
-# Several control planes take longer, because `lifecycle.start` starts their etcd members in turn.
-SEVERAL_CONTROL_PLANES = Prediction(api=20, cluster=35)
 
 
 @scenario(control_planes=1, workers=1)
@@ -103,6 +77,34 @@ def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
     require_same_config_map(lab, old_config_map, word)
     require_same_pods(lab, old_pods)
     lab.require_writes()
+
+
+CONFIG_MAP = "cold-restart"
+WORD_KEY = "word"
+# Seconds within which the API must be back after the nodes start, however they were switched off.
+# On two slow cores it takes 19 s, because all pods start at the same time.
+API_LIMIT_SECONDS = 25
+# A script that prints the checksums of all certificates by which nodes recognize each other. Which
+# of these files exist depends on the node's role. A load balancer has none.
+PRINT_CERTIFICATE_CHECKSUMS = (
+    "cd / && for file in etc/kubernetes/pki/*.crt etc/kubernetes/pki/etcd/*.crt "
+    "var/lib/kubelet/pki/*.pem; do "
+    'if [ -e "$file" ]; then sha256sum "$file" || exit 1; fi; done'
+)
+# States of the containers that would be stopped together with Docker.
+ALIVE_STATES = ("running", "paused", "restarting")
+
+
+class Prediction(NamedTuple):
+    """Seconds from the start of the nodes until the API responds, and until all is healthy."""
+
+    api: float
+    cluster: float
+
+
+ONE_CONTROL_PLANE = Prediction(api=8, cluster=20)
+# Several control planes take longer, because `lifecycle.start` starts their etcd members in turn.
+SEVERAL_CONTROL_PLANES = Prediction(api=20, cluster=35)
 
 
 def shut_down_and_start(lab: Lab, *, are_kubelets_enabled: bool) -> None:
@@ -253,7 +255,11 @@ def _await_cluster(lab: Lab, event: str, started_at: float, start_timestamp: flo
         predicted=prediction.cluster,
     )
     recovery.await_answer(
-        lab, "hello responds from outside", ["service"], within=60, predicted=prediction.cluster
+        lab,
+        "hello responds from outside",
+        [NODE_PORT_PROBE],
+        within=60,
+        predicted=prediction.cluster,
     )
     recovery.await_apis(lab, within=60, predicted=prediction.cluster)
     lab.require_within(f"{event}: the API is back", started_at, api_back_at, API_LIMIT_SECONDS)

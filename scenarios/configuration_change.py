@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     ChangeConfigMap,
     CheckResult,
     Lab,
@@ -30,40 +31,6 @@ from kubedrill.api import (
     targets,
     workload,
 )
-
-MANIFESTS = pod_faults.MANIFESTS
-COMPONENT = "kube-apiserver"
-BALANCER = "load-balancer"
-NAMESPACE = "kube-system"
-CONFIG_MAP = "kubeadm-config"
-CONFIG_KEY = "ClusterConfiguration"
-# Feature gates that are harmless to enable: only the API server reads them, users do not notice
-# them, and they are off in Kubernetes 1.36 and 1.37. The drill uses the first gate that is off on
-# every control plane; the others are fallbacks for later versions. (KMSv1 allows an old kind of
-# encryption, which nobody configures here.)
-HARMLESS_GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
-NEW_FLAGS = {"event-ttl": "2h0m0s"}
-UNKNOWN_FLAGS = {"no-such-flag": "true"}
-NO_FLAGZ = "no /flagz"
-# The values of a feature gate in the API server's metrics.
-GATE_OFF = 0
-GATE_ON = 1
-# Seconds. An API server that is told to terminate stops listening at once, but runs for its whole
-# grace period (30 s, terminationGracePeriodSeconds) while clients watch through it. The kubelet
-# checks every 10 to 15 s whether the next one may start (allowPodStart in
-# pkg/kubelet/pod_workers.go). The new one then needs some 5 s until it is ready.
-GRACE_SECONDS = 30
-KUBELET_CHECK_SECONDS = 12.5
-START_SECONDS = 5
-OLD_SERVER_EXIT_SECONDS = GRACE_SECONDS + KUBELET_CHECK_SECONDS / 2
-RESTART_SECONDS = OLD_SERVER_EXIT_SECONDS + START_SECONDS
-# Seconds to wait for one control plane. Its kubelet reports to its own API server, so the node
-# becomes NotReady after 50 s without it (--node-monitor-grace-period). A rollout that takes longer
-# than that indicates a slow machine.
-ROLLOUT_LIMIT_SECONDS = 90
-# Seconds between two checks inside a node. Each check runs a command there, and five checks per
-# second would take half a core from the component that is starting.
-CHECK_INTERVAL_SECONDS = 1.0
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
@@ -101,6 +68,41 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     require_old_files(lab, old_checksums, is_config_map_restored=is_config_map_restored)
     require_unnoticed_restarts(lab)
     lab.require_writes()
+
+
+MANIFESTS = pod_faults.MANIFESTS
+COMPONENT = "kube-apiserver"
+BALANCER = "load-balancer"
+NAMESPACE = "kube-system"
+CONFIG_MAP = "kubeadm-config"
+CONFIG_KEY = "ClusterConfiguration"
+# Feature gates that are harmless to enable: only the API server reads them, users do not notice
+# them, and they are off in Kubernetes 1.36 and 1.37. The drill uses the first gate that is off on
+# every control plane; the others are fallbacks for later versions. (KMSv1 allows an old kind of
+# encryption, which nobody configures here.)
+HARMLESS_GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
+NEW_FLAGS = {"event-ttl": "2h0m0s"}
+UNKNOWN_FLAGS = {"no-such-flag": "true"}
+NO_FLAGZ = "no /flagz"
+# The values of a feature gate in the API server's metrics.
+GATE_OFF = 0
+GATE_ON = 1
+# Seconds. An API server that is told to terminate stops listening at once, but runs for its whole
+# grace period (30 s, terminationGracePeriodSeconds) while clients watch through it. The kubelet
+# checks every 10 to 15 s whether the next one may start (allowPodStart in
+# pkg/kubelet/pod_workers.go). The new one then needs some 5 s until it is ready.
+GRACE_SECONDS = 30
+KUBELET_CHECK_SECONDS = 12.5
+START_SECONDS = 5
+OLD_SERVER_EXIT_SECONDS = GRACE_SECONDS + KUBELET_CHECK_SECONDS / 2
+RESTART_SECONDS = OLD_SERVER_EXIT_SECONDS + START_SECONDS
+# Seconds to wait for one control plane. Its kubelet reports to its own API server, so the node
+# becomes NotReady after 50 s without it (--node-monitor-grace-period). A rollout that takes longer
+# than that indicates a slow machine.
+ROLLOUT_LIMIT_SECONDS = 90
+# Seconds between two checks inside a node. Each check runs a command there, and five checks per
+# second would take half a core from the component that is starting.
+CHECK_INTERVAL_SECONDS = 1.0
 
 
 def change_config_map(
@@ -211,7 +213,7 @@ def require_unnoticed_restarts(lab: Lab) -> None:
     # other API servers time out. A real outage would last 40 s or more.
     lab.require_downtime("api-read", at_most=2)
     lab.require_downtime("api-write", at_most=2)
-    lab.require_no_failure("service")
+    lab.require_no_failure(NODE_PORT_PROBE)
 
 
 def _require_no_conflicting_settings(lab: Lab) -> None:

@@ -18,16 +18,14 @@ from kubedrill.api import (
     Timers,
     bystanders,
     checks,
+    names,
     recovery,
     scenario,
     workload,
 )
 
-# Both values are shorter than Kubernetes' defaults, to shorten the drill: the time until a silent
-# node is NotReady, and the time for which the database's pod tolerates that.
+# The time until a silent node is NotReady. Kubernetes' default would make the drill longer.
 GRACE_SECONDS = 20
-TOLERATION_SECONDS = 5
-DATA_FILE = "/data/written"
 
 
 @scenario(
@@ -46,7 +44,7 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     old_pod = run_the_database(lab, has_volume=volume)
     victim = lab.target(Target(old_pod.node, "runs the database", "kubectl get pods -o wide"))
     bystanders.assume_killable(lab, victim.node, seconds=TOLERATION_SECONDS + 60)
-    survivor = next(worker.name for worker in lab.workers() if worker.name != old_pod.node)
+    survivor = next(node.name for node in lab.pod_nodes() if node.name != old_pod.node)
     lab.baseline(seconds=5, inside=survivor)
 
     killed_at = lab.now()
@@ -64,9 +62,19 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     lab.require("what the database had written is there", data == "acknowledged", data or "nothing")
 
 
+# The time for which the database's pod tolerates a NotReady node; also shorter than the default.
+TOLERATION_SECONDS = 5
+DATA_FILE = "/data/written"
+
+
 def run_the_database(lab: Lab, *, has_volume: bool) -> PodSnapshot:
     """Start the database, let it write a file, and return its pod."""
-    lab.apply(_build_stateful_set(has_volume), workload.service("hello", workload.NODE_PORT))
+    # The database's node dies, so it must be a worker.
+    planes_take_pods = any(node.role == "control-plane" for node in lab.pod_nodes())
+    only_on = names(lab.workers()) if planes_take_pods else []
+    lab.apply(
+        _build_stateful_set(has_volume, only_on), workload.service("hello", workload.NODE_PORT)
+    )
     (pod,) = workload.await_hello(lab, 1, "the database runs, and its volume is bound")
     lab.in_pod(pod.name, f"echo acknowledged >{DATA_FILE}")
     return pod
@@ -123,10 +131,12 @@ def await_the_database(lab: Lab, node: str) -> PodSnapshot:
     return pod
 
 
-def _build_stateful_set(has_volume: bool) -> dict[str, Any]:
+def _build_stateful_set(has_volume: bool, only_on: Sequence[str]) -> dict[str, Any]:
     """Return a StatefulSet of one pod, with its data in a default volume or in the pod itself."""
     # Start from a Deployment of hello, whose spec also fits a StatefulSet.
-    manifest = workload.deployment("hello", replicas=1, tolerate=TOLERATION_SECONDS, spread=False)
+    manifest = workload.deployment(
+        "hello", replicas=1, tolerate=TOLERATION_SECONDS, spread=False, only_on=only_on
+    )
     pod_spec = manifest["spec"]["template"]["spec"]
     pod_spec["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
     claim = {

@@ -15,48 +15,12 @@ from kubedrill.api import (
     NotUndone,
     PodSnapshot,
     Scale,
+    Window,
     checks,
     recovery,
     scenario,
     workload,
 )
-
-NAMESPACE = "kube-system"
-DEPLOYMENT = "coredns"  # its ConfigMap has the same name
-COREFILE_KEY = "Corefile"
-SELECTOR = "k8s-app=kube-dns"
-WRONG_DOMAIN = "cluster.drill"
-WRONG_ZONE_SETTING = f"kubernetes {WRONG_DOMAIN} "
-# Seconds for which a terminating pod still responds (`lameduck` in kubeadm's Corefile).
-LAMEDUCK_SECONDS = 5
-# Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy
-# follows within a second.
-READY_SECONDS = 3
-PROXY_SECONDS = 1
-# Seconds. The kubelet lists running containers every second (PLEG). It restarts a container at once
-# after its first death.
-NOTICE_SECONDS = 1
-# Seconds that the kubelet waits before it restarts a container that has died twice.
-# https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
-BACK_OFF_SECONDS = 10
-
-# Start and end of a part of the run, in seconds.
-Window = tuple[float, float]
-
-
-class Interval(NamedTuple):
-    """Seconds between two runs of a periodic job with jitter."""
-
-    shortest: float
-    longest: float
-
-
-# The kubelet updates the files of a pod's ConfigMaps when it syncs the pod, 60 to 90 s after the
-# last time (syncFrequency 1 min, and up to half as much jitter).
-KUBELET_SYNC = Interval(60, 90)
-# CoreDNS reads its file every 30 s (https://coredns.io/plugins/reload/). Its jitter of 15 s means
-# up to 7.5 s less or more (setup.go of that plugin).
-COREDNS_RELOAD = Interval(22.5, 37.5)
 
 
 @scenario(control_planes=1, workers=2, shared=True)
@@ -113,6 +77,41 @@ def run_all_acts(lab: Lab, client_pod: str, corefile: str, replicas: int) -> Non
         has_old_corefile and has_old_replicas,
         f"{replicas} pods, Corefile {'the same' if has_old_corefile else 'changed'}",
     )
+
+
+NAMESPACE = "kube-system"
+DEPLOYMENT = "coredns"  # its ConfigMap has the same name
+COREFILE_KEY = "Corefile"
+SELECTOR = "k8s-app=kube-dns"
+WRONG_DOMAIN = "cluster.drill"
+WRONG_ZONE_SETTING = f"kubernetes {WRONG_DOMAIN} "
+# Seconds for which a terminating pod still responds (`lameduck` in kubeadm's Corefile).
+LAMEDUCK_SECONDS = 5
+# Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy
+# follows within a second.
+READY_SECONDS = 3
+PROXY_SECONDS = 1
+# Seconds. The kubelet lists running containers every second (PLEG). It restarts a container at once
+# after its first death.
+NOTICE_SECONDS = 1
+# Seconds that the kubelet waits before it restarts a container that has died twice.
+# https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
+BACK_OFF_SECONDS = 10
+
+
+class Interval(NamedTuple):
+    """Seconds between two runs of a periodic job with jitter."""
+
+    shortest: float
+    longest: float
+
+
+# The kubelet updates the files of a pod's ConfigMaps when it syncs the pod, 60 to 90 s after the
+# last time (syncFrequency 1 min, and up to half as much jitter).
+KUBELET_SYNC = Interval(60, 90)
+# CoreDNS reads its file every 30 s (https://coredns.io/plugins/reload/). Its jitter of 15 s means
+# up to 7.5 s less or more (setup.go of that plugin).
+COREDNS_RELOAD = Interval(22.5, 37.5)
 
 
 def assume_kubeadm_defaults(lab: Lab, corefile: str, replicas: int) -> None:

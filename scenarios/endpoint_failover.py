@@ -7,10 +7,6 @@ from collections.abc import Collection
 
 from kubedrill.api import FailoverCheck, Harm, KubedrillError, Lab, scenario, workload
 
-# Seconds within which clients must recover. After this long without the API, a controller gives up
-# its Lease (--leader-elect-renew-deadline).
-RECOVERY_LIMIT_SECONDS = 10
-
 
 @scenario(control_planes=3, workers=1, endpoint=True)
 def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> None:
@@ -31,6 +27,11 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
     with check.judging():
         play_faults(lab, check, harms)
     remove_hello(lab)
+
+
+# Seconds within which clients must recover. After this long without the API, a controller gives up
+# its Lease (--leader-elect-renew-deadline).
+RECOVERY_LIMIT_SECONDS = 10
 
 
 def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None:

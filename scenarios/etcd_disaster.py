@@ -12,8 +12,10 @@ from functools import partial
 from typing import Any
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     CheckResult,
     EtcdSnapshot,
+    FaultPeriod,
     Lab,
     LoseMember,
     LoseQuorum,
@@ -33,22 +35,6 @@ from kubedrill.api import (
     static_manifest,
     workload,
 )
-
-# A restore raises etcd's revision by this much, beyond every revision that clients have seen.
-REVISION_BUMP = etcd_faults.BUMP
-ETCD_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
-# Seconds for which the repair waits for a response from a member before it replaces that member.
-MEMBER_TIMEOUT_SECONDS = 3
-# Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it
-# sees the manifest. The time includes an election: the second member of two counts as soon as it is
-# added, so the first one has no quorum and stops leading until the second is running (etcd's
-# CheckQuorum).
-JOIN_SECONDS = MEMBER_TIMEOUT_SECONDS + 10
-# Seconds until the API server is ready, which restarts to read the restored store.
-API_SERVER_SECONDS = 8
-# Seconds until the load balancer drops an API server without etcd: 2 s to its next check, and two
-# checks of 2 s.
-BALANCER_SECONDS = 6.5
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
@@ -71,17 +57,33 @@ def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = No
     workload.run_hello(lab, replicas=1)
     lab.baseline(seconds=8)
 
-    repair_began_at = lose_and_replace_a_member(lab, members[-1])
-    one_member_lost = lab.span()
+    one_member_lost, repair_began_at = lose_and_replace_a_member(lab, members[-1])
     restored = lose_the_quorum_and_restore(lab, members, is_snapshot_stale=stale)
     lab.hold(seconds=3)
 
     lab.verify()
     require_reported_loss(lab, restored)
     require_quick_failover(lab, one_member_lost, repair_began_at)
-    lab.require_downtime("service", at_most=2)
+    lab.require_downtime(NODE_PORT_PROBE, at_most=2)
     lab.require_writes(restored)
     lab.require_linearizable(restored)
+
+
+# A restore raises etcd's revision by this much, beyond every revision that clients have seen.
+REVISION_BUMP = etcd_faults.BUMP
+ETCD_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
+# Seconds for which the repair waits for a response from a member before it replaces that member.
+MEMBER_TIMEOUT_SECONDS = 3
+# Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it
+# sees the manifest. The time includes an election: the second member of two counts as soon as it is
+# added, so the first one has no quorum and stops leading until the second is running (etcd's
+# CheckQuorum).
+JOIN_SECONDS = MEMBER_TIMEOUT_SECONDS + 10
+# Seconds until the API server is ready, which restarts to read the restored store.
+API_SERVER_SECONDS = 8
+# Seconds until the load balancer drops an API server without etcd: 2 s to its next check, and two
+# checks of 2 s.
+BALANCER_SECONDS = 6.5
 
 
 def restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
@@ -96,10 +98,10 @@ def restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
     check.sum_up()
 
 
-def lose_and_replace_a_member(lab: Lab, victim: Node) -> float:
-    """Destroy a member and replace it. Return when its replacement began."""
+def lose_and_replace_a_member(lab: Lab, victim: Node) -> tuple[FaultPeriod, float]:
+    """Destroy a member and replace it. Return that period, and when the replacement began."""
     lab.say(f"the data of etcd on {victim.name} is lost; the other two members go on")
-    with lab.fault(LoseMember(victim.name), role="one of three members"):
+    with lab.fault(LoseMember(victim.name), role="one of three members") as period:
         _await_writes_with_two_members(lab)
         lab.hold(BALANCER_SECONDS)
         recovery.await_requests(lab)
@@ -108,7 +110,7 @@ def lose_and_replace_a_member(lab: Lab, victim: Node) -> float:
         for action in etcd_faults.rejoin(lab.cluster, victim.name):
             perform.mend(lab.cluster, action)
         _await_healthy_cluster(lab, JOIN_SECONDS)
-    return repair_began_at
+    return period, repair_began_at
 
 
 def lose_the_quorum_and_restore(
@@ -176,13 +178,10 @@ def require_reported_loss(lab: Lab, restored: Restored) -> None:
     )
 
 
-def require_quick_failover(
-    lab: Lab, one_member_lost: tuple[float, float], repair_began_at: float
-) -> None:
+def require_quick_failover(lab: Lab, one_member_lost: FaultPeriod, repair_began_at: float) -> None:
     """Require that the API survived the loss of one member, and recovered before the repair."""
     when = "one member lost"
-    lost_at, _ = one_member_lost
-    until_repair = (lost_at, repair_began_at)
+    until_repair = (one_member_lost.start, repair_began_at)
     for probe, limit in (("api-read", 3), ("api-write", 6)):
         lab.require_downtime(probe, limit, between=one_member_lost, when=when)
         recovery_limit = MEMBER_TIMEOUT_SECONDS + BALANCER_SECONDS + limit

@@ -25,9 +25,6 @@ from kubedrill.api import (
     scenario,
 )
 
-# The name of a Service that is created after the snapshot, so that the restore loses it.
-NEWER_SERVICE = "forgotten"
-
 
 @scenario(workers=2, controllers=True)
 def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
@@ -65,6 +62,10 @@ def etcd_restore(lab: Lab, *, bump: bool = True) -> None:
         interruption = Interruption(since=restored_at, zero=lab.now(), restored=revision)
         controllers.await_recovery(interruption, more=[dns_forgets])
         controllers.require_recovery()
+
+
+# The name of a Service that is created after the snapshot, so that the restore loses it.
+NEWER_SERVICE = "forgotten"
 
 
 def restore_the_snapshot(lab: Lab, member: Node, restore: RestoreSnapshot, *, bump: bool) -> float:

@@ -22,10 +22,6 @@ from kubedrill.api import (
     workload,
 )
 
-# A script that allocates all blocks of the sparse file $1. etcd's database is sparse, and etcd
-# exits if it writes into a hole while the disk is full.
-ALLOCATE_ALL_BLOCKS = 'fallocate --length "$(stat --format %s "$1")" "$1"'
-
 
 @scenario(workers=0, provider="vagrant")
 def full_disk(lab: Lab, *, healed: bool = True) -> None:
@@ -55,6 +51,11 @@ def full_disk(lab: Lab, *, healed: bool = True) -> None:
 
     lab.verify()
     lab.require_writes()
+
+
+# A script that allocates all blocks of the sparse file $1. etcd's database is sparse, and etcd
+# exits if it writes into a hole while the disk is full.
+ALLOCATE_ALL_BLOCKS = 'fallocate --length "$(stat --format %s "$1")" "$1"'
 
 
 def allocate_etcd_file(plane: Node) -> None:

@@ -8,7 +8,15 @@ from __future__ import annotations
 import contextlib
 import json
 
-from kubedrill.api import Fault, Lab, PodSnapshot, scenario, workload
+from kubedrill.api import (
+    NODE_PORT_PROBE,
+    POD_SERVICE_PROBE,
+    Fault,
+    Lab,
+    PodSnapshot,
+    scenario,
+    workload,
+)
 
 
 @scenario(workers=1, shared=True)
@@ -18,8 +26,8 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
 
     Its negative control breaks the pod network during the checks.
     """
-    # Two nodes are enough: with a single worker, the control plane is the other one.
-    uses_control_plane = len(lab.workers()) == 1
+    # Two nodes are enough: if only one takes pods, a control plane is the other one.
+    uses_control_plane = len(lab.pod_nodes()) < 2
     client, server = workload.run_hello(lab, replicas=2, everywhere=uses_control_plane)
     nodes = f"{client.node}, {server.node}"
     lab.assume_true("the pods are on different nodes", client.node != server.node, nodes)
@@ -28,8 +36,8 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
     with optional_fault:
         require_working_network(lab, client, server)
     lab.verify()
-    lab.require_no_failure("service")
-    lab.require_no_failure("pod-service")
+    lab.require_no_failure(NODE_PORT_PROBE)
+    lab.require_no_failure(POD_SERVICE_PROBE)
     lab.require_no_failure("pod-dns")
 
 

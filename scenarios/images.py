@@ -13,6 +13,8 @@ from typing import Any
 
 from kubedrill.api import (
     HELLO_IMAGE,
+    NODE_PORT_PROBE,
+    POD_SERVICE_PROBE,
     CheckResult,
     Lab,
     Node,
@@ -28,6 +30,32 @@ from kubedrill.api import (
     scenario,
     workload,
 )
+
+
+@scenario(workers=2, builds=[push.COMPONENT])
+def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
+    """Roll out a version whose image no node can pull;
+    the old version must serve until the image is loaded.
+
+    Then one that no node has, and all get from a registry in the lab, which gets it from another
+    one.
+
+    In its negative controls, nobody loads the image, or no node is told to use the cluster's
+    registry.
+    """
+    workload.run_hello(lab, REPLICAS)
+    nodes = [*lab.control_planes(), *lab.workers()]
+    lab.baseline(seconds=5)
+
+    roll_out_a_missing_image(lab, nodes, repair=loaded)
+    roll_out_through_a_cache(lab, nodes, pointed=pointed)
+    lab.hold(seconds=3)
+
+    lab.verify()
+    lab.require_no_failure(NODE_PORT_PROBE)
+    lab.require_no_failure(POD_SERVICE_PROBE)
+    require_no_leftover_images(lab, nodes)
+
 
 # An image of a registry that does not exist (RFC 6762 keeps .local out of the DNS).
 MISSING_IMAGE = "kubedrill.local/hello:2"
@@ -60,31 +88,6 @@ class PulledPod:
     image: str
     waiting_reason: str
     ready: bool
-
-
-@scenario(workers=2, builds=[push.COMPONENT])
-def images(lab: Lab, *, loaded: bool = True, pointed: bool = True) -> None:
-    """Roll out a version whose image no node can pull;
-    the old version must serve until the image is loaded.
-
-    Then one that no node has, and all get from a registry in the lab, which gets it from another
-    one.
-
-    In its negative controls, nobody loads the image, or no node is told to use the cluster's
-    registry.
-    """
-    workload.run_hello(lab, REPLICAS)
-    nodes = [*lab.control_planes(), *lab.workers()]
-    lab.baseline(seconds=5)
-
-    roll_out_a_missing_image(lab, nodes, repair=loaded)
-    roll_out_through_a_cache(lab, nodes, pointed=pointed)
-    lab.hold(seconds=3)
-
-    lab.verify()
-    lab.require_no_failure("service")
-    lab.require_no_failure("pod-service")
-    require_no_leftover_images(lab, nodes)
 
 
 def roll_out_a_missing_image(lab: Lab, nodes: Sequence[Node], *, repair: bool) -> None:

@@ -13,12 +13,14 @@ from collections.abc import Sequence
 from functools import partial
 
 from kubedrill.api import (
+    POD_SERVICE_PROBE,
     CheckResult,
     FreezeProcess,
     Lab,
     PodSnapshot,
     RemoveStaticPod,
     Timers,
+    Window,
     bystanders,
     checks,
     names,
@@ -27,17 +29,6 @@ from kubedrill.api import (
     scenario,
     workload,
 )
-
-CONTROLLER_MANAGER = "kube-controller-manager"
-# Seconds from a change of a pod until kube-proxy on each node has followed it.
-PROXY_SECONDS = 5
-# Seconds for which the drill lets the outage last.
-OUTAGE_SECONDS = 8
-# Seconds that a kubelet may take to report its node, and then its pods, as ready again.
-REPORT_SECONDS = 20
-
-# Start and end of a part of the run, in seconds.
-Window = tuple[float, float]
 
 
 @scenario(workers=2, reuse=False)
@@ -54,7 +45,7 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     require_no_clash(lab.cluster, *stop_managers)
     for worker in names(lab.workers()):
         bystanders.assume_killable(lab, worker, seconds=OUTAGE_SECONDS + REPORT_SECONDS)
-    workload.run_hello(lab, replicas=2)
+    run_pods(lab)
     lab.baseline(seconds=5)
 
     frozen_at, thawed_at = lose_all_endpoints(lab, timers)
@@ -64,7 +55,7 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     lab.verify()
     second_freeze_began_at, _ = second_freeze
     recovery_seconds = lab.require_recovery(
-        "pod-service",
+        POD_SERVICE_PROBE,
         REPORT_SECONDS + PROXY_SECONDS,
         between=(thawed_at, second_freeze_began_at),
         when="after the kubelets went on",
@@ -73,8 +64,24 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
         when = "while the controller manager is stopped"
     else:
         when = "while the kubelets hang again"
-    lab.require_downtime("pod-service", at_most=0, between=second_freeze, when=when)
+    lab.require_downtime(POD_SERVICE_PROBE, at_most=0, between=second_freeze, when=when)
     lab.summary = format_summary(lab, (frozen_at, thawed_at), recovery_seconds)
+
+
+CONTROLLER_MANAGER = "kube-controller-manager"
+# Seconds from a change of a pod until kube-proxy on each node has followed it.
+PROXY_SECONDS = 5
+# Seconds for which the drill lets the outage last.
+OUTAGE_SECONDS = 8
+# Seconds that a kubelet may take to report its node, and then its pods, as ready again.
+REPORT_SECONDS = 20
+
+
+def run_pods(lab: Lab) -> None:
+    """Run hello on workers, since only their kubelets freeze."""
+    planes_take_pods = any(node.role == "control-plane" for node in lab.pod_nodes())
+    only_on = names(lab.workers()) if planes_take_pods else []
+    workload.run_hello(lab, replicas=2, only_on=only_on)
 
 
 def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
@@ -148,7 +155,7 @@ def await_recovery(lab: Lab) -> None:
 def format_summary(lab: Lab, freeze: Window, recovery_seconds: float) -> str:
     """Return the report's summary: when the outage began and ended, and the watchdog's effect."""
     frozen_at, thawed_at = freeze
-    outages = lab.figures("pod-service").windows
+    outages = lab.figures(POD_SERVICE_PROBE).windows
     # Find the outage that was going on when the kubelets were resumed.
     outage_starts = [start for start, end in outages if start < thawed_at < end]
     if not outage_starts:

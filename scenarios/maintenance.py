@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from kubedrill.api import EXAMPLE_RUNBOOK, Lab, Runbook, RunbookCheck, scenario, workload
-
-# Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
-WRITE_PAUSE_LIMIT_SECONDS = 6
-# Seconds for which an evicted pod keeps serving, so that every kube-proxy stops using it first.
-LINGER_SECONDS = 10
+from kubedrill.api import (
+    EXAMPLE_RUNBOOK,
+    POD_SERVICE_PROBE,
+    Lab,
+    Runbook,
+    RunbookCheck,
+    scenario,
+    workload,
+)
 
 
 @scenario(control_planes=3, workers=2, endpoint=True, runbook=True)
@@ -31,8 +34,14 @@ def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
     # A single API server is down whenever it restarts, so its writes have no limit.
     has_spare_servers = len(lab.control_planes()) > 1
     if has_spare_servers:
-        check.require_limits({"api-write": WRITE_PAUSE_LIMIT_SECONDS, "pod-service": 0})
+        check.require_limits({"api-write": WRITE_PAUSE_LIMIT_SECONDS, POD_SERVICE_PROBE: 0})
     else:
-        check.require_limits({"pod-service": 0})
+        check.require_limits({POD_SERVICE_PROBE: 0})
     check.require_evidence()
     check.sum_up()
+
+
+# Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
+WRITE_PAUSE_LIMIT_SECONDS = 6
+# Seconds for which an evicted pod keeps serving, so that every kube-proxy stops using it first.
+LINGER_SECONDS = 10

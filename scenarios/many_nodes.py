@@ -23,14 +23,7 @@ from kubedrill.api import (
     workload,
 )
 
-# Pods that the ReplicaSet controller can create per second (kube-controller-manager,
-# --kube-api-qps).
-PODS_PER_SECOND = 20
-# Dead nodes per second whose pods the controller manager starts to evict (--node-eviction-rate). So
-# the more nodes die, the longer the last one waits.
-EVICTED_NODES_PER_SECOND = 0.1
 TOLERATION_SECONDS = 5
-DEAD_NODE_COUNT = 5
 
 
 @scenario(workers=1, hollow=1000)
@@ -57,6 +50,15 @@ def many_nodes(lab: Lab, *, tolerate: int = TOLERATION_SECONDS) -> None:
     lab.require_downtime("api-read", at_most=2)
     lab.require_downtime("api-write", at_most=2)
     lab.require_writes()
+
+
+# Pods that the ReplicaSet controller can create per second (kube-controller-manager,
+# --kube-api-qps).
+PODS_PER_SECOND = 20
+# Dead nodes per second whose pods the controller manager starts to evict (--node-eviction-rate). So
+# the more nodes die, the longer the last one waits.
+EVICTED_NODES_PER_SECOND = 0.1
+DEAD_NODE_COUNT = 5
 
 
 def place_a_pod_per_node(lab: Lab, count: int, tolerate: int) -> Sequence[PodSnapshot]:

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     CheckResult,
     FillMemory,
     Lab,
@@ -26,6 +27,34 @@ from kubedrill.api import (
     to_yaml,
     workload,
 )
+
+
+@scenario(workers=2, nodes={"worker": {"memory": "1Gi"}}, prefers=["nodes"])
+def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
+    """Fill the memory of a worker; the kubelet must evict its pods in the order of
+    QoS and priority.
+
+    Args:
+        priority: whether the pod that uses most has a higher priority; False is a negative control.
+    """
+    node = choose_worker(lab)
+    workload.run_hello(lab, replicas=2)
+    other_worker = next(name for name in names(lab.pod_nodes()) if name != node)
+    lab.baseline(seconds=5, inside=other_worker)
+
+    run_tenants(lab, node, priority=priority)
+    evicted_names = fill_the_memory(lab, node)
+    await_end_of_pressure(lab, node)
+
+    lab.verify()
+    is_in_order = evicted_names == [tenant.name for tenant in TENANTS]
+    lab.require(
+        "pods are evicted in the order of QoS and priority", is_in_order, ", ".join(evicted_names)
+    )
+    # Allow some failures. An eviction for memory has no grace period, so a few requests may still
+    # go to the evicted pod of `hello`.
+    lab.require_failures(NODE_PORT_PROBE, percent=5)
+
 
 PRIORITY_CLASS = "kubedrill-important"
 EVICTION_MESSAGE = "pod is evicted successfully"
@@ -58,38 +87,12 @@ TENANTS = (
 )
 
 
-@scenario(workers=2, nodes={"worker": {"memory": "1Gi"}}, prefers=["nodes"])
-def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
-    """Fill the memory of a worker; the kubelet must evict its pods in the order of
-    QoS and priority.
-
-    Args:
-        priority: whether the pod that uses most has a higher priority; False is a negative control.
-    """
-    node = choose_worker(lab)
-    workload.run_hello(lab, replicas=2)
-    other_worker = next(name for name in names(lab.workers()) if name != node)
-    lab.baseline(seconds=5, inside=other_worker)
-
-    run_tenants(lab, node, priority=priority)
-    evicted_names = fill_the_memory(lab, node)
-    await_end_of_pressure(lab, node)
-
-    lab.verify()
-    is_in_order = evicted_names == [tenant.name for tenant in TENANTS]
-    lab.require(
-        "pods are evicted in the order of QoS and priority", is_in_order, ", ".join(evicted_names)
-    )
-    # Allow some failures. An eviction for memory has no grace period, so a few requests may still
-    # go to the evicted pod of `hello`.
-    lab.require_failures("service", percent=5)
-
-
 def choose_worker(lab: Lab) -> str:
     """Return a worker with limited memory, whose pods may be evicted."""
     spec = lab.cluster.spec
+    workers = [node.name for node in lab.pod_nodes() if node.role == "worker"]
     limited_workers = []
-    for name in names(lab.workers()):
+    for name in workers:
         short_name = name.removeprefix(f"{spec.name}-")
         if spec.settings(short_name).memory:
             limited_workers.append(name)
@@ -98,7 +101,7 @@ def choose_worker(lab: Lab) -> str:
         bool(limited_workers),
         ", ".join(limited_workers) or "none has `memory` in the configuration",
     )
-    watched_worker = lab.aim(limited_workers)
+    watched_worker = lab.find_watched_node(limited_workers)
     victim = lab.target(watched_worker or Target(limited_workers[-1], "has a size"))
     bystanders.assume_drainable(lab, victim.node)
     return victim.node

@@ -13,9 +13,11 @@ from functools import partial
 
 from kubedrill.api import (
     API_PORT,
+    NODE_PORT_PROBE,
     ControllerProbes,
     Direction,
     Fault,
+    FaultPeriod,
     Lab,
     Node,
     NotUndone,
@@ -27,6 +29,48 @@ from kubedrill.api import (
     targets,
     workload,
 )
+
+
+# This drill needs a stacked etcd. With an external etcd, each API server sends a third of its
+# requests to the member that is cut off. The connections to that member work, so etcd's client
+# neither leaves it nor repeats a write elsewhere: it takes the members in turn, and knows nothing
+# of leaders (https://github.com/etcd-io/etcd/issues/8673).
+# So a cluster with an external etcd cannot meet this drill's limits.
+@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["nft_rt"], endpoint=True)
+def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
+    """Cut etcd's leader off from the other two, in three ways;
+    the minority must acknowledge nothing.
+
+    The other two elect another leader and go on. Once healed, the history of all writes is one
+    history.
+
+    Args:
+        healed: whether the network is repaired; False is a negative control.
+        minority: whether the writes that must not be acknowledged are tried on the side of the
+            minority. False is a negative control: the majority acknowledges them.
+    """
+    workload.run_hello(lab, replicas=1)
+    controllers = ControllerProbes(lab)
+    lab.baseline(seconds=8)
+    timers = recovery.read_timers(lab)
+
+    cuts = play_all_cuts(lab, controllers, timers, healed=healed, minority=minority)
+    lab.hold(seconds=3)
+    stored_writes = {
+        node.name: lab.read(partial(_list_minority_writes, node)) for node in lab.control_planes()
+    }
+
+    lab.verify()
+    writes_during_cuts = []
+    for cut in cuts:
+        writes_during_cuts += cut.writes_during
+    require_acknowledged_before_cuts(lab, [cut.write_before for cut in cuts])
+    require_none_acknowledged(lab, writes_during_cuts)
+    require_consistent_late_writes(lab, writes_during_cuts, stored_writes)
+    require_quick_failovers(lab, controllers, cuts)
+    lab.require_writes()
+    lab.require_linearizable()
+
 
 # Seconds for which the leader's messages still arrive when only its incoming packets are dropped.
 # Then its TCP window is full, and it waits for an acknowledgement.
@@ -79,50 +123,9 @@ class PlayedCut:
     """One partition: when it lasted, and the writes that were tried before and during it."""
 
     description: str
-    window: tuple[float, float]
+    period: FaultPeriod
     write_before: WriteAttempt
     writes_during: list[WriteAttempt]
-
-
-# This drill needs a stacked etcd. With an external etcd, each API server sends a third of its
-# requests to the member that is cut off. The connections to that member work, so etcd's client
-# neither leaves it nor repeats a write elsewhere: it takes the members in turn, and knows nothing
-# of leaders (https://github.com/etcd-io/etcd/issues/8673).
-# So a cluster with an external etcd cannot meet this drill's limits.
-@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["nft_rt"], endpoint=True)
-def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
-    """Cut etcd's leader off from the other two, in three ways;
-    the minority must acknowledge nothing.
-
-    The other two elect another leader and go on. Once healed, the history of all writes is one
-    history.
-
-    Args:
-        healed: whether the network is repaired; False is a negative control.
-        minority: whether the writes that must not be acknowledged are tried on the side of the
-            minority. False is a negative control: the majority acknowledges them.
-    """
-    workload.run_hello(lab, replicas=1)
-    controllers = ControllerProbes(lab)
-    lab.baseline(seconds=8)
-    timers = recovery.read_timers(lab)
-
-    cuts = play_all_cuts(lab, controllers, timers, healed=healed, minority=minority)
-    lab.hold(seconds=3)
-    stored_writes = {
-        node.name: lab.read(partial(_list_minority_writes, node)) for node in lab.control_planes()
-    }
-
-    lab.verify()
-    writes_during_cuts = []
-    for cut in cuts:
-        writes_during_cuts += cut.writes_during
-    require_acknowledged_before_cuts(lab, [cut.write_before for cut in cuts])
-    require_none_acknowledged(lab, writes_during_cuts)
-    require_consistent_late_writes(lab, writes_during_cuts, stored_writes)
-    require_quick_failovers(lab, controllers, cuts)
-    lab.require_writes()
-    lab.require_linearizable()
 
 
 def play_all_cuts(
@@ -139,7 +142,7 @@ def play_all_cuts(
             lab, controllers, timers, direction, is_long=is_first, healed=healed, minority=minority
         )
         cuts.append(cut)
-        await_healthy_cluster(lab)
+        await_healthy_cluster(lab, cut.period)
     return cuts
 
 
@@ -168,7 +171,7 @@ def cut_the_leader_off(
 
     fault: Fault = lab.endpoint.seal(Partition(leader, tuple(followers), direction))
     lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(followers)}: {description}")
-    with lab.fault(fault if healed else NotUndone(fault), role=leader.role):
+    with lab.fault(fault if healed else NotUndone(fault), role=leader.role) as period:
         cut_at = lab.now()
         _await_new_leader(lab, followers, direction, timers)
         writes_during = [
@@ -178,14 +181,12 @@ def cut_the_leader_off(
         _require_only_stale_reads(lab, lab.node(leader.node))
         if is_long:
             _await_resumed_watches(lab, controllers, cut_at)
-    window = lab.span()
-    return PlayedCut(description, window, write_before, writes_during)
+    return PlayedCut(description, period, write_before, writes_during)
 
 
-def await_healthy_cluster(lab: Lab) -> None:
+def await_healthy_cluster(lab: Lab, last_cut: FaultPeriod) -> None:
     """Wait until the control plane has recovered from the last cut, and can bear the next."""
-    cut_at, healed_at = lab.span()
-    predicted = _predict_retransmission(cut_seconds=healed_at - cut_at)
+    predicted = _predict_retransmission(cut_seconds=last_cut.end - last_cut.start)
     recovery.await_members(lab, within=90, predicted=predicted)
     # Both followers may be healthy while the connection between them still waits to retransmit.
     # The next election needs that connection.
@@ -266,12 +267,12 @@ def require_quick_failovers(
     for cut in cuts:
         when = cut.description
         for probe, limit in (("api-read", 4), ("api-write", 8)):
-            lab.require_downtime(probe, limit, between=cut.window, when=when)
-            lab.require_recovery(probe, BALANCER_SECONDS + limit, between=cut.window, when=when)
-        controllers.require_resumed(between=cut.window, when=when)
+            lab.require_downtime(probe, limit, between=cut.period, when=when)
+            lab.require_recovery(probe, BALANCER_SECONDS + limit, between=cut.period, when=when)
+        controllers.require_resumed(between=cut.period, when=when)
     long_cut = cuts[0]
-    controllers.require_connections(between=long_cut.window, when=long_cut.description)
-    lab.require_downtime("service", at_most=1)
+    controllers.require_connections(between=long_cut.period, when=long_cut.description)
+    lab.require_downtime(NODE_PORT_PROBE, at_most=1)
     controllers.require_ready_workers()
     controllers.explain(STALE_SERVER_EXPLANATION)
 

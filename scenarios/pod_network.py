@@ -6,7 +6,17 @@ not forwarded. This imitates a common mistake: a FORWARD chain whose policy is D
 
 from __future__ import annotations
 
-from kubedrill.api import DropForward, Fault, Lab, PodSnapshot, Result, names, scenario, workload
+from kubedrill.api import (
+    POD_SERVICE_PROBE,
+    DropForward,
+    Fault,
+    Lab,
+    PodSnapshot,
+    Result,
+    names,
+    scenario,
+    workload,
+)
 
 
 @scenario(workers=2, kernel=["iptables"])
@@ -22,7 +32,7 @@ def run(lab: Lab, fault: Fault) -> None:
 
     Its fault is an argument, so that the negative control can leave out the undo.
     """
-    client, server = workload.run_hello(lab, replicas=2)
+    client, server = run_pods(lab)
     is_reachable = _send_request(lab, client, server).status == 0
     lab.assume_true("pod reaches pod before the fault", is_reachable, _build_curl_command(server))
     lab.baseline(seconds=5, inside=client.node)
@@ -36,6 +46,13 @@ def run(lab: Lab, fault: Fault) -> None:
 
     lab.verify()
     require_failed_requests(lab)
+
+
+def run_pods(lab: Lab) -> tuple[PodSnapshot, ...]:
+    """Run hello on two workers, since only these drop packets."""
+    planes_take_pods = any(node.role == "control-plane" for node in lab.pod_nodes())
+    only_on = names(lab.workers()) if planes_take_pods else []
+    return workload.run_hello(lab, replicas=2, only_on=only_on)
 
 
 def await_lost_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
@@ -98,7 +115,7 @@ def await_contact(lab: Lab, client: PodSnapshot, server: PodSnapshot) -> None:
 
 def require_failed_requests(lab: Lab) -> None:
     """Require that the probe in a pod noticed the fault."""
-    figures = lab.figures("pod-service")
+    figures = lab.figures(POD_SERVICE_PROBE)
     bad_count = figures.failed + figures.unknown  # unknown: no response, such as a timeout
     lab.require(
         "pods notice the fault: their requests to the Service fail",

@@ -8,9 +8,6 @@ from __future__ import annotations
 
 from kubedrill.api import Lab, Node, PowerCut, recovery, scenario, workload
 
-SYNCED_FILE = "/var/lib/kubedrill/power-cut-synced"
-UNSYNCED_FILE = "/var/lib/kubedrill/power-cut-careless"
-
 
 @scenario(workers=0, provider="vagrant")
 def power_cut(lab: Lab, *, sync: bool = True) -> None:
@@ -40,6 +37,10 @@ def power_cut(lab: Lab, *, sync: bool = True) -> None:
     if is_api_back:  # checking the writes needs a working API
         lab.verify()
         lab.require_writes()
+
+
+SYNCED_FILE = "/var/lib/kubedrill/power-cut-synced"
+UNSYNCED_FILE = "/var/lib/kubedrill/power-cut-careless"
 
 
 def write_two_files(node: Node, *, sync: bool) -> None:

@@ -10,6 +10,8 @@ import time
 from collections.abc import Sequence
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
+    POD_SERVICE_PROBE,
     Drain,
     Lab,
     Node,
@@ -22,11 +24,6 @@ from kubedrill.api import (
     scenario,
     workload,
 )
-
-# Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
-WRITE_PAUSE_LIMIT_SECONDS = 6
-# Seconds for which an evicted pod keeps serving, so that every kube-proxy stops using it first.
-LINGER_SECONDS = 10
 
 
 @scenario(control_planes=3, workers=2, endpoint=True)
@@ -46,7 +43,7 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     # time would look like an outage.
     lab.baseline(seconds=5, inside=planes[-1].name, every=0.5)
     # Stop this probe, because it would call the node port of a worker that is down.
-    lab.monitor.end("service")
+    lab.monitor.end(NODE_PORT_PROBE)
 
     if awaits_etcd:
         reboot_in_turn(lab, [*etcd_nodes, *planes, *workers], first_plane=planes[0].name)
@@ -58,9 +55,15 @@ def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
     lab.verify()
     recovery.require_quorum(lab)
     lab.require_downtime("api-write", WRITE_PAUSE_LIMIT_SECONDS)
-    lab.require_no_failure("pod-service")
+    lab.require_no_failure(POD_SERVICE_PROBE)
     lab.require_writes()
     lab.summary = format_summary(lab, len(etcd_nodes) + len(planes) + len(workers))
+
+
+# Seconds for which writes may pause: an election of etcd, and the load balancer's checks.
+WRITE_PAUSE_LIMIT_SECONDS = 6
+# Seconds for which an evicted pod keeps serving, so that every kube-proxy stops using it first.
+LINGER_SECONDS = 10
 
 
 def run_pods(lab: Lab) -> None:

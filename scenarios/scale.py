@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     CheckResult,
     Console,
     Lab,
@@ -22,32 +23,11 @@ from kubedrill.api import (
     checks,
     cluster,
     etcd,
-    names,
     scaling,
     scenario,
     whole_cluster,
     workload,
 )
-
-# The number of control planes, and of workers, to which the cluster grows.
-FULL_SIZE = 3
-REPLICAS = 2 * FULL_SIZE
-# Node port of the Service that is created at the end.
-NEW_NODE_PORT = workload.NODE_PORT + 1
-BALANCER_PROBE = "api-balancer"
-# Seconds for which a control plane that is cut off stays behind the load balancer, in a negative
-# control. The load balancer's checks notice that after some 1.5 s.
-CUT_OFF_SECONDS = 3
-# Seconds between two requests of a probe. Six nodes run on your machine in the end, and leave few
-# cores for sampling.
-PROBE_INTERVAL_SECONDS = 0.2
-# Predicted seconds. A worker boots and joins. A control plane also waits for its member of etcd.
-# The first additional control plane brings the load balancer. A node that leaves is drained, and
-# its pods take time to terminate.
-ADD_WORKER_SECONDS = 6
-ADD_PLANE_SECONDS = 25
-ADD_BALANCER_SECONDS = 15
-REMOVE_NODE_SECONDS = 10
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
@@ -80,11 +60,32 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
 
     lab.verify()
     require_old_cluster(lab, old_addresses, old_members)
-    lab.require_no_failure("service")
+    lab.require_no_failure(NODE_PORT_PROBE)
     lab.require_downtime("api-read", at_most=3)
     lab.require_downtime("api-write", at_most=6)
     require_unnoticed_removals(lab, resizer, had_balancer=old_spec.control_planes > 1)
     lab.require_writes()
+
+
+# The number of control planes, and of workers, to which the cluster grows.
+FULL_SIZE = 3
+REPLICAS = 2 * FULL_SIZE
+# Node port of the Service that is created at the end.
+NEW_NODE_PORT = workload.NODE_PORT + 1
+BALANCER_PROBE = "api-balancer"
+# Seconds for which a control plane that is cut off stays behind the load balancer, in a negative
+# control. The load balancer's checks notice that after some 1.5 s.
+CUT_OFF_SECONDS = 3
+# Seconds between two requests of a probe. Six nodes run on your machine in the end, and leave few
+# cores for sampling.
+PROBE_INTERVAL_SECONDS = 0.2
+# Predicted seconds. A worker boots and joins. A control plane also waits for its member of etcd.
+# The first additional control plane brings the load balancer. A node that leaves is drained, and
+# its pods take time to terminate.
+ADD_WORKER_SECONDS = 6
+ADD_PLANE_SECONDS = 25
+ADD_BALANCER_SECONDS = 15
+REMOVE_NODE_SECONDS = 10
 
 
 def assume_room_to_grow(lab: Lab) -> None:
@@ -128,13 +129,14 @@ def require_healthy_etcd(lab: Lab) -> None:
 
 def spread_hello(lab: Lab) -> None:
     """Restart the pods of hello, so that the new workers have pods to lose."""
+    workers = [node.name for node in lab.pod_nodes() if node.role == "worker"]
     lab.say("spread hello over the new workers, too: kubectl rollout restart")
     lab.kubectl("--namespace", workload.NAMESPACE, "rollout", "restart", "deployment", "hello")
     lab.from_now()
     lab.expect(
         "a pod of hello runs on each worker",
         lambda: lab.pods("hello"),
-        partial(_is_one_ready_on_each, names(lab.workers())),
+        partial(_is_one_ready_on_each, workers),
         within=120,
         predicted=15,
     )
@@ -311,7 +313,7 @@ def _map_node_addresses(lab: Lab) -> dict[str, str]:
 
 def _is_one_ready_on_each(nodes: Sequence[str], pods: Sequence[PodSnapshot]) -> CheckResult:
     used_nodes = {pod.node for pod in pods if pod.ready}
-    return used_nodes == set(nodes), f"on {', '.join(sorted(used_nodes)) or 'none'}"
+    return used_nodes >= set(nodes), f"on {', '.join(sorted(used_nodes)) or 'none'}"
 
 
 def _is_gone(name: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:

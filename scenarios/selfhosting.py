@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     CheckResult,
     KillNode,
     Lab,
@@ -24,6 +25,7 @@ from kubedrill.api import (
     Result,
     SelfHosted,
     StopNode,
+    Window,
     inspect,
     loadbalancer,
     names,
@@ -35,6 +37,40 @@ from kubedrill.api import (
     workload,
 )
 from kubedrill.api import selfhosting_manifests as hosted
+
+
+@scenario(control_planes=3, workers=1, reuse=False)
+def selfhosting(lab: Lab) -> None:
+    """Move the control plane to DaemonSets, restart it, boot it cold, move it back;
+    only that boot stops the API.
+    """
+    run(lab)
+
+
+@scenario(control_planes=1, workers=1, reuse=False)
+def selfhosting_single(lab: Lab) -> None:
+    """Like selfhosting, with a single control plane:
+    its API is down only while its one API server restarts.
+    """
+    run(lab)
+
+
+def run(lab: Lab, *, checkpoint: bool = True) -> None:
+    """Run the drill. Its negative control removes the checkpoint before the cold boot."""
+    control_planes = names(lab.control_planes())
+    self_hosted, lease_seconds = prepare(lab, control_planes)
+    with lab.fault(self_hosted) as period:
+        pivot_began_at = pivot_to_daemon_sets(lab, control_planes, lease_seconds)
+        delete_pods(lab, control_planes, lease_seconds)
+        roll_out_a_flag(lab, control_planes, lease_seconds)
+        require_started_by_daemon_sets(lab, control_planes[0])
+        before_boots = (pivot_began_at, lab.now())
+        reboot_one_of_several(lab, control_planes)
+        booted_at = boot_cold(lab, control_planes, lease_seconds, has_checkpoint=checkpoint)
+    await_static_pods(lab, control_planes)
+    lab.verify()
+    require_short_outages(lab, before_boots, way_back=(booted_at, period.end))
+
 
 # The directory on each control plane with the saved manifests and the checkpoint's files.
 SELFHOSTING_DIRECTORY = hosted.HOME
@@ -60,60 +96,29 @@ PROCESS_CHECK_INTERVAL = 1.0
 POD_LIST_INTERVAL = 0.5
 
 
-@scenario(control_planes=3, workers=1, reuse=False)
-def selfhosting(lab: Lab) -> None:
-    """Move the control plane to DaemonSets, restart it, boot it cold, move it back;
-    only that boot stops the API.
-    """
-    run(lab)
-
-
-@scenario(control_planes=1, workers=1, reuse=False)
-def selfhosting_single(lab: Lab) -> None:
-    """Like selfhosting, with a single control plane:
-    its API is down only while its one API server restarts.
-    """
-    run(lab)
-
-
-def run(lab: Lab, *, checkpoint: bool = True) -> None:
-    """Run the drill. Its negative control removes the checkpoint before the cold boot."""
-    control_planes = names(lab.control_planes())
-    balancer = "load-balancer" if len(control_planes) > 1 else ""
-    self_hosted = SelfHosted(tuple(control_planes), balancer)
-    lease_seconds = prepare(lab, self_hosted)
-    with lab.fault(self_hosted):
-        began_at = lab.from_now()
-        pivot_to_daemon_sets(lab, control_planes, lease_seconds)
-        lab.fact("the pivot of all three components took", f"{lab.now() - began_at:.0f} s")
-        delete_pods(lab, control_planes, lease_seconds)
-        roll_out_a_flag(lab, control_planes, lease_seconds)
-        require_started_by_daemon_sets(lab, control_planes[0])
-        rolled_out_at = lab.now()
-        reboot_one_of_several(lab, control_planes)
-        booted_at = boot_cold(lab, control_planes, lease_seconds, has_checkpoint=checkpoint)
-    undo_seconds = lab.now() - booted_at
-    await_static_pods(lab, control_planes)
-    lab.verify()
-    require_short_outages(lab, (began_at, rolled_out_at), booted_at, undo_seconds)
-
-
-def prepare(lab: Lab, self_hosted: SelfHosted) -> float:
+def prepare(lab: Lab, control_planes: Sequence[str]) -> tuple[SelfHosted, float]:
     """Run the drill's pods, and measure the healthy cluster.
 
-    Return the seconds that a new leader waits for a Lease.
+    Return the fault whose undo brings the static pods back, and the seconds that a new leader waits
+    for a Lease.
     """
+    balancer = "load-balancer" if len(control_planes) > 1 else ""
+    self_hosted = SelfHosted(tuple(control_planes), balancer)
     require_no_clash(lab.cluster, self_hosted)
     workload.run_hello(lab, replicas=2, spread=False)
     lease_seconds = recovery.read_timers(lab).takeover
     # Ten requests a second on each probe would take half of the CPU time that starting components
     # have on two cores.
     lab.baseline(seconds=5, every=0.5)
-    return lease_seconds
+    return self_hosted, lease_seconds
 
 
-def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
-    """Replace the static pods by DaemonSets: first the controllers, then each API server."""
+def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> float:
+    """Replace the static pods by DaemonSets: first the controllers, then each API server.
+
+    Return when the pivot began.
+    """
+    began_at = lab.from_now()
     lab.say(
         "switch on the checkpoint, which starts components when the API is down: "
         f"systemctl enable --now {CHECKPOINT_TIMER}"
@@ -135,6 +140,8 @@ def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds:
         are_renewed,
         within=45 + lease_seconds,
     )
+    lab.fact("the pivot of all three components took", f"{lab.now() - began_at:.0f} s")
+    return began_at
 
 
 def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
@@ -253,7 +260,7 @@ def boot_cold(
     _await_end_of_checkpoints(lab, control_planes)
     recovery.await_nodes(lab, within=100 + lease_seconds, predicted=40)
     recovery.await_answer(
-        lab, "hello responds", ["service"], within=100 + lease_seconds, predicted=40
+        lab, "hello responds", [NODE_PORT_PROBE], within=100 + lease_seconds, predicted=40
     )
     recovery.await_apis(lab, within=60, predicted=40)
     lab.require_within("after the cold boot the API was back", powered_at, responded_at, at_most=60)
@@ -279,16 +286,14 @@ def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
     lab.hold(seconds=3)
 
 
-def require_short_outages(
-    lab: Lab, before_boots: tuple[float, float], booted_at: float, undo_seconds: float
-) -> None:
+def require_short_outages(lab: Lab, before_boots: Window, way_back: Window) -> None:
     """Limit the API's outages outside the reboots, require all writes, and write the summary.
 
     Args:
-        before_boots: (start, end) of the period from the pivot to the end of the rollout.
-        booted_at: when the cluster had recovered from the cold boot, and the undo began.
-        undo_seconds: how long the return to static pods took.
+        before_boots: from the pivot to the end of the rollout.
+        way_back: from the recovery after the cold boot to the end of the undo.
     """
+    booted_at, undone_at = way_back
     recovery.note_help_of_balancer(lab)
     # With several control planes, another one always responds. But three API servers that start at
     # once on one machine leave little CPU to others. A single API server restarts three times: for
@@ -303,14 +308,12 @@ def require_short_outages(
             probe, limit, between=(booted_at, lab.now()), when="return to static pods"
         )
         _report_outages(lab, probe, before_boots, booted_at)
-    lab.fact("the way back took", f"{undo_seconds:.0f} s")
+    lab.fact("the way back took", f"{undone_at - booted_at:.0f} s")
     lab.require_writes()
     lab.summary = "the control plane hosted itself and survived a cold boot, and no write was lost"
 
 
-def _report_outages(
-    lab: Lab, probe: str, before_boots: tuple[float, float], booted_at: float
-) -> None:
+def _report_outages(lab: Lab, probe: str, before_boots: Window, booted_at: float) -> None:
     """Report the number and total duration of a probe's outages, without those of the boots."""
     began_at, rolled_out_at = before_boots
     windows = lab.figures(probe).windows

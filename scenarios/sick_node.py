@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from kubedrill.api import (
+    POD_SERVICE_PROBE,
     CheckResult,
     KillNode,
     Lab,
@@ -21,13 +22,46 @@ from kubedrill.api import (
     Taint,
     Target,
     Timers,
+    Window,
     bystanders,
     checks,
-    names,
     recovery,
     scenario,
     workload,
 )
+
+
+@scenario(workers=2)
+def sick_node(lab: Lab, *, tainted: bool = True) -> None:
+    """Stop a worker's runtime, then kill it: its pods stay in their Services,
+    until a taint must end that.
+
+    Its negative control leaves the taint out.
+    """
+    timers = recovery.read_timers(lab)
+    victim = run_pods(lab)
+    survivors = [worker for worker in _list_pod_workers(lab) if worker != victim.node]
+    # Only a high request rate tells random failures from an outage.
+    lab.baseline(seconds=5, inside=survivors[-1], dense=True)
+
+    with lab.fault(StopUnit(victim, "containerd"), role=victim.role):
+        await_not_ready(lab, victim.node)
+        eviction_due_at = lab.now() + timers.toleration
+        with lab.fault(KillNode(victim), role="is NotReady"):
+            aftermath = observe_dead_pods(lab, victim.node, timers, eviction_due_at)
+            tainted_window = declare_out_of_service(lab, victim.node, tainted=tainted)
+    recovery.await_nodes(lab, within=120)
+    lab.await_watched()
+    recovery.await_requests(lab)
+
+    lab.verify()
+    when = "after the taint" if tainted else "after a clean death would have been over"
+    recovery_seconds = lab.require_recovery(
+        POD_SERVICE_PROBE, RECOVERY_LIMIT_SECONDS, between=tainted_window, when=when
+    )
+    lab.note("the probe from outside also calls the dead worker's node port, which no taint cures")
+    lab.summary = format_summary(lab, aftermath, recovery_seconds)
+
 
 OUT_OF_SERVICE_TAINT = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
 # Name of a StatefulSet with one pod. Without the taint, Kubernetes would not replace that pod.
@@ -49,53 +83,21 @@ class Aftermath:
     All times are seconds since the drill began.
 
     Args:
-        window: (start, end) of the period in which the drill observed this state.
+        window: the period in which the drill observed this state.
         eviction_due_at: when the pods' toleration of a NotReady node would end.
         is_routed: whether the dead pod still counted as ready then.
     """
 
     died_at: float
-    window: tuple[float, float]
+    window: Window
     eviction_due_at: float
     is_routed: bool
 
 
-@scenario(workers=2)
-def sick_node(lab: Lab, *, tainted: bool = True) -> None:
-    """Stop a worker's runtime, then kill it: its pods stay in their Services,
-    until a taint must end that.
-
-    Its negative control leaves the taint out.
-    """
-    timers = recovery.read_timers(lab)
-    victim = run_pods(lab)
-    survivors = [worker for worker in names(lab.workers()) if worker != victim.node]
-    # Only a high request rate tells random failures from an outage.
-    lab.baseline(seconds=5, inside=survivors[-1], dense=True)
-
-    with lab.fault(StopUnit(victim, "containerd"), role=victim.role):
-        await_not_ready(lab, victim.node)
-        eviction_due_at = lab.now() + timers.toleration
-        with lab.fault(KillNode(victim), role="is NotReady"):
-            aftermath = observe_dead_pods(lab, victim.node, timers, eviction_due_at)
-            tainted_window = declare_out_of_service(lab, victim.node, tainted=tainted)
-    recovery.await_nodes(lab, within=120)
-    lab.await_watched()
-    recovery.await_requests(lab)
-
-    lab.verify()
-    when = "after the taint" if tainted else "after a clean death would have been over"
-    recovery_seconds = lab.require_recovery(
-        "pod-service", RECOVERY_LIMIT_SECONDS, between=tainted_window, when=when
-    )
-    lab.note("the probe from outside also calls the dead worker's node port, which no taint cures")
-    lab.summary = format_summary(lab, aftermath, recovery_seconds)
-
-
 def run_pods(lab: Lab) -> Target:
     """Choose the worker to kill, and run a pod of `hello` and a StatefulSet's pod on it."""
-    workers = names(lab.workers())
-    victim = lab.aim(workers) or Target(workers[0], "runs a pod of hello")
+    workers = _list_pod_workers(lab)
+    victim = lab.find_watched_node(workers) or Target(workers[0], "runs a pod of hello")
     bystanders.assume_drainable(lab, victim.node)  # the taint evicts all pods
     lab.apply(workload.stateful_set(STATEFUL_SET, near=victim.node))
     pods = workload.run_hello(lab, replicas=2, near=victim.node)
@@ -128,8 +130,8 @@ def observe_dead_pods(lab: Lab, node: str, timers: Timers, eviction_due_at: floa
     return Aftermath(died_at, window, eviction_due_at, is_routed)
 
 
-def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float, float]:
-    """Taint the dead node until its pods run elsewhere. Return the (start, end) of that period."""
+def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> Window:
+    """Taint the dead node until its pods run elsewhere. Return that period."""
     taint = Taint(node, OUT_OF_SERVICE_TAINT, delete_data=True)
     start = lab.from_now()
     optional_taint = lab.fault(taint, role="is dead") if tainted else contextlib.nullcontext()
@@ -147,7 +149,7 @@ def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float
 def format_summary(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> str:
     """Return the report's summary: how long requests failed, and how soon the taint helped."""
     start, end = aftermath.window
-    samples = lab.monitor.samples()["pod-service"]
+    samples = lab.monitor.samples()[POD_SERVICE_PROBE]
     requests = [sample for sample in samples if start <= sample.start < end]
     failed_count = sum(sample.outcome != "ok" for sample in requests)
     if not aftermath.is_routed:
@@ -162,6 +164,10 @@ def format_summary(lab: Lab, aftermath: Aftermath, recovery_seconds: float) -> s
         f"the eviction was due after {seconds_to_eviction:.0f} s; "
         f"the taint out-of-service ended that in {recovery_seconds:.1f} s"
     )
+
+
+def _list_pod_workers(lab: Lab) -> list[str]:
+    return [node.name for node in lab.pod_nodes() if node.role == "worker"]
 
 
 def _is_not_ready(name: str, nodes: Sequence[NodeSnapshot]) -> CheckResult:

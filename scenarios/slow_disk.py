@@ -13,8 +13,6 @@ from kubedrill.api import DiskCheck, Lab, recovery, scenario, workload
 # Milliseconds per sync: a busy network disk, a throttled disk, and a stall that exceeds etcd's
 # election timeout.
 DELAYS_MS = (100, 500, 3000)
-# Seconds for which the user's load balancer may reach no API server, although all are running.
-UNREACHABLE_LIMIT_SECONDS = 3
 
 
 @scenario(control_planes=3, workers=1, etcd="stacked", endpoint=True)
@@ -45,6 +43,10 @@ def slow_disk(lab: Lab, *, delays: Sequence[int] = DELAYS_MS, healed: bool = Tru
         check.require_endpoint(UNREACHABLE_LIMIT_SECONDS)
     lab.require_writes()
     lab.require_linearizable()
+
+
+# Seconds for which the user's load balancer may reach no API server, although all are running.
+UNREACHABLE_LIMIT_SECONDS = 3
 
 
 def play_all_delays(check: DiskCheck, delays: Sequence[int], *, healed: bool) -> None:

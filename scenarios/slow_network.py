@@ -7,11 +7,14 @@ import statistics
 from collections.abc import Sequence
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
     Fault,
+    FaultPeriod,
     Lab,
     NotUndone,
     SlowNetwork,
     SlowService,
+    Window,
     etcd,
     names,
     recovery,
@@ -19,6 +22,37 @@ from kubedrill.api import (
     targets,
     workload,
 )
+
+
+@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["delay"])
+def slow_network(lab: Lab, *, healed: bool = True) -> None:
+    """Delay packets between nodes, to a Service, and from etcd's leader,
+    ever longer until etcd elects another.
+
+    Args:
+        healed: whether the first delay ends; False is a negative control.
+    """
+    workload.run_hello(lab, replicas=1)
+    election_timeout = recovery.read_timers(lab).etcd_timeout
+    leader_delays = [round(1000 * election_timeout * factor) for factor in LEADER_DELAY_FACTORS]
+    lab.baseline(seconds=5)
+
+    delay_between_nodes(lab, healed=healed)
+    slow_service_window = delay_the_service(lab)
+    election_delay, writable_period = delay_the_leader(lab, leader_delays)
+    recovery.await_members(lab, within=60)
+    recovery.await_apis(lab, within=60)
+    recovery.await_balancer(lab, within=30)
+
+    lab.verify()
+    require_election(lab, election_delay, tolerated=leader_delays[0], certain=leader_delays[-1])
+    require_slow_but_working_service(lab, slow_service_window)
+    # Judge the writes only if the leader survived the step with that delay.
+    if election_delay > WRITABLE_DELAY_MS:
+        when = f"while etcd's leader is {WRITABLE_DELAY_MS} ms away"
+        lab.require_downtime("api-write", 5, between=writable_period, when=when)
+    lab.require_writes()
+
 
 # The delay between two nodes, and to the Service.
 DELAY_MS = 100
@@ -37,39 +71,6 @@ FAULT_SECONDS = 6
 PING_COUNT = 50
 # Stands for the delay that caused an election, if none did.
 NO_ELECTION = 0
-
-# Start and end of a part of the run, in seconds.
-Window = tuple[float, float]
-
-
-@scenario(control_planes=3, workers=1, etcd="stacked", kernel=["delay"])
-def slow_network(lab: Lab, *, healed: bool = True) -> None:
-    """Delay packets between nodes, to a Service, and from etcd's leader,
-    ever longer until etcd elects another.
-
-    Args:
-        healed: whether the first delay ends; False is a negative control.
-    """
-    workload.run_hello(lab, replicas=1)
-    election_timeout = recovery.read_timers(lab).etcd_timeout
-    leader_delays = [round(1000 * election_timeout * factor) for factor in LEADER_DELAY_FACTORS]
-    lab.baseline(seconds=5)
-
-    delay_between_nodes(lab, healed=healed)
-    slow_service_window = delay_the_service(lab)
-    election_delay, writable_window = delay_the_leader(lab, leader_delays)
-    recovery.await_members(lab, within=60)
-    recovery.await_apis(lab, within=60)
-    recovery.await_balancer(lab, within=30)
-
-    lab.verify()
-    require_election(lab, election_delay, tolerated=leader_delays[0], certain=leader_delays[-1])
-    require_slow_but_working_service(lab, slow_service_window)
-    # Judge the writes only if the leader survived the step with that delay.
-    if election_delay > WRITABLE_DELAY_MS:
-        when = f"while etcd's leader is {WRITABLE_DELAY_MS} ms away"
-        lab.require_downtime("api-write", 5, between=writable_window, when=when)
-    lab.require_writes()
 
 
 def delay_between_nodes(lab: Lab, *, healed: bool) -> None:
@@ -104,20 +105,22 @@ def delay_the_service(lab: Lab) -> Window:
         return began_at, lab.now() - 0.5
 
 
-def delay_the_leader(lab: Lab, delays: Sequence[int]) -> tuple[int, Window]:
+def delay_the_leader(lab: Lab, delays: Sequence[int]) -> tuple[int, FaultPeriod | None]:
     """Delay the packets of etcd's leader ever longer, until etcd elects another.
 
     Return the delay in milliseconds that caused the election, or NO_ELECTION. Also return the
-    part of the run in which the delay was WRITABLE_DELAY_MS.
+    part of the run in which the delay was WRITABLE_DELAY_MS, or None if the leader did not survive
+    that delay.
     """
     possible_delays = {min(delay, LONGEST_DELAY_MS) for delay in delays}
-    writable_window = (0.0, 0.0)  # empty until the leader has survived that delay
+    writable_period = None
     for delay in sorted({WRITABLE_DELAY_MS, *possible_delays}):
-        if not _does_leader_survive(lab, delay):
-            return delay, writable_window
+        has_survived, period = _try_delay(lab, delay)
+        if not has_survived:
+            return delay, writable_period
         if delay == WRITABLE_DELAY_MS:
-            writable_window = lab.span()
-    return NO_ELECTION, writable_window
+            writable_period = period
+    return NO_ELECTION, writable_period
 
 
 def require_election(lab: Lab, election_delay: int, *, tolerated: int, certain: int) -> None:
@@ -155,8 +158,8 @@ def require_slow_but_working_service(lab: Lab, window: Window) -> None:
     # A request takes two round trips: one opens its connection.
     expected_seconds = 2 * (DELAY_MS + JITTER_MS) / 1000
     when = f"while it is {DELAY_MS} ms away"
-    lab.require_latency("service", expected_seconds + 0.15, between=window, when=when)
-    lab.require_failures("service", 0, between=window, when=when)
+    lab.require_latency(NODE_PORT_PROBE, expected_seconds + 0.15, between=window, when=when)
+    lab.require_failures(NODE_PORT_PROBE, 0, between=window, when=when)
 
 
 def _measure_round_trip(lab: Lab, node: str, other_node: str) -> float:
@@ -168,21 +171,21 @@ def _measure_round_trip(lab: Lab, node: str, other_node: str) -> float:
     return statistics.median(map(float, times))
 
 
-def _does_leader_survive(lab: Lab, delay: int) -> bool:
+def _try_delay(lab: Lab, delay: int) -> tuple[bool, FaultPeriod]:
     """Delay the packets of etcd's leader to the other members for a while.
 
-    Return whether it led all the time.
+    Return whether it led all the time, and the period of the delay.
     """
     leader = lab.read(lambda: targets.etcd_leader(lab.cluster))
     followers = [name for name in names(lab.control_planes()) if name != leader.node]
     old_term = _read_term(lab, followers)
     fault = SlowNetwork((leader,), tuple(followers), delay)
-    with lab.fault(fault, role=f"{leader.role}, {delay} ms"):
+    with lab.fault(fault, role=f"{leader.role}, {delay} ms") as period:
         lab.hold(max(FAULT_SECONDS, 2 * delay / 1000))
     is_still_leader = _read_term(lab, followers) == old_term
     outcome = "still leads" if is_still_leader else "has lost its followers: there was an election"
     lab.say(f"at {delay} ms, {leader.node} {outcome}")
-    return is_still_leader
+    return is_still_leader, period
 
 
 def _read_term(lab: Lab, members: Sequence[str]) -> int:

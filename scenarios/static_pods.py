@@ -29,32 +29,6 @@ from kubedrill.api import (
     workload,
 )
 
-MANIFESTS = pod_faults.MANIFESTS
-# Seconds. The kubelet watches its manifest directory with inotify, and also lists it every 20 s
-# (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). A
-# directory that did not exist before is only listed, and kubeadm creates none on workers.
-LIST_INTERVAL_SECONDS = 20
-NOTICE_SECONDS = 1
-START_SECONDS = 2
-# Seconds. A changed static pod starts only after the old pod of the same name has ended. The
-# kubelet checks that after 10 to 15 s (backOffPeriod and jitter, allowPodStart in
-# pkg/kubelet/pod_workers.go).
-RECHECK_MIN_SECONDS = 10
-RECHECK_MAX_SECONDS = 15
-REPLACE_SECONDS = (RECHECK_MIN_SECONDS + RECHECK_MAX_SECONDS) / 2 + START_SECONDS
-# Seconds. A kubelet syncs each pod again 60 to 90 s after the last time (syncFrequency, up to half
-# as much jitter).
-RESYNC_MIN_SECONDS = 60
-RESYNC_MAX_SECONDS = 90
-RESYNC_MEAN_SECONDS = (RESYNC_MIN_SECONDS + RESYNC_MAX_SECONDS) / 2
-# Name of the main static pod, and the `app` label of all static pods of the drill.
-STATIC_POD = "by-file"
-DAEMON_SET = "by-controller"
-MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
-HASH_ANNOTATION = "kubernetes.io/config.hash"
-# Stands for the container of a pod that has none. The report shows its ID as "none".
-NO_CONTAINER = Container("none", "", 0)
-
 
 @scenario(control_planes=1, workers=1, shared=True)
 def static_pods(lab: Lab, *, static: bool = True) -> None:
@@ -64,7 +38,7 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
     Its negative control uses a plain pod of the same name instead of a static one.
     """
     workload.run_hello(lab, replicas=1)
-    worker = lab.workers()[0]
+    worker = choose_worker(lab)
     lab.say(
         f"the kubelet of {worker.name} runs every manifest in {MANIFESTS} "
         "(staticPodPath in its configuration)"
@@ -96,6 +70,39 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
 
     lab.verify()
     require_no_manifests(lab, worker)
+
+
+MANIFESTS = pod_faults.MANIFESTS
+# Seconds. The kubelet watches its manifest directory with inotify, and also lists it every 20 s
+# (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). A
+# directory that did not exist before is only listed, and kubeadm creates none on workers.
+LIST_INTERVAL_SECONDS = 20
+NOTICE_SECONDS = 1
+START_SECONDS = 2
+# Seconds. A changed static pod starts only after the old pod of the same name has ended. The
+# kubelet checks that after 10 to 15 s (backOffPeriod and jitter, allowPodStart in
+# pkg/kubelet/pod_workers.go).
+RECHECK_MIN_SECONDS = 10
+RECHECK_MAX_SECONDS = 15
+REPLACE_SECONDS = (RECHECK_MIN_SECONDS + RECHECK_MAX_SECONDS) / 2 + START_SECONDS
+# Seconds. A kubelet syncs each pod again 60 to 90 s after the last time (syncFrequency, up to half
+# as much jitter).
+RESYNC_MIN_SECONDS = 60
+RESYNC_MAX_SECONDS = 90
+RESYNC_MEAN_SECONDS = (RESYNC_MIN_SECONDS + RESYNC_MAX_SECONDS) / 2
+# Name of the main static pod, and the `app` label of all static pods of the drill.
+STATIC_POD = "by-file"
+DAEMON_SET = "by-controller"
+MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+HASH_ANNOTATION = "kubernetes.io/config.hash"
+# Stands for the container of a pod that has none. The report shows its ID as "none".
+NO_CONTAINER = Container("none", "", 0)
+
+
+def choose_worker(lab: Lab) -> Node:
+    """Return a worker that takes pods. On a shared cluster, the user may have allowed no such."""
+    pod_workers = [node for node in lab.pod_nodes() if node.role == "worker"]
+    return (pod_workers or lab.workers())[0]
 
 
 def assume_usual_manifest_directory(lab: Lab, worker: Node) -> None:

@@ -11,6 +11,8 @@ from functools import partial
 from typing import NamedTuple
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
+    POD_SERVICE_PROBE,
     CheckResult,
     Cluster,
     Console,
@@ -37,6 +39,30 @@ from kubedrill.api import (
     whole_cluster,
     workload,
 )
+
+
+@scenario(control_planes=1, workers=1, kubernetes=versions.PREVIOUS, reuse=False)
+def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
+    """Upgrade all nodes to the next Kubernetes version, interrupted half-way and resumed:
+    no failed request.
+
+    No acknowledged write is lost, and no setting of a static pod or a kubelet. Skipping a minor is
+    refused before anything changes. The cluster is put back to a checkpoint at the end.
+
+    In its negative control, the Service has a single pod that terminates at once, and no disruption
+    budget.
+    """
+    platform = cluster.local_platform(Console())
+    console = Console()
+    assume_safe_checkpoint(lab, platform)
+    with lab.way_back(PutBack(CHECKPOINT), lambda: _restore_checkpoint(lab, platform, console)):
+        lab.command(f"invoke checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
+        checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console)
+        try:
+            upgrade_under_load(lab, platform, console, replicas, linger)
+        finally:
+            collect_logs_unless_passed(lab)
+
 
 CHECKPOINT = "before-upgrade"
 CONTROL_PLANE_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -106,29 +132,6 @@ class _InterruptingConsole(Console):
             raise _UpgradeInterrupted(f"cut off before '{what}'")
         with super().step(what):
             yield
-
-
-@scenario(control_planes=1, workers=1, kubernetes=versions.PREVIOUS, reuse=False)
-def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
-    """Upgrade all nodes to the next Kubernetes version, interrupted half-way and resumed:
-    no failed request.
-
-    No acknowledged write is lost, and no setting of a static pod or a kubelet. Skipping a minor is
-    refused before anything changes. The cluster is put back to a checkpoint at the end.
-
-    In its negative control, the Service has a single pod that terminates at once, and no disruption
-    budget.
-    """
-    platform = cluster.local_platform(Console())
-    console = Console()
-    assume_safe_checkpoint(lab, platform)
-    with lab.way_back(PutBack(CHECKPOINT), lambda: _restore_checkpoint(lab, platform, console)):
-        lab.command(f"invoke checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
-        checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console)
-        try:
-            upgrade_under_load(lab, platform, console, replicas, linger)
-        finally:
-            collect_logs_unless_passed(lab)
 
 
 def assume_safe_checkpoint(lab: Lab, platform: cluster.Platform) -> None:
@@ -263,8 +266,8 @@ def require_complete_upgrade(lab: Lab, upgraded_cluster: Cluster, version: str) 
 
 
 def require_short_outages(lab: Lab, *, has_several_planes: bool) -> None:
-    lab.require_no_failure("service")
-    lab.require_no_failure("pod-service")
+    lab.require_no_failure(NODE_PORT_PROBE)
+    lab.require_no_failure(POD_SERVICE_PROBE)
     limits = LIMITS_WITH_SEVERAL_PLANES if has_several_planes else LIMITS_WITH_ONE_PLANE
     lab.require_downtime("api-read", limits.read)
     lab.require_downtime("api-write", limits.write)

@@ -11,9 +11,12 @@ from dataclasses import dataclass
 from functools import partial
 
 from kubedrill.api import (
+    NODE_PORT_PROBE,
+    POD_SERVICE_PROBE,
     ZONE,
     CheckResult,
     Fault,
+    FaultPeriod,
     Lab,
     NodeSnapshot,
     Partition,
@@ -29,26 +32,9 @@ from kubedrill.api import (
     workload,
 )
 
-# Both values are shorter than Kubernetes' defaults, to shorten the drill: the time until a silent
-# node is NotReady, and the time for which the drill's pods tolerate that.
+# The time until a silent node is NotReady. Kubernetes' default would make the drill longer.
 GRACE_SECONDS = 20
-TOLERATION_SECONDS = 5
 SHORT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{GRACE_SECONDS}s"}}
-REPLICAS = 3
-# Seconds from NotReady until kube-proxy has dropped the lost pods.
-PROXY_SECONDS = 5
-
-# Start and end of a part of the run, in seconds.
-Window = tuple[float, float]
-
-
-@dataclass(frozen=True)
-class FailingZone:
-    """The zone that fails: a worker in it, and all nodes that fail with it."""
-
-    name: str
-    worker: str
-    nodes: list[str]
 
 
 @scenario(
@@ -75,7 +61,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
         bystanders.assume_killable(lab, node, seconds=TOLERATION_SECONDS + 60)
     run_both_applications(lab, zone, spread=spread)
     unspread_probe = lab.watch(f"{lab.namespace}/unspread:80/")
-    survivor = next(name for name in names(lab.workers()) if name not in zone.nodes)
+    survivor = next(name for name in names(lab.pod_nodes()) if name not in zone.nodes)
     lab.baseline(seconds=5, inside=survivor, every=0.2, dense=True)
 
     cut_off = cut_the_zone_off(lab, zone)
@@ -90,7 +76,7 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     when = f"while {zone.name} is cut off"
     require_survival(
         lab,
-        "pod-service",
+        POD_SERVICE_PROBE,
         cut_off,
         when,
         outage_limit=5 + dns_outage,
@@ -99,15 +85,34 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     require_unspread_outage(lab, unspread_probe, cut_off, when)
 
     when = f"while {zone.name} has no power"
-    require_survival(lab, "service", powerless, when, outage_limit=5, recovery_limit=recovery_limit)
+    require_survival(
+        lab, NODE_PORT_PROBE, powerless, when, outage_limit=5, recovery_limit=recovery_limit
+    )
     require_unspread_outage(lab, unspread_probe, powerless, when)
     lab.require_writes()
+
+
+# The time for which the drill's pods tolerate a NotReady node; also shorter than the default.
+TOLERATION_SECONDS = 5
+REPLICAS = 3
+# Seconds from NotReady until kube-proxy has dropped the lost pods.
+PROXY_SECONDS = 5
+
+
+@dataclass(frozen=True)
+class FailingZone:
+    """The zone that fails: a worker in it, and all nodes that fail with it."""
+
+    name: str
+    worker: str
+    nodes: list[str]
 
 
 def choose_zone(lab: Lab) -> FailingZone:
     """Choose the zone of the user's watched pods, or else preferably one without CoreDNS."""
     zone_by_node = _read_zones(lab)
-    workers = [name for name in names(lab.workers()) if zone_by_node.get(name)]
+    pod_workers = [node.name for node in lab.pod_nodes() if node.role == "worker"]
+    workers = [name for name in pod_workers if zone_by_node.get(name)]
     worker_zones = sorted({zone_by_node[name] for name in workers})
     lab.assume_true(
         "workers are in several zones",
@@ -121,7 +126,7 @@ def choose_zone(lab: Lab) -> FailingZone:
         default_victim = Target(workers_without_dns[-1], "is in a zone without CoreDNS")
     else:
         default_victim = Target(workers[-1], "is the last worker")
-    watched_worker = lab.aim(list(reversed(workers)))
+    watched_worker = lab.find_watched_node(list(reversed(workers)))
     victim = lab.target(watched_worker or default_victim)
 
     zone = zone_by_node[victim.node]
@@ -159,7 +164,7 @@ def run_both_applications(lab: Lab, zone: FailingZone, *, spread: bool) -> None:
     _await_unspread_pods(lab, zone.nodes)
 
 
-def cut_the_zone_off(lab: Lab, zone: FailingZone) -> Window:
+def cut_the_zone_off(lab: Lab, zone: FailingZone) -> FaultPeriod:
     """Cut the zone's nodes off from all others until its pods are replaced."""
     other_nodes = tuple(node.name for node in lab.cluster.nodes if node.name not in zone.nodes)
     partitions = [Partition(node, other_nodes) for node in zone.nodes]
@@ -188,27 +193,32 @@ def move_pods_back(lab: Lab, zone: FailingZone) -> None:
     lab.hold(seconds=2)
 
 
-def cut_the_power(lab: Lab, zone: FailingZone) -> Window:
+def cut_the_power(lab: Lab, zone: FailingZone) -> FaultPeriod:
     """Cut the power of the zone's nodes until its pods are replaced."""
     power_off = PowerOff((tuple(zone.nodes),), orderly=False)
     return _lose_zone(lab, zone, [power_off], "has no power")
 
 
 def require_survival(
-    lab: Lab, probe: str, window: Window, when: str, *, outage_limit: float, recovery_limit: float
+    lab: Lab,
+    probe: str,
+    period: FaultPeriod,
+    when: str,
+    *,
+    outage_limit: float,
+    recovery_limit: float,
 ) -> None:
     """Require that hello had no long outage, and that its requests soon stopped failing."""
     # Until the nodes are NotReady, kube-proxy sends every third connection to the lost zone. So
     # single requests fail at random, but there must be no long outage.
-    lab.require_downtime(probe, outage_limit, between=window, when=when, by_chance=True)
-    lab.require_recovery("pod-service", recovery_limit, between=window, when=when)
+    lab.require_downtime(probe, outage_limit, between=period, when=when, by_chance=True)
+    lab.require_recovery(POD_SERVICE_PROBE, recovery_limit, between=period, when=when)
 
 
-def require_unspread_outage(lab: Lab, probe: str, window: Window, when: str) -> None:
+def require_unspread_outage(lab: Lab, probe: str, period: FaultPeriod, when: str) -> None:
     """Require that the loss of the zone took down the application that ran only there."""
-    lost_at, back_at = window
     outages = lab.figures(probe).windows
-    durations = [end - start for start, end in outages if start < back_at and end > lost_at]
+    durations = [end - start for start, end in outages if start < period.end and end > period.start]
     longest = max(durations, default=0)
     lab.require(f"the application in one zone is down {when}", longest > 5, f"for {longest:.1f} s")
 
@@ -258,13 +268,13 @@ def _await_unspread_pods(lab: Lab, lost_nodes: Sequence[str]) -> None:
     lab.assume_true("all its pods are in the zone", set(nodes) <= set(lost_nodes), ", ".join(nodes))
 
 
-def _lose_zone(lab: Lab, zone: FailingZone, faults: Sequence[Fault], state: str) -> Window:
+def _lose_zone(lab: Lab, zone: FailingZone, faults: Sequence[Fault], state: str) -> FaultPeriod:
     """Keep the faults in place until the zone's pods are replaced, then wait for its return.
 
-    Return the window of the faults. `state` describes the zone meanwhile, for the report.
+    Return the period of the faults. `state` describes the zone meanwhile, for the report.
     """
     seconds_to_not_ready = recovery.read_timers(lab).not_ready
-    with lab.fault(*faults, role=f"{zone.name} {state}"):
+    with lab.fault(*faults, role=f"{zone.name} {state}") as period:
         lab.expect(
             f"the nodes of {zone.name} are NotReady",
             lab.api.nodes,
@@ -288,7 +298,7 @@ def _lose_zone(lab: Lab, zone: FailingZone, faults: Sequence[Fault], state: str)
         lambda nodes: _are_untainted(nodes, zone.nodes),
         within=60,
     )
-    return lab.span()
+    return period
 
 
 def _are_not_ready(nodes: Sequence[NodeSnapshot], lost_nodes: Sequence[str]) -> CheckResult:

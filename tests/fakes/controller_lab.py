@@ -29,7 +29,7 @@ def watch(client: str, start: float, end: float | None = None, **fields: Any) ->
     )
 
 
-def _ignore(*_: object) -> None:
+def _ignore(*_: object, **__: object) -> None:
     pass
 
 
@@ -90,6 +90,9 @@ class ControllerLab:
 
     def _list_leases(self, *_: object, **__: object) -> list[dict[str, Any]]:
         return [{"spec": {"holderIdentity": self.holder}}]
+
+    def pod_nodes(self) -> list[Any]:
+        return [SimpleNamespace(name="n", role="worker")]
 
     def now(self) -> float:
         return self.time

@@ -73,7 +73,8 @@ class RunbookCheck:
         lab = self._lab
         session = self._session
         planes = lab.control_planes()
-        second_pod_node = planes[-1] if len(planes) > 1 else lab.workers()[-1]
+        pod_workers = [node for node in lab.pod_nodes() if node.role == "worker"]
+        second_pod_node = planes[-1] if len(planes) > 1 else (pod_workers or lab.workers())[-1]
         lab.monitor.standby_node = second_pod_node.name
         # Sample only twice a second. Booting nodes use up the CPU, and requests that wait for it
         # would look like an outage.

@@ -70,7 +70,11 @@ class ControllerCheck:
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         lab.from_now()
-        self.built_in = BuiltInReactions(lab, workload.run_hello(lab, _HELLO_REPLICAS))
+        # The faults hit the control planes, and hello must survive them.
+        planes_take_pods = any(node.role == "control-plane" for node in lab.pod_nodes())
+        only_on = [node.name for node in lab.workers()] if planes_take_pods else []
+        hello_pods = workload.run_hello(lab, _HELLO_REPLICAS, only_on=only_on)
+        self.built_in = BuiltInReactions(lab, hello_pods)
         self._reactions = [*lab.controllers.reactions, *self.built_in.list_all()]
         self._healthy_times = self._try_reactions()
         lab.baseline(_BASELINE_SECONDS)

@@ -8,6 +8,7 @@ import contextlib
 import json
 from collections.abc import Iterator
 from types import ModuleType, SimpleNamespace
+from typing import NamedTuple
 from unittest.mock import create_autospec
 
 import loading
@@ -26,6 +27,11 @@ from kubedrill.system.shell import Result
 PLANES = [f"lab-control-plane-{number}" for number in (1, 2, 3)]
 UNANSWERED = Result(1, "", "Error from server (Timeout): etcdserver: request timed out")
 REFUSED = Result(1, "", "Error from server (Forbidden): configmaps is forbidden")
+
+
+class Period(NamedTuple):
+    start: float
+    end: float
 
 
 class Etcd:
@@ -84,16 +90,16 @@ class FakeLab(DrillLab):
         self.downtimes: list[tuple[str, float, object]] = []
         self.facts: dict[str, str] = {}
 
-    def fault(self, fault: Fault, *, role: str = "") -> contextlib.AbstractContextManager[None]:
+    def fault(self, fault: Fault, *, role: str = "") -> contextlib.AbstractContextManager[Period]:
         """Cut off the leader; the others elect the next one."""
 
         @contextlib.contextmanager
-        def during() -> Iterator[None]:
+        def during() -> Iterator[Period]:
             self.faults.append(fault)
             self.etcd.cut = self.etcd.leader
             if self.etcd.elects:
                 self.etcd.leader = PLANES[(PLANES.index(self.etcd.leader) + 1) % 3]
-            yield
+            yield Period(10.0 * len(self.faults), 10.0 * len(self.faults) + 5)
             self.etcd.cut = ""
 
         return during()
@@ -114,9 +120,6 @@ class FakeLab(DrillLab):
 
     def target(self, found: Target) -> Target:
         return found
-
-    def span(self) -> tuple[float, float]:
-        return (10.0 * len(self.faults), 10.0 * len(self.faults) + 5)
 
     def fact(self, name: str, value: str) -> None:
         self.facts[name] = value

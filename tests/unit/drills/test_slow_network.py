@@ -31,6 +31,6 @@ def test_the_leader_stays_as_long_as_its_timeout_says(
     for name in ("SlowService", "recovery", "workload", "delay_between_nodes"):
         monkeypatch.setattr(drill, name, MagicMock())
     drill.recovery.read_timers.return_value = Timers(etcd_timeout=timeout)
-    monkeypatch.setattr(drill, "_does_leader_survive", lambda _, delay: delay < elects_at)
+    monkeypatch.setattr(drill, "_try_delay", lambda _, delay: (delay < elects_at, None))
     drill.slow_network.body(lab)
     assert all(call.args[1] for call in lab.require.call_args_list) == is_met
