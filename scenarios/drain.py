@@ -74,7 +74,7 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
 def choose_probe_node(lab: Lab, victim: Target) -> str:
     """Return a node that is not drained, preferably a control plane."""
     nodes = names([*lab.pod_nodes(), *lab.control_planes()])
-    return next(node for node in reversed(nodes) if node != victim.node)
+    return next((node for node in reversed(nodes) if node != victim.node), "")
 
 
 def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool) -> None:

@@ -304,7 +304,8 @@ def _choose_control_plane(lab: Lab, agents: AgentsCheck, manager_node: str) -> s
 def _choose_survivors(lab: Lab, first_victim: str) -> list[str]:
     """Return the workers that take pods, or else one control plane."""
     candidates = [node for node in lab.pod_nodes() if node.name != first_victim]
-    lab.assume_true(f"a node other than {first_victim} takes pods", bool(candidates))
+    found = ", ".join(names(candidates)) or "none does"
+    lab.assume_true(f"a node other than {first_victim} takes pods", bool(candidates), found)
     workers = [node.name for node in candidates if node.role == "worker"]
     survivors = workers or [candidates[-1].name]
     for node in names(lab.control_planes()):

@@ -117,7 +117,11 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
 
     pod_nodes = names(lab.pod_nodes())
     candidates = [node for node in names(lab.target_nodes()) if lab.survives_without(node)]
-    lab.assume_true("the cluster survives the loss of a node that takes pods", bool(candidates))
+    lab.assume_true(
+        "the cluster survives the loss of a node that takes pods",
+        bool(candidates),
+        ", ".join(candidates) or "each is needed for etcd's quorum or for the API",
+    )
     watched_node = lab.find_watched_node(candidates)
     near = watched_node.node if watched_node else candidates[0]
     lab.apply(

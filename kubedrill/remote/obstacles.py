@@ -59,17 +59,15 @@ def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
     host_names = [node.name for node in list_schedulable(real_nodes)]
     if not host_names:
         return "no node takes its pods, which tolerate no taints"
-    takes_pods_on_workers = any(
-        node.name in host_names for node in real_nodes if not node.control_plane
-    )
-    if drill == "drain" and not takes_pods_on_workers:
-        return "only control planes take its pods, and it drains none of a shared cluster"
     if drill in ("drain", CHECKUP):
         # These drills may drain any host, so the cluster must be able to spare each of them.
         for name in host_names:
             reason = explain_why_needed(real_nodes, name)
             if reason:
                 return reason
+        workers = [node.name for node in real_nodes if not node.control_plane]
+        if drill == "drain" and set(workers).isdisjoint(host_names):
+            return "only control planes take its pods, and it drains none of a shared cluster"
         return ""
     if drill == "dns":
         return _find_dns_obstacle(kubectl)

@@ -174,7 +174,8 @@ class Scenario:
         if self.any_role and "workers" in settings:
             overrides["workers"] = settings["workers"]
         needs = merge(merge(settings, drill_settings), overrides)
-        return replace(self, needs=needs, chosen_workers=settings.get("workers", 0))
+        chosen_workers = settings.get("workers", self.chosen_workers)
+        return replace(self, needs=needs, chosen_workers=chosen_workers)
 
 
 def scenario(

@@ -596,7 +596,8 @@ class Lab:
         """Return the exception that ends the drill after a wait of `expect` has timed out."""
         reason = "; ".join([error.what, *error.evidence, *error.todo])
         excuse = self.excuse([(began_at, self.now())])
-        if not is_before_faults and not excuse and not awaited_pods.lacks_room(reason):
+        own_pods_lack_room = bool(self._awaited_workloads) and awaited_pods.lacks_room(reason)
+        if not is_before_faults and not excuse and not own_pods_lack_room:
             return Unmet(reason)
         # An overloaded host explains only slowness, and not an error that kept recurring.
         valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
