@@ -15,13 +15,15 @@ from fake_kubernetes import ADMIN, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.node.processes import StopUnit
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge import outages
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.kube import retry
-from kubedrill.kube.client import ApiUnavailable, EventSnapshot, PodSnapshot
+from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
 from kubedrill.scenario import lab
@@ -39,6 +41,17 @@ OK = Result(0, "", "")
 NO = Result(3, "inactive\n", "")
 WORKER = StopUnit("worker-1", "kubelet")
 OTHER = StopUnit("worker-2", "containerd")
+
+
+def snapshot_nodes(cluster: Cluster) -> list[NodeSnapshot]:
+    """Return the nodes as the API lists them. Beside workers, control planes are tainted."""
+    nodes = []
+    for node in cluster.nodes:
+        is_plane = node.role == "control-plane"
+        taints = (CONTROL_PLANE_TAINT,) if is_plane and cluster.spec.workers else ()
+        if is_plane or node.role == "worker":
+            nodes.append(NodeSnapshot(node.name, True, "", is_plane, False, taints, "", ""))
+    return nodes
 
 
 class Clock:
@@ -169,6 +182,10 @@ class FakeKube:
         self.server = yaml.safe_load(text)["clusters"][0]["cluster"]["server"]
         self.timeout = timeout
         self.asked: list[tuple[str, str]] = []
+        self.listed_nodes: list[NodeSnapshot] = []
+
+    def nodes(self) -> tuple[NodeSnapshot, ...]:
+        return tuple(self.listed_nodes)
 
     def list_resources(self) -> dict[str, str]:
         return {}
@@ -180,7 +197,7 @@ class FakeKube:
             raise ApiUnavailable("it does not respond", evidence=[refusals.pop()])
         return "ok"
 
-    def pods(self, namespace: str, selector: str = "") -> tuple[PodSnapshot, ...]:
+    def pods(self, namespace: str = "", selector: str = "") -> tuple[PodSnapshot, ...]:
         """Those of the namespace that a test has put there."""
         self.asked.append((namespace, selector))
         return tuple(pod for pod in self.there if pod.namespace == namespace)
@@ -219,6 +236,12 @@ class World:
             self.narrator,
             self.clock.monotonic,
         )
+        self.nodes = cast(FakeKube, self.lab.api).listed_nodes = snapshot_nodes(cluster)
+
+    def change_node(self, key: str, **fields: Any) -> None:
+        """Change what the API says of a node, such as 'worker-1'."""
+        index = [node.name for node in self.nodes].index(f"lab-{key}")
+        self.nodes[index] = replace(self.nodes[index], **fields)
 
     def observe_pods(self, probe: str, nodes: Sequence[str]) -> None:
         """Let the run's history have a ready pod of a probe's Service on each of some nodes."""

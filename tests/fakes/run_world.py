@@ -12,12 +12,12 @@ import pytest
 from fake_kubernetes import ADMIN, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
-from lab_world import Clock
+from lab_world import Clock, snapshot_nodes
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.node.processes import StopUnit
-from kubedrill.kube.client import ApiUnavailable, EventSnapshot
+from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Run, Sample
 from kubedrill.scenario import Scenario, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
@@ -195,6 +195,9 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
 
         def readyz(self) -> str:
             return "ok"
+
+        def nodes(self) -> list[NodeSnapshot]:
+            return snapshot_nodes(made.cluster)
 
         def pods(self, _namespace: str, _selector: str = "") -> tuple[()]:
             """None, so that nobody is asked for names."""

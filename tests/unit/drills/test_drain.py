@@ -5,6 +5,7 @@ and that all its changes are faults.
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Sequence
 from types import SimpleNamespace
 from typing import Any
 
@@ -12,11 +13,12 @@ import loading
 import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeProvider
+from lab_world import snapshot_nodes
 
 from kubedrill.faults import user_data
 from kubedrill.faults.model import Target
 from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.kube.client import PodSnapshot
 from kubedrill.system.shell import Result
 
 ONE, TWO = "lab-worker-1", "lab-worker-2"
@@ -24,17 +26,24 @@ DATA = "emptyDir 'data' of pod shop/redis-0"
 
 
 class FakeLab(DrillLab):
-    """Two workers with a pod of each workload of the drill."""
+    """Each node that takes pods has a pod of each workload of the drill."""
 
     shared = False
 
-    def __init__(self, aimed: str = "", tolerations: list[dict[str, Any]] | None = None) -> None:
-        super().__init__(FakeProvider().lab(planes=1, workers=2))
+    def __init__(
+        self,
+        aimed: str = "",
+        tolerations: list[dict[str, Any]] | None = None,
+        *,
+        planes: int = 1,
+        workers: int = 2,
+    ) -> None:
+        super().__init__(FakeProvider().lab(planes, workers))
         redis = {
             "metadata": {"namespace": "shop", "name": "redis-0"},
             "spec": {"tolerations": tolerations},
         }
-        nodes = [NodeSnapshot(name, True, "", False, False, (), "", "") for name in (ONE, TWO)]
+        nodes = snapshot_nodes(self.cluster)
         self.api = SimpleNamespace(
             nodes=lambda: nodes, items=lambda *_, **__: [] if tolerations is None else [redis]
         )
@@ -43,8 +52,11 @@ class FakeLab(DrillLab):
         self.lines: list[str] = []
         self.notes: list[str] = []
 
-    def aim(self, _nodes: list[str]) -> Target | None:
-        return Target(self.aimed, "runs a pod of shop/till", "") if self.aimed else None
+    def find_watched_node(self, nodes: Sequence[str]) -> Target | None:
+        return Target(self.aimed, "runs a pod of shop/till", "") if self.aimed in nodes else None
+
+    def baseline(self, *, seconds: float, inside: str) -> None:
+        self.probe_node = inside
 
     def target(self, found: Target) -> Target:
         return found
@@ -54,8 +66,8 @@ class FakeLab(DrillLab):
 
     def pods(self, name: str) -> list[PodSnapshot]:
         return [
-            PodSnapshot("drill", name, node, "", "Running", True, 0, False, {})
-            for node in (ONE, TWO)
+            PodSnapshot("drill", name, node.name, "", "Running", True, 0, False, {})
+            for node in self.pod_nodes()
         ]
 
     def kubectl(self, *arguments: str, **_: Any) -> Result:
@@ -99,6 +111,34 @@ def test_each_change_of_a_node_is_a_fault_that_heal_can_undo() -> None:
 
 def test_with_a_watched_service_it_only_drains_the_node_of_its_pods() -> None:
     assert drained(FakeLab(aimed=TWO)).faults == [f"drain {TWO}"]
+
+
+def test_it_does_not_drain_a_tainted_worker() -> None:
+    lab = FakeLab(workers=3)
+    lab.tainted.add(ONE)
+    assert drained(lab).faults[0] == f"drain {TWO}"
+
+
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_without_workers_it_drains_a_control_plane_and_probes_from_another(number: int) -> None:
+    node = f"lab-control-plane-{number}"
+    lab = FakeLab(aimed=node, planes=3, workers=0)
+    lab.tainted.clear()
+    assert drained(lab).faults == [f"drain {node}"]
+    assert lab.probe_node not in ("", node)
+
+
+def test_it_drains_no_control_plane_of_a_shared_cluster() -> None:
+    lab = FakeLab(aimed="lab-control-plane-1", planes=3, workers=1)
+    lab.tainted.clear()
+    lab.shared = True
+    assert drained(lab).faults == [f"drain {ONE}"]
+
+
+def test_a_shared_cluster_may_show_no_other_node_for_the_probes() -> None:
+    lab = FakeLab(planes=0, workers=1)
+    lab.shared = True
+    assert drained(lab).faults == [f"drain {ONE}"]
 
 
 def test_it_avoids_a_node_with_data(data_on: list[str]) -> None:

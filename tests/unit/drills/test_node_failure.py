@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Sequence
 from types import ModuleType, SimpleNamespace
 from typing import Any
 
@@ -14,22 +15,27 @@ from fake_provider import FakeProvider
 from kubedrill.config.spec_loader import load
 from kubedrill.faults.model import Target
 from kubedrill.faults.node.nodes import KillNode
+from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.scenario.checks import recovery
+from kubedrill.scenario.fitting.pod_nodes import predict_nodes
+from kubedrill.scenario.recording.periods import FaultPeriod
 
 ADDRESS = "172.28.0.200"
 
 
 class FakeLab(DrillLab):
-    """Two workers with a pod of hello each.
+    """Each node that takes pods has a pod of hello.
 
-    MetalLB, if there, lets the second one announce the address.
+    MetalLB, if there, lets the second worker announce the address.
     """
 
     shared, namespace = False, "drill"
 
-    def __init__(self, *, metallb: bool, aimed: str = "") -> None:
-        super().__init__(FakeProvider().lab(planes=1, workers=2))
+    def __init__(
+        self, *, metallb: bool = False, aimed: str = "", planes: int = 1, workers: int = 2
+    ) -> None:
+        super().__init__(FakeProvider().lab(planes, workers))
         self.api = SimpleNamespace(
             nodes=self._nodes, has_namespace=lambda _: metallb, items=self._items
         )
@@ -41,6 +47,7 @@ class FakeLab(DrillLab):
         self.notes: list[str] = []
         self.note = self.notes.append
         self.downtimes: dict[str, float] = {}
+        self.replacement_limit = 0.0
 
     def _nodes(self) -> list[NodeSnapshot]:
         return [
@@ -66,18 +73,22 @@ class FakeLab(DrillLab):
     def pods(self, name: str) -> list[PodSnapshot]:
         return [
             PodSnapshot("drill", name, one.name, "", "Running", True, 0, False, {})
-            for one in self.workers()
+            for one in self.pod_nodes()
         ]
 
-    def aim(self, nodes: list[str]) -> Target | None:
+    def find_watched_node(self, nodes: Sequence[str]) -> Target | None:
         return Target(self.aimed, "runs a pod of shop/till", "") if self.aimed in nodes else None
 
     def target(self, found: Target) -> Target:
         return found
 
-    def fault(self, fault: KillNode, *, role: str) -> contextlib.AbstractContextManager[None]:
+    def fault(self, fault: KillNode, *, role: str) -> contextlib.AbstractContextManager[object]:
         self.faults.append((fault.subject, role))
-        return contextlib.nullcontext()
+        return contextlib.nullcontext(FaultPeriod(self.now))
+
+    def baseline(self, *, inside: str, node_ports: Sequence[str], **_: Any) -> None:
+        self.probe_node = inside
+        self.node_ports = node_ports
 
     def require_downtime(self, lane: str, at_most: float, **_: Any) -> None:
         self.downtimes[lane] = at_most
@@ -89,14 +100,11 @@ class FakeLab(DrillLab):
     def has_probe(self, _name: str) -> bool:
         return True
 
-    def span(self) -> tuple[float, float]:
-        return 0, 25
-
     def figures(self, _probe: str) -> SimpleNamespace:
         return SimpleNamespace(recoveries=[SimpleNamespace(seconds=None, failed=184, samples=322)])
 
     def require_within(self, text: str, began: float, ended: float, at_most: float) -> None:
-        """No time passes."""
+        self.replacement_limit = at_most
 
 
 @pytest.fixture
@@ -132,9 +140,9 @@ def test_a_plain_cluster_fits_if_it_is_the_users_and_a_new_one_is_tuned(drill: M
     plain = load(None, {})
     assert drill.node_failure.misfits(plain)
     assert not drill.node_failure.without_preferred_settings().misfits(plain)
-    assert drill.node_failure.without_preferred_settings().misfits(load(None, {"workers": 1})) == [
-        "workers: 1, at least 2 needed"
-    ]
+    nodes = predict_nodes(load(None, {"workers": 1}))
+    shortage = drill.node_failure.without_preferred_settings().explain_too_few_nodes(nodes)
+    assert shortage.startswith("its pods need 2 nodes, and can use 1")
 
 
 @pytest.mark.parametrize(("flag", "seconds"), [("", 50), ("20s", 20), ("1m30s", 90)])
@@ -181,5 +189,57 @@ def test_the_recovery_is_limited_by_the_grace_period_and_the_summary_hides_no_fa
     )
     assert (
         lab.notes[-1]
-        == "the dead worker's node port failed until the undo (184 of 322 requests to all workers)"
+        == "the dead node's node port failed until the undo (184 of 322 requests to all nodes)"
     )
+
+
+def test_a_tainted_worker_is_neither_killed_nor_probed(drill: ModuleType) -> None:
+    lab = FakeLab(workers=3)
+    lab.tainted.add("lab-worker-1")
+    drill.node_failure.body(lab)
+    assert lab.faults == [("lab-worker-2", "runs a pod of hello")]
+    assert (lab.probe_node, lab.node_ports) == ("lab-worker-3", ["lab-worker-2", "lab-worker-3"])
+
+
+def test_a_control_plane_gets_the_time_of_a_failover_and_the_report_says_why(
+    drill: ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    awaited_labs: list[FakeLab] = []
+    monkeypatch.setattr(recovery, "await_control_plane", lambda lab, _: awaited_labs.append(lab))
+    with_workers = FakeLab(planes=3)
+    lab = FakeLab(aimed="lab-control-plane-2", planes=3, workers=0)
+    lab.tainted.clear()
+    drill.node_failure.body(with_workers)
+    drill.node_failure.body(lab)
+    assert lab.faults == [("lab-control-plane-2", "runs a pod of shop/till")]
+    assert lab.probe_node == "lab-control-plane-1"
+    assert awaited_labs == [lab]
+    assert (with_workers.recoveries, lab.recoveries) == ({"pod-service": 30}, {"pod-service": 54})
+    assert (with_workers.replacement_limit, lab.replacement_limit) == (47.5, 71.5)
+    assert lab.summary.startswith("a control plane died")
+    note = "the limits allow 24 s more than for a worker: with its API server"
+    assert note in " ".join(lab.notes)
+    assert "the limits allow" not in " ".join(with_workers.notes)
+
+
+@pytest.mark.parametrize(
+    ("planes", "is_shared"),
+    [(1, False), (2, False), (3, True)],
+    ids=["the only API server", "the quorum", "a shared cluster"],
+)
+def test_a_watched_service_does_not_lead_it_to_a_control_plane_that_must_live(
+    drill: ModuleType, planes: int, is_shared: bool
+) -> None:
+    lab = FakeLab(aimed="lab-control-plane-1", planes=planes, workers=1)
+    lab.tainted.clear()
+    lab.shared = is_shared
+    drill.node_failure.body(lab)
+    assert lab.faults == [("lab-worker-1", "runs a pod of hello")]
+
+
+def test_it_kills_nothing_if_the_quorum_needs_each_node(drill: ModuleType) -> None:
+    lab = FakeLab(planes=2, workers=0)
+    lab.tainted.clear()
+    with pytest.raises(Inconclusive, match="the cluster survives the loss of a node"):
+        drill.node_failure.body(lab)
+    assert lab.faults == []

@@ -14,9 +14,10 @@ from upgrade_world import budget, pod
 
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.membership.drain import DrainFailed
-from kubedrill.errors import CommandFailed
+from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.faults.injection import inject
 from kubedrill.faults.node.scheduling import Drain
+from kubedrill.probes.manifest import OWNER
 from kubedrill.system.shell import Result
 
 world = faulty_world.world  # a fixture
@@ -125,6 +126,35 @@ def test_a_budget_that_waits_for_a_replacement_is_named_at_the_limit(world: Worl
         kubectl.drain()
     assert not caught.value.is_hopeless
     assert caught.value.evidence == ("shop/a: shop/web needs 1 healthy pods, and has 1 of 2",)
+
+
+def block_drain(world: World, *namespaces: str) -> Kubectl:
+    """Let a budget keep a pod in each namespace. That of `drill` is kubedrill's own."""
+    pods = []
+    budgets = []
+    for namespace in namespaces:
+        labels = OWNER if namespace == "drill" else {}
+        pods.append(pod(f"{namespace}/a", NODE, app="hello", **labels))
+        pods[-1]["spec"]["containers"] = []
+        budgets.append(budget(f"{namespace}/hello", 1, 2, app="hello"))
+        budgets[-1]["status"].update(disruptionsAllowed=0, currentHealthy=1)
+    kubectl = Kubectl(world, pods, budgets)
+    kubectl.results = [TIMED_OUT]
+    return kubectl
+
+
+def test_a_drain_that_only_the_drills_own_pods_block_is_no_finding(world: World) -> None:
+    with pytest.raises(KubedrillError, match="only because of the drill's own pods") as caught:
+        block_drain(world, "drill").drain()
+    assert not isinstance(caught.value, DrainFailed)
+    assert "PodDisruptionBudget drill/hello" in caught.value.evidence[0]
+    assert world.journal.is_empty()
+
+
+def test_the_users_budget_is_a_finding_beside_the_drills_own(world: World) -> None:
+    with pytest.raises(DrainFailed, match="PodDisruptionBudget shop/hello") as caught:
+        block_drain(world, "drill", "shop").drain()
+    assert "drill/" not in str(caught.value)
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,11 @@ def host(name: str = "worker", cpu: str = "8", memory: str = "32Gi", **spec: Any
         "node-role.kubernetes.io/control-plane": "",
         "node.kubernetes.io/exclude-from-external-load-balancers": "",
     }
-    status = {"allocatable": {"cpu": cpu, "memory": memory}, "nodeInfo": {}}
+    status = {
+        "allocatable": {"cpu": cpu, "memory": memory},
+        "conditions": [{"type": "Ready", "status": "True"}],
+        "nodeInfo": {},
+    }
     return {"metadata": {"name": name, "labels": labels}, "spec": spec, "status": status}
 
 
@@ -60,6 +64,12 @@ def test_hosts_that_take_no_pods_do_not_count() -> None:
         ]
         == "fail"
     )
+
+
+def test_a_host_that_is_not_ready_does_not_count() -> None:
+    sick = host("sick")
+    sick["status"]["conditions"][0]["status"] = "Unknown"
+    assert verdicts(ClusterSpec(), [sick], [], ADDRESS, "")["hosts"] == "fail"
 
 
 def test_hosts_with_another_processor_do_not_count() -> None:

@@ -88,6 +88,12 @@ def test_which_drills_a_cluster_lacks_nodes_for(nodes: list[Object], drills: set
     assert set(found) == drills
 
 
+def test_no_control_plane_of_a_shared_cluster_is_drained_or_killed() -> None:
+    found = impossible(FakeKubectl([node(name, labels=PLANE) for name in "abc"]))
+    assert found["drain"].startswith("only control planes take its pods")
+    assert found["node-failure"] == "there are no workers"
+
+
 def scaled(target: str) -> Object:
     return system_pod(
         "dns-autoscaler-1", "dns-autoscaler-5f", command=["/scaler", f"--target={target}"]

@@ -251,6 +251,36 @@ class TestFault:
         )
 
 
+class TestFaultPeriod:
+    def test_it_lasts_until_now_in_the_block_and_then_until_the_undo(self, world: World) -> None:
+        world.clock.time = 3
+        with world.lab.fault(WORKER) as period:
+            assert (period.start, period.end) == (3, 4)
+            world.clock.sleep(10)
+            assert period.end == 14
+        world.clock.sleep(50)
+        assert (period.start, period.end) == (3, 16) == world.lab.span()
+
+    def test_it_covers_all_faults_of_its_block_and_no_later_one(self, world: World) -> None:
+        with world.lab.fault(WORKER, OTHER) as period:
+            world.clock.sleep(10)
+        with world.lab.fault(WORKER):
+            pass
+        assert (period.start, period.end) == (0, 16)
+
+    @pytest.mark.parametrize(("outage", "is_met"), [((2, 8), False), ((20, 26), True)])
+    def test_a_limit_counts_only_the_outages_in_it(
+        self, world: World, outage: tuple[float, float], is_met: bool
+    ) -> None:
+        world.monitor.gaps = (outage,)
+        with world.lab.fault(WORKER) as period:
+            world.clock.sleep(10)
+        world.clock.time = 40
+        world.lab.require_downtime("service", 1, between=period)
+        world.lab.require_failures("service", 1, between=period)
+        assert [requirement.ok for requirement in world.lab.requirements] == [is_met, is_met]
+
+
 class TestPhases:
     def test_baseline(self, world: World) -> None:
         world.clock.time = 2

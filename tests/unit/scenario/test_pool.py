@@ -6,10 +6,13 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import loading
 import pytest
 
 from kubedrill.clusters.cluster import Cluster
@@ -19,10 +22,12 @@ from kubedrill.errors import KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults.model import ShrinkBack
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.scenario import Scenario, discovery, pool, scenario
+from kubedrill.scenario.fitting import pod_nodes, rejections
 from kubedrill.scenario.pool import Pool
 from kubedrill.system import dry_run, paths
 from kubedrill.system.locks import lock_cluster
 
+TAINTED = {"worker-1": {"taints": ["dedicated=db:NoSchedule"]}}
 TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
 # Not names of this module: nothing may ever take them for drills to be run.
 DRILLS = SimpleNamespace(
@@ -85,16 +90,17 @@ class Machine:
         self.downs.append(name)
         return self.specs.pop(name, None) is not None
 
-    def cluster_status(self, found: Cluster) -> Any:
+    def cluster_status(self, found: Cluster, also: Callable[[Any], object]) -> Any:
         nodes = [
-            SimpleNamespace(name=name, cordoned=name in self.cordoned)
-            for name in ("worker-1", "worker-2")
+            replace(node, unschedulable=node.name in self.cordoned)
+            for node in pod_nodes.predict_nodes(found.spec)
         ]
+        also(SimpleNamespace(nodes=lambda: nodes))
         healthy, waits = (
             found.spec.name not in self.sick,
             "install one" if found.spec.network == "none" else "",
         )
-        return SimpleNamespace(healthy=healthy, summary="answers", waits=waits, nodes=nodes)
+        return SimpleNamespace(healthy=healthy, summary="answers", waits=waits)
 
 
 @pytest.fixture
@@ -102,9 +108,26 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     """An empty machine."""
     made = Machine()
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    for module in ("cluster", "up", "down", "status"):
+    for module in ("cluster", "up", "down"):
         monkeypatch.setattr(pool, module, made)
+    monkeypatch.setattr(rejections, "status", made)
     return made
+
+
+def read_lines(capsys: pytest.CaptureFixture[str]) -> list[str]:
+    """Return the printed lines without their times."""
+    return [line.partition(" s  ")[2] for line in capsys.readouterr().out.splitlines()]
+
+
+def main_drill(name: str) -> Scenario:
+    drill: Scenario = getattr(loading.drill(name), name)
+    return drill.without_preferred_settings()
+
+
+def refuse(clusters: Pool, drill: Scenario) -> MissingPrerequisite:
+    with pytest.raises(MissingPrerequisite) as caught:
+        clusters.cluster(drill)
+    return caught.value
 
 
 class TestUnasked:
@@ -117,7 +140,8 @@ class TestUnasked:
         clusters.cluster(DRILLS.small)
         taken = [clusters.cluster(drill).spec.name for _ in range(2)]
         assert taken == [f"drill-{os.getpid()}-1"] * 2
-        assert "gets a new cluster; to use one of yours: --name" in "".join(capsys.readouterr())
+        reason = "not on your cluster lab: this drill takes a cluster of yours only with --name"
+        assert reason in read_lines(capsys)
         assert Pool(name="lab").cluster(drill).spec.name == "lab"
 
     def test_a_drill_of_controllers_cannot_reuse_a_cluster(self) -> None:
@@ -286,6 +310,131 @@ class TestNamed:
         machine.foreign = {"mine"}
         with pytest.raises(KubedrillError, match="not made by"):
             Pool(name="mine").cluster(DRILLS.small)
+
+
+class TestShapes:
+    @pytest.mark.parametrize("name", ["drain", "node_failure", "ha_failover"])
+    @pytest.mark.parametrize("shape", [{"workers": 0}, {"workers": 3, "nodes": TAINTED}])
+    def test_the_main_drills_take_any_cluster_with_nodes_for_their_pods(
+        self, machine: Machine, name: str, shape: dict[str, Any]
+    ) -> None:
+        machine.has("lab", control_planes=3, **shape)
+        assert Pool().cluster(main_drill(name)).spec.name == "lab"
+
+    def test_a_new_cluster_still_gets_workers(self, machine: Machine) -> None:
+        assert Pool().cluster(main_drill("drain")).spec.workers == 2
+
+    def test_too_few_nodes_are_refused_with_their_taints(self, machine: Machine) -> None:
+        machine.has("lab", nodes=TAINTED)
+        assert refuse(Pool(name="lab"), main_drill("drain")).what == (
+            "the cluster 'lab' cannot be used for drain: its pods need 2 nodes, and can use 1; "
+            "control-plane-1 has the taint node-role.kubernetes.io/control-plane:NoSchedule; "
+            "worker-1 has the taint dedicated=db:NoSchedule"
+        )
+
+    def test_a_cordoned_node_is_an_obstacle_only_if_it_is_needed(self, machine: Machine) -> None:
+        machine.has("small")
+        machine.has("large", workers=3)
+        machine.cordoned = {"worker-2"}
+        assert Pool(name="large").cluster(main_drill("drain")).spec.name == "large"
+        error = refuse(Pool(name="small"), main_drill("drain"))
+        assert error.what.endswith("worker-2 is cordoned")
+        assert error.evidence[0].endswith("kubectl uncordon worker-2")
+
+    def test_a_drill_that_asks_for_workers_counts_those_that_take_pods(
+        self, machine: Machine
+    ) -> None:
+        untainted = {"taints": ["node-role.kubernetes.io/control-plane:NoSchedule-"]}
+        machine.has("lab", nodes={**TAINTED, "control-plane": untainted})
+        error = refuse(Pool(name="lab"), scenario(workers=2)(lambda _: None))
+        assert "its pods need 2 workers, and can use 1; worker-1 has the taint" in error.what
+
+    def test_a_drill_may_taint_its_own_workers(self, machine: Machine) -> None:
+        drill = scenario(workers=2, nodes=TAINTED)(lambda _: None)
+        assert Pool().cluster(drill).spec.workers == 2
+
+    def test_no_cluster_is_created_that_would_have_too_few(self, machine: Machine) -> None:
+        error = refuse(Pool(), main_drill("drain").within({"nodes": TAINTED}))
+        assert error.what.endswith("worker-1 has the taint dedicated=db:NoSchedule")
+        assert machine.ups == []
+
+    @pytest.mark.parametrize("name", ["drain", "node_failure", "ha_failover"])
+    def test_the_user_may_ask_for_no_workers(self, machine: Machine, name: str) -> None:
+        settings = {"controlPlanes": 3, "workers": 0}
+        assert main_drill(name).conflicts(settings) == []
+        assert Pool().cluster(main_drill(name).within(settings)).spec.workers == 0
+
+    def test_no_workers_are_a_conflict_if_the_pods_would_lack_nodes(self) -> None:
+        assert main_drill("drain").conflicts({"workers": 0}) == ["needs workers 2 or more"]
+        by_role = scenario(control_planes=3, workers=2)(lambda _: None)
+        assert by_role.conflicts({"workers": 0}) == ["needs workers 2 or more"]
+
+    def test_workers_that_were_asked_for_stay_needed_with_further_settings(self) -> None:
+        drill = main_drill("drain").within({"workers": 3}).within({})
+        assert drill.misfits(load(None, {})) == ["workers: 2, at least 3 needed"]
+
+
+class TestFirstLine:
+    def test_it_says_that_the_cluster_is_the_users(
+        self, machine: Machine, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        machine.has("lab")
+        Pool().cluster(DRILLS.small)
+        assert read_lines(capsys) == ["drill small runs on your cluster lab"]
+
+    @pytest.mark.parametrize(("keep", "kind"), [(False, "temporary"), (True, "new")])
+    def test_a_created_cluster_is_not_called_the_users(
+        self, machine: Machine, capsys: pytest.CaptureFixture[str], keep: bool, kind: str
+    ) -> None:
+        clusters = Pool(keep=keep)
+        name = clusters.cluster(DRILLS.small).spec.name
+        assert read_lines(capsys)[0] == f"drill small runs on the {kind} cluster {name}"
+        clusters.cluster(DRILLS.small)
+        assert read_lines(capsys) == [f"drill small runs on the cluster {name}, too"]
+
+    def test_each_cluster_that_is_passed_over_follows_with_its_reason(
+        self, machine: Machine, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        machine.has("a-small")
+        machine.has("b-sick", control_planes=3)
+        machine.sick = {"b-sick"}
+        name = Pool().cluster(DRILLS.large).spec.name
+        assert read_lines(capsys)[:3] == [
+            f"drill large runs on the temporary cluster {name}",
+            "not on your cluster a-small: controlPlanes: 1, at least 3 needed",
+            "not on your cluster b-sick: the cluster is not healthy: answers",
+        ]
+
+
+class TestAdvice:
+    ADD_WORKER = "add a worker: invoke add-node --name lab"
+    STATUS = "see all clusters: invoke status"
+
+    def test_a_further_node_comes_before_a_new_cluster(self, machine: Machine) -> None:
+        machine.has("lab", workers=1)
+        fresh = "use a new cluster: invoke scenario drain --fresh"
+        error = refuse(Pool(name="lab"), main_drill("drain"))
+        assert error.todo == (self.ADD_WORKER, fresh, self.STATUS)
+
+    def test_missing_control_planes_can_be_added(self, machine: Machine) -> None:
+        machine.has("lab")
+        assert refuse(Pool(name="lab"), main_drill("ha_failover")).todo[0] == (
+            "add control planes until it has 3: invoke add-node --control-plane --name lab"
+        )
+
+    def test_no_new_cluster_replaces_a_twin(self, machine: Machine) -> None:
+        machine.has("lab", workers=1, imported={"like": "production"})
+        assert refuse(Pool(name="lab"), main_drill("drain")).todo == (self.ADD_WORKER, self.STATUS)
+
+    @pytest.mark.parametrize("name", ["", "lab"])
+    def test_no_new_cluster_replaces_one_with_the_users_services(
+        self, machine: Machine, name: str
+    ) -> None:
+        machine.has("lab", workers=1)
+        error = refuse(Pool(name=name, needs_services=True), main_drill("drain"))
+        assert error.todo == (self.ADD_WORKER, self.STATUS)
+        assert error.evidence == ("a new cluster would lack the Services of --service",)
+        assert machine.ups == []
 
 
 class TestSession:

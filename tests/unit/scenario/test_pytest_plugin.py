@@ -431,6 +431,17 @@ class TestPool:
         assert ("add --name CLUSTER" in result.stdout.str()) == (not flags)
 
     @pytest.mark.parametrize(
+        ("service", "is_needed"),
+        [("shop/web:80/", True), ("default/kubernetes:443", False), ("kube-system/dns:53", False)],
+    )
+    def test_it_learns_whether_a_new_cluster_would_lack_a_service(
+        self, pytester: pytest.Pytester, fakes: Fakes, service: str, is_needed: bool
+    ) -> None:
+        write(pytester, scenarios__a=drills(one="passed"))
+        pytester.runpytest("scenarios", f"--drill-watching={Watching.of([], [service]).dumps()}")
+        assert [pool["needs_services"] for pool in fakes.pools] == [is_needed]
+
+    @pytest.mark.parametrize(
         ("arguments", "settings"),
         [
             ([], {}),
@@ -460,6 +471,7 @@ class TestPool:
             "show_commands": False,
             "verbose": False,
             "checkpoint": "",
+            "needs_services": False,
         }
         assert fakes.pools == [{**usual, "instead": "", "plane_files": None, **settings}]
         assert fakes.closed == 1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
@@ -11,7 +12,7 @@ from typing import Any, cast
 import fake_shell
 import pytest
 import yaml
-from lab_world import Clock, FakeKube, FakeMonitor
+from lab_world import Clock, FakeKube, FakeMonitor, snapshot_nodes
 from remote_world import FakeLogin, foreign
 
 from kubedrill.errors import Hopeless, KubedrillError
@@ -22,6 +23,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
 from kubedrill.remote import rights
+from kubedrill.remote.cluster import ForeignNode
 from kubedrill.scenario import lab, workload
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker, RemoteLab
@@ -234,6 +236,19 @@ class Nodes(FakeKube):
             for name in ("plane", "ip-10-0-0-1", "ip-10-0-0-2")
             for taint in (taints.get(name, ()),)
         )
+
+
+def test_a_control_plane_that_takes_pods_is_no_target(make: Make) -> None:
+    cluster = foreign(FakeLogin())
+    cluster = replace(cluster, nodes=(ForeignNode("plane", "control-plane", ""), *cluster.nodes))
+    monitor = cast(Monitor, FakeMonitor())
+    there = RemoteLab(cluster, monitor, Journal.of("shop"), Narrator(float, print), float)
+    cast(FakeKube, there.api).listed_nodes = snapshot_nodes(cluster)
+    nodes = cast(FakeKube, there.api).listed_nodes
+    nodes[0] = replace(nodes[0], taints=())
+    nodes[1] = replace(nodes[1], machine="linux/s390x")
+    assert lab.names(there.pod_nodes()) == ["ip-10-0-0-2", "plane"]
+    assert lab.names(there.target_nodes()) == ["ip-10-0-0-2"]
 
 
 def test_a_drain_evicts_the_drills_own_pods_and_can_be_undone_by_another_process(

@@ -26,6 +26,10 @@ def test_limits() -> None:
     assert Limit.parse_outage(" api  1m") == Limit("api-read", 60)
 
 
+def test_a_limit_may_name_the_probe_from_pods_as_a_drill_does() -> None:
+    assert Limit.parse_within("pod-service 5s") == Limit("pod-service", 5)
+
+
 @pytest.mark.parametrize("text", ["", "service", "10s", "disk 10s", "service soon"])
 def test_what_is_no_limit(text: str) -> None:
     with pytest.raises(InvalidSpec):

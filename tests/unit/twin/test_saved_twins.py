@@ -45,6 +45,16 @@ def test_a_drill_adds_workers_with_the_edits_that_all_have(
     assert [edit.name for edit in spec.imported.edits["worker-4"]] == ["maxPods"]
 
 
+@pytest.mark.parametrize("has_worker", [False, True])
+def test_a_twin_says_if_only_it_has_workers(
+    source: SourceCluster, tmp_path: Path, has_worker: bool
+) -> None:
+    if not has_worker:
+        source.nodes.pop()
+    changes = for_drill(source.save(tmp_path), workers=2).imported.changes
+    assert ("workers: the twin adds 2, and your cluster has none" in changes) != has_worker
+
+
 def test_the_drill_upgrade_begins_at_the_twins_version(
     source: SourceCluster, tmp_path: Path
 ) -> None:
