@@ -91,7 +91,8 @@ def call_from_the_old_port(lab: Lab) -> None:
 
 def hello_then_failover(lab: Lab) -> None:
     """Make all checks of `hello` within `ha-failover`, so that CI needs only one run."""
-    first, second = workload.run_hello(lab, 2)
+    # The very Deployment of `ha-failover`: another one would roll out during its baseline.
+    first, second = workload.run_hello(lab, 2, only_on=names(lab.workers()))
     lab.assume_true(
         "the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}"
     )
