@@ -56,6 +56,7 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
 def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     """Run hello with its Service and PodDisruptionBudget, and return the node to drain."""
     candidates = names(lab.target_nodes())
+    lab.assume_true("a node that takes pods may be drained", bool(candidates), len(candidates))
     # On a shared cluster, the drain evicts only the drill's own pods, so any candidate will do.
     victim = None if lab.shared else _choose_node(lab, candidates)
     preferred_node = victim.node if victim else _choose_node_for_hello(lab, candidates)

@@ -298,7 +298,10 @@ def _choose_control_plane(lab: Lab, agents: AgentsCheck, manager_node: str) -> s
             "so that node will die"
         )
         return agents.only_server
-    return lab.endpoint.choose_control_plane(preferred=manager_node)
+    preferred = manager_node
+    if names(lab.pod_nodes()) == [manager_node]:  # the drill's pods need this node
+        preferred = next(node for node in names(lab.control_planes()) if node != manager_node)
+    return lab.endpoint.choose_control_plane(preferred)
 
 
 def _choose_survivors(lab: Lab, first_victim: str) -> list[str]:

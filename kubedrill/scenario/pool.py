@@ -107,6 +107,11 @@ class Pool:
             self._announce(drill, existing.spec.name, passed_over, is_new=False)
         elif passed_over and self._needs_services:
             raise self._build_rejection(drill, passed_over)
+        elif self._needs_services and not self._fresh:
+            raise MissingPrerequisite(
+                "no cluster runs, and a new one would lack the Services of --service",
+                todo=["create a cluster with your application: invoke up --apply MANIFESTS"],
+            )
         chosen = existing or self._create(self._platform, drill, passed_over)
         self._mark_if_spent(chosen.spec.name, drill)
         return chosen

@@ -436,6 +436,11 @@ class TestAdvice:
         assert error.evidence == ("a new cluster would lack the Services of --service",)
         assert machine.ups == []
 
+    def test_services_get_no_new_cluster_on_an_empty_machine(self, machine: Machine) -> None:
+        error = refuse(Pool(needs_services=True), main_drill("drain"))
+        assert "invoke up --apply" in error.todo[0]
+        assert machine.ups == []
+
 
 class TestSession:
     def test_one_that_was_brought_up_is_used_again(self, machine: Machine) -> None:
