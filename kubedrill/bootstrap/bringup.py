@@ -25,7 +25,7 @@ from kubedrill.bootstrap.steps.first_control_plane import (
 )
 from kubedrill.bootstrap.steps.host_name import HostName
 from kubedrill.bootstrap.steps.joins import Joins
-from kubedrill.bootstrap.steps.readiness import await_ready_cluster, await_ready_workers
+from kubedrill.bootstrap.steps.readiness import await_dns_nodes, await_ready_cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import client, network
@@ -429,10 +429,12 @@ class BringUp:
             state.late_dns_installs = [state.pool.submit(self._install_dns, state, host_name)]
 
     def _install_dns(self, state: _State, host_name: HostName) -> None:
-        """Install CoreDNS once the workers are Ready, unless an earlier `up` has installed it."""
+        """Install CoreDNS once its nodes are Ready, unless an earlier `up` has installed it."""
         context = self._context
         leader = state.leader
-        for join in state.worker_joins:
+        # Without workers, the control planes take pods.
+        keys = state.worker_keys or (state.first_key, *state.further_keys)
+        for join in state.worker_joins if state.worker_keys else state.control_plane_joins:
             join.result()
         # The phase must not run twice, because kubeadm would try to migrate the Corefile from a
         # version that it does not know. A cluster that was ready once has run it.
@@ -440,7 +442,7 @@ class BringUp:
             has_file(leader, READY_MARKER_FILE) or state.api.coredns()
         ):
             return
-        await_ready_workers(context, state.api, state.worker_keys)
+        await_dns_nodes(context, state.api, keys)
         with (
             context.step("CoreDNS"),
             ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as pool,

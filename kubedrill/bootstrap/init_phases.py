@@ -185,11 +185,11 @@ _MARK_PHASE = "mark-control-plane"
 
 def must_spread_dns(spec: ClusterSpec) -> bool:
     """Return whether the cluster should survive the loss of a node, so CoreDNS needs two nodes."""
-    return (spec.control_planes > 1 or spec.has_several_zones()) and spec.workers > 0
+    return spec.control_planes > 1 or (spec.has_several_zones() and spec.workers > 0)
 
 
 def is_dns_delayed(spec: ClusterSpec) -> bool:
-    """Return whether CoreDNS is left out of `kubeadm init`, and installed once workers are Ready.
+    """Return whether CoreDNS is left out of `kubeadm init`, and installed once its nodes are Ready.
 
     Otherwise all CoreDNS pods would land on the first node that has a pod network. kubeadm's
     documentation solves this by restarting them after other nodes have joined.

@@ -24,14 +24,14 @@ _READY_SECONDS = 300
 _QUICK_CHECK_SECONDS = 60
 
 
-def await_ready_workers(context: BringUpContext, api: Kube, keys: Sequence[str]) -> None:
-    workers = [node_name(context.spec, key) for key in keys]
+def await_dns_nodes(context: BringUpContext, api: Kube, keys: Sequence[str]) -> None:
+    nodes = [node_name(context.spec, key) for key in keys]
     context.wait(
         api.cluster,
-        lambda cluster: checks.nodes_ready(cluster.nodes, workers),
+        lambda cluster: checks.nodes_ready(cluster.nodes, nodes),
         within=_READY_SECONDS,
         every=0.3,
-        what="workers to run CoreDNS",
+        what="nodes to run CoreDNS",
         transient=(ApiUnavailable,),
     )
 

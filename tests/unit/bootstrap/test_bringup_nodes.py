@@ -274,6 +274,14 @@ def test_coredns_waits_until_workers_are_ready(run: Run) -> None:
     assert run.ran(DNS) == ["lab-control-plane-1"]
 
 
+def test_without_workers_coredns_waits_for_all_control_planes(run: Run) -> None:
+    """Both of its pods would otherwise die with the first control plane."""
+    run.up(spec_of(3, 0))
+    installed_at = run.at("run", "lab-control-plane-1", DNS)
+    for node in ("lab-control-plane-2", "lab-control-plane-3"):
+        assert run.at("ran", node, "kubeadm join") < installed_at
+
+
 def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(
     run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -291,7 +299,7 @@ def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(
     assert "CoreDNS does not exist yet" in told
 
 
-@pytest.mark.parametrize(("control_planes", "workers"), [(1, 2), (3, 0)])
+@pytest.mark.parametrize(("control_planes", "workers"), [(1, 2), (1, 0)])
 def test_coredns_waits_for_nobody_elsewhere(run: Run, control_planes: int, workers: int) -> None:
     run.up(spec_of(control_planes, workers))
     assert run.ran(DNS) == []
