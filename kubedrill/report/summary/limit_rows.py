@@ -70,6 +70,10 @@ def build_intended_row(run: Run, outage: IntendedOutage) -> LimitRow:
     return _make_row(run, outage.probe, "on purpose", _OUTAGE, length, "no limit")
 
 
+def build_side_effect_row(run: Run, probe: str, seconds: float) -> LimitRow:
+    return _make_row(run, probe, "no limit", _OUTAGE, words.format_seconds(seconds))
+
+
 def _build_request_row(run: Run, requirement: Requirement, figures: ProbeFigures) -> LimitRow:
     """Return the row of a limit on the requests of a probe."""
     probe = figures.lane

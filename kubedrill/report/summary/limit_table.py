@@ -14,7 +14,7 @@ from kubedrill.judge.words import notes
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report.summary import limit_rows, on_purpose
 from kubedrill.report.summary.model import LimitGroup, LimitRow
-from kubedrill.results.run import FaultSpan, Requirement, Run
+from kubedrill.results.run import FaultSpan, ProbeFigures, Requirement, Run
 
 WHOLE_RUN = "the whole run"
 # The maximum number of titles and rows in the table, so that a summary fits into 15 lines.
@@ -130,20 +130,33 @@ def _list_unlimited(run: Run) -> Iterator[_Entry]:
         is_notable = figures.has_failed_requests or figures.lane == "api-write"
         is_result = run.drill == notes.MEASURE_DRILL and is_notable
         is_wanted = is_result or words.is_user_probe(run, figures.lane)
-        if is_wanted and figures.samples and not on_purpose.list_limits(run, figures.lane):
+        if is_wanted and _has_no_limit(run, figures):
             period = _describe_sampled_time(run, figures.lane)
             for row in limit_rows.build_unlimited_rows(run, figures):
                 yield _Entry(period, row)
 
 
 def _list_intended(run: Run) -> Iterator[_Entry]:
-    """Yield the longest outage of each fault that is meant to cause one."""
+    """Yield the longest outage of each fault that is meant to cause one.
+
+    The user's Services without a limit get a row for that fault, too.
+    """
     covered_faults: set[int] = set()
     for outage in on_purpose.list_intended(run):
         if covered_faults.isdisjoint(outage.faults):
             covered_faults.update(outage.faults)
-            row = limit_rows.build_intended_row(run, outage)
-            yield _Entry(_describe_faults(run, outage.faults), row)
+            period = _describe_faults(run, outage.faults)
+            yield _Entry(period, limit_rows.build_intended_row(run, outage))
+            for figures in run.figures:
+                if words.is_user_probe(run, figures.lane) and _has_no_limit(run, figures):
+                    seconds = on_purpose.measure_side_effect(run, figures, outage)
+                    yield _Entry(
+                        period, limit_rows.build_side_effect_row(run, figures.lane, seconds)
+                    )
+
+
+def _has_no_limit(run: Run, figures: ProbeFigures) -> bool:
+    return bool(figures.samples) and not on_purpose.list_limits(run, figures.lane)
 
 
 def _find_period(run: Run, requirement: Requirement, probe: str) -> _Period:

@@ -11,7 +11,15 @@ from dataclasses import dataclass
 
 from kubedrill.judge import windows
 from kubedrill.judge.requirements import REQUEST_KINDS
-from kubedrill.results.run import USER_PROBE_PREFIX, FaultSpan, Gap, Requirement, Run, Window
+from kubedrill.results.run import (
+    USER_PROBE_PREFIX,
+    FaultSpan,
+    Gap,
+    ProbeFigures,
+    Requirement,
+    Run,
+    Window,
+)
 
 
 @dataclass(frozen=True)
@@ -59,6 +67,12 @@ def list_intended(run: Run) -> list[IntendedOutage]:
             if faults and not _is_limited(run, number_faults(run)[faults[0]]):
                 outages.append(IntendedOutage(figures.lane, gap.start, gap.end, faults))
     return sorted(outages, key=lambda outage: outage.end - outage.start, reverse=True)
+
+
+def measure_side_effect(run: Run, figures: ProbeFigures, outage: IntendedOutage) -> float:
+    """Return the seconds of another probe's longest outage that began with the same faults."""
+    gaps = [gap for gap in figures.gaps if _list_faults_at_start(run, gap) == outage.faults]
+    return max((gap.measured for gap in gaps if gap.bad), default=0.0)
 
 
 def list_expected_downtimes(run: Run, probe: str) -> list[Window]:

@@ -80,6 +80,14 @@ class TestTable:
             "PASS | writes lost | 0 of 118 | 0",
         ]
 
+    def test_the_users_downtime_without_a_quorum_has_a_row_of_its_own(self) -> None:
+        run, _ = report_demo.quorum_lost()
+        web, _ = report_demo.measured({WEB: [(10, 25), (30, 38)]}, faults=run.faults)
+        run = replace(run, lanes=run.lanes + web.lanes, figures=run.figures + web.figures)
+        lines = table_of(replace(run, cluster={"name": "lab"}))
+        without_quorum = lines[lines.index("F2: kill node control-plane-2 (two of three)") :]
+        assert "no limit | default/web: longest outage | 8.0 s" in without_quorum[:3]
+
     def test_missed_limits_come_first_and_then_the_users_services(self) -> None:
         writes = report_demo.LANES[2]
         outages = {READS: [], WEB: [], replace(writes, interval=0.1): [(12, 20)]}
