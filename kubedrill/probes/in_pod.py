@@ -37,8 +37,8 @@ POD_LOGS_DIRECTORY = "/var/log/pods"
 SECRET = "probe-requests"
 # Name of the service account, and of its role, with which the probe pod uses the API.
 ACCOUNT = "kubedrill-probe"
-# A pod with more probes than this gets the higher CPU limit.
-_FEW_PROBES = 10
+# A pod with more probes than this gets the higher CPU limit. Twenty use a sixth of a core.
+_FEW_PROBES = 20
 # For each kind of probe that uses the API, the name by which the Go program knows it.
 _API_KINDS = {"read": "api", "watch": "watches"}
 # A line of a container's log: TIME, STREAM, TAGS and, unless the line is empty, TEXT.
