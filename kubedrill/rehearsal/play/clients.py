@@ -130,7 +130,7 @@ def build_pod(client: UserClient, name: str, node: str) -> dict[str, Any]:
         # Escape '$', because the kubelet expands $(NAME) in a command, and turns $$ into $.
         "command": [word.replace("$", "$$") for word in client.command],
         # The user's command may start a JVM.
-        "resources": build_resources(mebibytes=128, is_busy=True),
+        "resources": build_resources(mebibytes=512, is_busy=True),
     }
     if client.secret:
         container["envFrom"] = [{"secretRef": {"name": name}}]
