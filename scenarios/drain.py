@@ -1,4 +1,4 @@
-"""The drill `drain`: drain a worker under load, and require that no request fails."""
+"""The drill `drain`: drain a node under load, and require that no request fails."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ from kubedrill.api import (
 
 @scenario(workers=2, pod_nodes=2, shared=True)
 def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s") -> None:
-    """Drain a worker under load: no request may fail while its pods move.
+    """Drain a node under load: no request may fail while its pods move.
 
-    It drains a control plane instead if that runs a pod of your Service, or if no worker takes
+    The node is a worker, unless a control plane runs a pod of your Service, or no worker takes
     pods.
 
     If a Service of the user's is watched, the drill ends once that Service is judged. Otherwise it

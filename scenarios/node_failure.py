@@ -1,4 +1,4 @@
-"""The drill `node-failure`: kill a worker, and time how soon its pods are replaced.
+"""The drill `node-failure`: kill a node, and time how soon its pods are replaced.
 
 `node-failure` shortens Kubernetes' timers; `node-failure-default` keeps the defaults.
 """
@@ -41,17 +41,18 @@ DEFAULT_GRACE_FLAGS = {"controllerManager": {"node-monitor-grace-period": f"{NOD
 
 @scenario(workers=2, pod_nodes=2, shared=True, extraArgs=SHORT_GRACE_FLAGS, prefers=["extraArgs"])
 def node_failure(lab: Lab) -> None:
-    """Kill a worker; its pods must be replaced on another node in the time that the
+    """Kill a node; its pods must be replaced on another node in the time that the
     settings predict.
 
-    It kills a control plane instead if that runs a pod of your Service, or if no worker takes pods.
+    The node is a worker, unless a control plane runs a pod of your Service, or no worker takes
+    pods.
     """
     run(lab, tolerate=TOLERATION_SECONDS)
 
 
 @scenario(workers=2, pod_nodes=2, slow=True, extraArgs=DEFAULT_GRACE_FLAGS, prefers=["extraArgs"])
 def node_failure_default(lab: Lab) -> None:
-    """Kill a worker of a cluster with Kubernetes' defaults:
+    """Kill a node of a cluster with Kubernetes' defaults:
     replacing its pods takes about six minutes.
     """
     run(lab, tolerate=None)

@@ -23,6 +23,11 @@ NAMESPACE = "local-path-storage"
 FOLDER = "/var/local-path"
 _PROVISIONER_NAME = "local-path-provisioner"
 _CONFIG_MAP_NAME = "local-path-config"
+# Without limits, a policy that demands them would refuse the pod that replaces a drained one.
+_RESOURCES = {
+    "requests": {"cpu": "50m", "memory": "64Mi"},
+    "limits": {"cpu": "500m", "memory": "256Mi"},
+}
 # Scripts for the helper pod of upstream's image. Mode 777 lets applications run as any user.
 _SCRIPTS = {
     "setup": 'mkdir -p "$VOL_DIR" && chmod 777 "$VOL_DIR"\n',
@@ -121,7 +126,12 @@ def _helper_pod(image: str) -> dict[str, object]:
             "tolerations": [{"operator": "Exists"}],
             # The provisioner reads the logs of a container with this name.
             "containers": [
-                {"name": "helper-pod", "image": image, "imagePullPolicy": "IfNotPresent"}
+                {
+                    "name": "helper-pod",
+                    "image": image,
+                    "imagePullPolicy": "IfNotPresent",
+                    "resources": _RESOURCES,
+                }
             ],
         },
     }
@@ -179,5 +189,6 @@ def _provisioner_container(image: str, *, upstream: bool) -> dict[str, object]:
             {"name": "POD_NAMESPACE", "value": NAMESPACE},
             {"name": "CONFIG_MOUNT_PATH", "value": f"{config_directory}/"},
         ],
+        "resources": _RESOURCES,
         "volumeMounts": [{"name": "config", "mountPath": config_directory}],
     }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from kubedrill.judge import outages
 from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
@@ -71,7 +73,9 @@ def build_intended_row(run: Run, outage: IntendedOutage) -> LimitRow:
 
 
 def build_side_effect_row(run: Run, probe: str, seconds: float) -> LimitRow:
-    return _make_row(run, probe, "no limit", _OUTAGE, words.format_seconds(seconds))
+    row = _make_row(run, probe, "no limit", _OUTAGE, words.format_seconds(seconds))
+    # As a row of the user's, it would move its fault before earlier ones.
+    return replace(row, is_user_service=False)
 
 
 def _build_request_row(run: Run, requirement: Requirement, figures: ProbeFigures) -> LimitRow:

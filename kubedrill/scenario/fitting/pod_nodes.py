@@ -27,7 +27,8 @@ def explain_shortage(nodes: Sequence[NodeSnapshot], needed: int, *, any_role: bo
     wanted = several(needed, "node" if any_role else "worker")
     parts = [f"its pods need {wanted}, and can use {count or 'none'}"]
     for reason, (first, *others) in names_by_reason.items():
-        parts.append(f"{first} {reason}" + (f", like {len(others)} more" if others else ""))
+        also = f" (the same on {several(len(others), 'other node')})" if others else ""
+        parts.append(f"{first} {reason}{also}")
     return "; ".join(parts)
 
 

@@ -60,7 +60,7 @@ def _examine_state(drill: Scenario, candidate: Cluster) -> Rejection | None:
                 return Rejection(name, [unfinished_work])
             health = status.cluster_status(candidate, also=lambda api: nodes.extend(api.nodes()))
     except Busy as error:
-        return Rejection(name, [error.what])
+        return Rejection(name, [error.what], ["wait until that has ended, and run this again"])
     if not health.healthy:
         return Rejection(name, [f"the cluster is not healthy: {health.summary}"])
     if health.waits:

@@ -14,6 +14,7 @@ from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.faults.model import Target
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.limits import DOWNTIME, MIN_REQUESTS, RECOVERY_TIME, RequestLimit
+from kubedrill.judge.outages import count_failed
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
@@ -180,6 +181,7 @@ class Services:
         has_sampled = bool(monitor.names())
         if has_sampled:
             self._note_spared_services()
+            self._note_failed_lookups()
         for probe, samples in monitor.samples().items():
             # Diagnose only probes that have enough samples, and no success among them.
             has_succeeded = any(sample.outcome == "ok" for sample in samples)
@@ -191,6 +193,22 @@ class Services:
             if diagnosis.is_down:
                 text = f"{monitor.find_probe(probe).title}: a pod is ready"
                 self._lab.add_requirement(Requirement(text, measured="never", ok=False))
+
+    def _note_failed_lookups(self) -> None:
+        """Note that DNS may be the cause, if it has failed as well as a watched Service."""
+        monitor = self._lab.monitor
+        samples = monitor.samples()
+        lookups = samples.get("pod-dns", ())
+        failed_count = count_failed(lookups)
+        has_service_failed = any(
+            service.inside and count_failed(samples.get(service.probe_name, ()))
+            for service in monitor.own_services
+        )
+        if failed_count and has_service_failed and not self.has_table:
+            self._lab.note(
+                f"{failed_count} of {len(lookups)} DNS lookups failed, too; your Services are "
+                "called by name, so their figures include that"
+            )
 
     def _note_spared_services(self) -> None:
         """Add a note for each Service whose pods no fault is known to have hit."""

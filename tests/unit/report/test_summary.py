@@ -87,6 +87,7 @@ class TestTable:
         lines = table_of(replace(run, cluster={"name": "lab"}))
         without_quorum = lines[lines.index("F2: kill node control-plane-2 (two of three)") :]
         assert "no limit | default/web: longest outage | 8.0 s" in without_quorum[:3]
+        assert not any(line.startswith("F1: ") for line in without_quorum)
 
     def test_missed_limits_come_first_and_then_the_users_services(self) -> None:
         writes = report_demo.LANES[2]

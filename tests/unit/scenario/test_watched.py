@@ -48,10 +48,23 @@ def watching(world: World, api: ShopApi, *names: str, outcome: Any = "ok") -> No
 
 def test_the_aim_is_the_node_whose_loss_is_felt_most(world: World) -> None:
     watching(world, ShopApi([pod(ONE, "menu"), pod(TWO, "menu"), pod(TWO)]), "menu", "cart")
-    aimed = world.lab.aim([ONE, TWO])
+    aimed = world.lab.find_watched_node([ONE, TWO])
     assert aimed
     assert (aimed.node, aimed.role) == (TWO, "runs a pod of shop/menu, shop/cart")
-    assert world.lab.aim(["lab-worker-3"]) is None
+    assert world.lab.find_watched_node(["lab-worker-3"]) is None
+
+
+@pytest.mark.parametrize(("lookup", "is_noted"), [("unknown", True), ("ok", False)])
+def test_dns_is_named_if_it_fails_beside_a_service(
+    world: World, lookup: Any, is_noted: bool
+) -> None:
+    watching(world, ShopApi([pod(ONE)]))
+    world.lab.baseline(1)
+    samples = world.monitor.samples()
+    samples[LANE] += (Sample(9, 10, "unknown", "i/o timeout"),)
+    samples["pod-dns"] = (Sample(8, 8, "ok"), Sample(9, 10, lookup))
+    world.lab.services.add_final_notes()
+    assert any(note.startswith("1 of 2 DNS lookups") for note in world.lab.notes) == is_noted
 
 
 def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
@@ -59,7 +72,7 @@ def test_the_placement_is_that_before_the_first_fault(world: World) -> None:
     watching(world, api)
     world.lab.baseline(1)
     api.objects["pods"] = [pod(TWO)]
-    world.lab.aim([ONE, TWO])
+    world.lab.find_watched_node([ONE, TWO])
     assert world.lab.services.watched.placement == {"shop/cart": {ONE: 2, TWO: 1}}
 
 
@@ -81,7 +94,7 @@ def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool
 def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evicted: bool) -> None:
     api = ShopApi([pod("lab-control-plane-1")])
     watching(world, api)
-    world.lab.aim([ONE, TWO])
+    world.lab.find_watched_node([ONE, TWO])
     world.lab.baseline(1)
     if evicted:
         api.objects["pods"] = [pod(TWO)]
