@@ -47,6 +47,7 @@ _KEYS_OF_SOME_DRILLS = (
     "placement",
     "tasks",
     "plugin",
+    "omissions",
 )
 _COMMAND_KEYS = ("command", "cluster_flags", "previous", "background")
 _OPTIONAL_KEYS = (
@@ -211,6 +212,27 @@ class Requirement:
     def is_on_probe(self) -> bool:
         """Whether the requirement limits the requests of one probe, which `rule["lane"]` names."""
         return "lane" in self.rule
+
+
+OmissionKind = Literal["edit", "unread", "connection", "setting", "node-traffic"]
+
+
+@dataclass(frozen=True)
+class Omission:
+    """Something that a run has left out or blocked.
+
+    Args:
+        kind: 'edit' is a hand edit of the source that the twin lacks, and that an upgrade drops.
+            'unread' is a part of the source with such edits that could not be read. 'setting' is
+            any other difference from the user's cluster or file. 'connection' is one of the
+            runbook's that the firewall blocked, and 'node-traffic' one of the nodes' own.
+        name: how `--accept` names it; '' if no claim can rest on it.
+        text: what was left out or blocked, as a clause.
+    """
+
+    kind: OmissionKind
+    name: str
+    text: str
 
 
 @dataclass(frozen=True)
@@ -553,6 +575,7 @@ class Run:
     cluster_flags: tuple[str, ...] = ()
     previous: str = ""
     plugin: str = ""
+    omissions: tuple[Omission, ...] = ()
 
     @property
     def is_rehearsal(self) -> bool:

@@ -26,6 +26,7 @@ from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.host.clock import Jump
 from kubedrill.judge import recoveries
 from kubedrill.judge import requirements as rules
+from kubedrill.judge.findings import omissions
 from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, Doubt, RequestLimit
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.judge.verdict import Inconclusive, Unmet
@@ -38,7 +39,15 @@ from kubedrill.probes import own_service
 from kubedrill.providers import speed
 from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.base import names as names
-from kubedrill.results.run import DrillFigure, FaultSpan, Phase, ProbeFigures, Requirement, Restored
+from kubedrill.results.run import (
+    DrillFigure,
+    FaultSpan,
+    Omission,
+    Phase,
+    ProbeFigures,
+    Requirement,
+    Restored,
+)
 from kubedrill.scenario import awaited_pods, timeouts, workload
 from kubedrill.scenario.checks import baseline, trust
 from kubedrill.scenario.checks import dns as dns_check
@@ -126,6 +135,8 @@ class Lab:
         self.requirements: list[Requirement] = []
         self.spans: list[FaultSpan] = []
         self.tasks: list[Phase] = []
+        self.omissions: list[Omission] = []
+        self.accepted_omissions: Sequence[str] = ()
         self.doubts: list[str] = []
         self.excuses: list[str] = []
         self.notes: list[str] = []
@@ -878,6 +889,7 @@ class Lab:
                 during all of them, that is an excuse.
             at_most: the seconds that each delay was allowed to take.
         """
+        requirement = omissions.accept(requirement, self.accepted_omissions)
         requirement = self._excuse_if_untested(requirement)
         excuse = None
         is_about_time = bool(moments) or requirement.kind == "within"

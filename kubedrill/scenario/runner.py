@@ -23,6 +23,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded as saved_builds
+from kubedrill.judge.findings import omissions
 from kubedrill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.judge.requirements import CLUSTER_INTACT
 from kubedrill.judge.verdict import (
@@ -420,6 +421,7 @@ def _build_run(
         background=tuple(lab.background),
         version=version.describe(),
         plugin=caretaker.plugin,
+        omissions=tuple(dict.fromkeys(lab.omissions)),
     )
 
 
@@ -498,6 +500,10 @@ def _check_user_flags(
     Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
     """
     lab.services.add_final_notes()
+    accepted_names = omissions.list_accepted(lab.requirements)
+    for name in watching.accepted:
+        if has_finished and name not in accepted_names:
+            lab.note(f"--accept {name} was not needed: the verdict rests on nothing of that name")
     doubts = []
     if watching.target and has_finished and not lab.services.watched.was_asked_for_target:
         doubts.append(
@@ -534,6 +540,7 @@ def _check_faults_began(
 def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     """Call a drill's function, and return how it ended."""
     lab.services.target = watching.target
+    lab.accepted_omissions = watching.accepted
     lab.probe_limits.user_limits = [
         UserLimit(limit.probe_name, limit.kind, limit.seconds) for limit in watching.parse_limits()
     ]

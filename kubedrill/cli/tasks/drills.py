@@ -62,7 +62,7 @@ def _explain_event() -> str:
     ),
     effect=ByFlag("run drills", list=READS_ONLY),
     klass=DrillNames,
-    iterable=["drill", "setting", "variable", "group", *_REPEATABLE_WATCH_FLAGS],
+    iterable=["drill", "setting", "variable", "group", "accept", *_REPEATABLE_WATCH_FLAGS],
     help={
         "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
@@ -97,7 +97,7 @@ def _explain_event() -> str:
             "with --context: name of the Secret in the namespace kubedrill with which nodes "
             "pull the image"
         ),
-        "stop_when": "with --context: undo the fault after this much downtime: 'service 10s'",
+        "stop_when": "with --context: undo the fault after this much downtime: 'pod-service 10s'",
         "target": "break a worker of this zone, or with this label: zone-b, disk=fast",
         "endpoint": (
             "the API's load balancer: "
@@ -130,6 +130,7 @@ def _explain_event() -> str:
         ),
         "on_control_planes": "run the script on each control plane in turn",
         "report_output": "keep the runbook's output in the report",
+        "accept": "pass despite what the run left out or blocked, by its name; repeatable",
         "delete_emptydir_data": "let drills evict pods that have files in an emptyDir",
         "provider": "nodes of a new cluster: docker (containers, the default) or vagrant (VMs)",
         "json": _JSON_HELP,
@@ -155,9 +156,10 @@ def _explain_event() -> str:
         "arguments": "WORDS",
         "variable": "NAME=VALUE",
         "group": "NAME=NODES",
+        "accept": "NAME",
     },
     sections={
-        "Flags": ["list", "all", "slow"],
+        "Flags": ["list", "all", "slow", "accept"],
         "Which cluster": [
             "name",
             "fresh",
@@ -236,6 +238,7 @@ def scenario(
     like: str | None = None,
     upgrade_to: str | None = None,
     answer: str | None = None,
+    accept: _Repeated = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -289,6 +292,7 @@ def scenario(
                 headers=header or (),
                 host=host,
                 target=target,
+                accepted=accept or (),
             ),
             repeat=repeat,
             compare=compare,

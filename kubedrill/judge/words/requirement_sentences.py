@@ -14,6 +14,7 @@ from typing import Any
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.findings import controllers, flaws, lost_agents
 from kubedrill.judge.findings.lost_settings import SETTINGS_KIND
+from kubedrill.judge.findings.omissions import OMISSION_KIND
 from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import plain_reasons
@@ -346,6 +347,8 @@ def _describe_failed(figures: ProbeFigures) -> str:
 
 def _describe_other_kind(run: Run, item: Requirement) -> str:
     """Describe any other kind of requirement. The fallback is 'expected: ...; saw: ...'."""
+    if item.kind == OMISSION_KIND:
+        return item.measured
     controller_observations = controllers.read_observations([item])
     if controller_observations:
         return controller_observations[0].describe()

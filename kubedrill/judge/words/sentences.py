@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 from itertools import chain
 
-from kubedrill.judge.findings import controllers, failovers, lost_agents
+from kubedrill.judge.findings import controllers, failovers, lost_agents, omissions
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import ANSWERED, AWAKE
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
@@ -30,10 +30,7 @@ def describe_verdict(run: Run) -> str:
 
 
 def _describe_substitutes(run: Run) -> str:
-    """Return a remark if the cluster's version or network plugin differs from the imported one.
-
-    A cluster's configuration can be imported from the user's file or from an existing cluster.
-    """
+    """Return a remark on another version or network plugin, and on accepted omissions."""
     imported = run.cluster.get("imported") or {}
     substitutes = []
     wanted = imported.get("kubernetes")
@@ -43,6 +40,9 @@ def _describe_substitutes(run: Run) -> str:
     plugin = imported.get("missingPlugin")
     if plugin:
         substitutes.append(f"with flannel instead of your {plugin}")
+    accepted_names = omissions.list_accepted(run.requirements)
+    if accepted_names:
+        substitutes.append(f"accepted: {', '.join(accepted_names)}")
     return f" ({'; '.join(substitutes)})" if substitutes else ""
 
 

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
 from kubedrill.judge import load
-from kubedrill.judge.findings import controllers, failovers, flaws, lost_agents, lost_settings
+from kubedrill.judge.findings import (
+    controllers,
+    failovers,
+    flaws,
+    lost_agents,
+    lost_settings,
+    omissions,
+)
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
@@ -39,12 +47,14 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
     if diagnosis.cause and not all_causes:
         all_causes = [diagnosis.cause]
 
+    next_steps = _list_next_steps(run, diagnosis, has_cause=bool(all_causes))
+
     return RunSummary(
         verdict=run.verdict,
         sentence=shorten(sentence),
         details=tuple(map(shorten, _list_details(run))),
         causes=tuple(map(shorten, all_causes)),
-        next_steps=tuple(_list_next_steps(run, diagnosis, has_cause=bool(all_causes))),
+        next_steps=tuple(dict.fromkeys(next_steps)),
         grids=tuple(grids),
         groups=tuple(_shorten_names(run, groups)),
         others_met=others_met,
@@ -132,6 +142,7 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
     steps = [diagnosis.step] if diagnosis.step else []
+    steps += _advise_on_omissions(run)
     if not run.is_rehearsal:
         steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
@@ -139,6 +150,17 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     if run.verdict == "inconclusive":
         return [_REPEAT]
     return [_FIX_AND_REPEAT if has_cause else _READ_THE_LOGS]
+
+
+def _advise_on_omissions(run: Run) -> list[NextStep]:
+    names = omissions.list_open(run.requirements)
+    if not names:
+        return []
+    steps = []
+    if any(item.rule.get("omission") == "edit" and not item.ok for item in run.requirements):
+        steps.append(NextStep(lost_settings.CURE))
+    flags = " ".join(f"--accept {shlex.quote(name)}" for name in names)
+    return [*steps, NextStep(f"only if production can do without that, add: {flags}")]
 
 
 def _list_notes(run: Run) -> list[str]:

@@ -21,11 +21,13 @@ class Watching:
     Args:
         limits: such as 'shop/cart 5s', 'shop/cart 1%' or 'shop/cart p99 200ms'.
         target: the zone or label of the nodes that the drill aims at; '' for any.
+        accepted: the names of the omissions that the user accepts.
     """
 
     services: tuple[UserService, ...] = ()
     limits: tuple[str, ...] = ()
     target: str = ""
+    accepted: tuple[str, ...] = ()
 
     @classmethod
     def of(
@@ -38,11 +40,11 @@ class Watching:
         headers: Sequence[str] = (),
         host: str = "",
         target: str = "",
+        accepted: Sequence[str] = (),
     ) -> Watching:
         """Parse and validate the flags.
 
         `good` and `headers` are as in `Lab.watch`.
-
         """
         named_services = [own_service.parse_url_flag(text, good, headers, host) for text in urls]
         named_services += [
@@ -55,7 +57,9 @@ class Watching:
             )
         if len({service.text for service in named_services}) < len(named_services):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
-        watching = cls(_make_probe_names_unique(named_services), tuple(limits), target.strip())
+        watching = cls(
+            _make_probe_names_unique(named_services), tuple(limits), target.strip(), tuple(accepted)
+        )
         watching.parse_limits()  # raises if a limit is invalid
         return watching
 

@@ -1,0 +1,89 @@
+"""What a run left out or blocked bears on its verdict only if the drill's claim rests on it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import report_demo
+
+from kubedrill.judge.findings import lost_settings, omissions
+from kubedrill.judge.findings.omissions import DrillClaim
+from kubedrill.judge.verdict import Ending, judge
+from kubedrill.report.summary import compose
+from kubedrill.report.summary.stored import RunContext
+from kubedrill.results import run as run_files
+from kubedrill.results.run import Omission, Requirement, Run
+
+OIDC = Omission("edit", "kube-apiserver:oidc-issuer-url", "an upgrade drops --oidc-issuer-url")
+KUBELETS = Omission("unread", "unread:kubelets", "the kubelets' settings were not read")
+SSH = Omission("connection", "10.20.0.11:22", "the firewall blocked 10.20.0.11:22")
+IPVS = Omission("setting", "", "left out KubeProxyConfiguration.mode")
+NTP = Omission("node-traffic", "", "the firewall blocked a node's 10.0.0.1:123")
+
+
+def judged(claim: DrillClaim, items: Sequence[Omission], accepted: Sequence[str] = ()) -> Run:
+    weighed = omissions.list_requirements(claim, items)
+    requirements = [Requirement("the cluster is whole", "it is", True)]
+    requirements += [omissions.accept(item, accepted) for item in weighed]
+    result = judge(Ending(), requirements, [])
+    run, _ = report_demo.measured({})
+    return replace(
+        run,
+        verdict=result.verdict,
+        reason=result.reason,
+        cause=result.cause,
+        by_requirements=result.by_requirements,
+        requirements=tuple(requirements),
+        omissions=tuple(items),
+        summary="all went well",
+    )
+
+
+@pytest.mark.parametrize(
+    ("claim", "omission", "verdict"),
+    [
+        (DrillClaim.KEEPS_SETTINGS, OIDC, "failed"),
+        (DrillClaim.KEEPS_SETTINGS, KUBELETS, "inconclusive"),
+        (DrillClaim.KEEPS_SETTINGS, IPVS, "passed"),
+        (DrillClaim.RUNBOOK_HAS_WORKED, SSH, "inconclusive"),
+        (DrillClaim.RUNBOOK_HAS_WORKED, NTP, "passed"),
+        (DrillClaim.RUNBOOK_HAS_WORKED, OIDC, "passed"),
+    ],
+)
+def test_the_claim_decides(claim: DrillClaim, omission: Omission, verdict: str) -> None:
+    assert judged(claim, [omission]).verdict == verdict
+
+
+def test_the_verdict_says_what_was_accepted() -> None:
+    run = judged(DrillClaim.KEEPS_SETTINGS, [OIDC, KUBELETS], [OIDC.name, KUBELETS.name])
+    summary = compose.summarize(run, RunContext())
+    assert summary.verdict == "passed"
+    assert summary.sentence == f"all went well (accepted: {OIDC.name}, {KUBELETS.name})"
+    assert summary.next_steps == ()
+
+
+def test_a_name_accepts_only_its_own_omission() -> None:
+    run = judged(DrillClaim.KEEPS_SETTINGS, [OIDC, KUBELETS], [OIDC.name])
+    assert run.verdict == "inconclusive"
+    assert omissions.list_open(run.requirements) == [KUBELETS.name]
+
+
+def test_no_other_requirement_can_be_accepted() -> None:
+    missed = Requirement("etcd keeps its quorum", "no", False, {"kind": "quorum", "name": "x"})
+    assert omissions.accept(missed, ["x"]) == missed
+
+
+def test_the_cure_comes_before_the_flag() -> None:
+    summary = compose.summarize(judged(DrillClaim.KEEPS_SETTINGS, [OIDC]), RunContext())
+    cure, flag = (step.advice for step in summary.next_steps)
+    assert summary.sentence == OIDC.text
+    assert cure == lost_settings.CURE
+    assert flag.endswith(f"--accept {OIDC.name}")
+
+
+def test_omissions_are_saved_with_the_run(tmp_path: Path) -> None:
+    run_files.save(judged(DrillClaim.RUNBOOK_HAS_WORKED, [SSH, NTP]), tmp_path)
+    assert run_files.load(tmp_path).omissions == (SSH, NTP)
