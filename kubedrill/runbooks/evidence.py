@@ -103,12 +103,16 @@ class NodeHistory:
         without_etcd: the windows in which the node's etcd had no process, also during reboots.
         restarted: the programs that got a new process without a reboot.
         runs: the processes whose version is known.
+        ran_before: the programs that ran when the runbook began.
+        running: the programs that run at the end of the log.
     """
 
     reboots: list[Window] = field(default_factory=list)
     without_etcd: list[Window] = field(default_factory=list)
     restarted: set[str] = field(default_factory=set)
     runs: list[ProgramRun] = field(default_factory=list)
+    ran_before: set[str] = field(default_factory=set)
+    running: set[str] = field(default_factory=set)
 
     def list_outages(self) -> Iterator[tuple[str, Window]]:
         """Yield the label and window of each reboot, and of each other stop of etcd.
@@ -129,15 +133,22 @@ class NodeHistory:
             yield "stop etcd on", stop
 
 
-def parse_history(text: str, run_start: float) -> NodeHistory:
+def parse_history(text: str, run_start: float, began_at: float = 0) -> NodeHistory:
     """Parse the log of assets/witness.py, which watches the processes of one node.
 
     A line is `TIME boot BOOT_ID`, `TIME witness ends`, or `TIME PROGRAM PID`, with the PID `none`
     if the program does not run. Each time is one at which the state was certain.
+
+    Args:
+        began_at: when the runbook began.
     """
-    builder = _HistoryBuilder(NodeHistory(runs=_parse_runs(text, run_start)))
+    history = NodeHistory(runs=_parse_runs(text, run_start))
+    builder = _HistoryBuilder(history)
     for timestamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (\S+)$", text):
-        builder.add_line(float(timestamp) - run_start, subject, state)
+        time = float(timestamp) - run_start
+        builder.add_line(time, subject, state)
+        if time <= began_at:
+            history.ran_before = set(history.running)
     return builder.finish()
 
 
@@ -159,12 +170,14 @@ class _HistoryBuilder:
         if subject == "witness":
             # The witness ends only when its node shuts down.
             self._shutdown_at = time
+            self._history.running.clear()
         elif subject == "boot":
             # A new boot ID means a reboot. With the same ID, only the witness has restarted.
             if has_changed:
                 self._add_reboot(time)
             self._shutdown_at = None
         elif state == "none":
+            self._history.running.discard(subject)
             if subject == "etcd":
                 self._mark_etcd_down(time)
         else:
@@ -190,6 +203,7 @@ class _HistoryBuilder:
         if program in self._started_since_boot and has_new_pid:
             self._history.restarted.add(program)
         self._started_since_boot.add(program)
+        self._history.running.add(program)
         down_since = self._etcd_down_since
         if program == "etcd" and down_since is not None:
             self._history.without_etcd.append((down_since, max(down_since, time)))

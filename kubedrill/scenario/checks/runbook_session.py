@@ -12,6 +12,7 @@ from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge import requirements as rules
+from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
@@ -19,9 +20,12 @@ from kubedrill.results.run import FaultSpan, Requirement
 from kubedrill.runbooks import (
     ansible_image,
     evidence,
+    excuses,
     files,
     jump_host,
     loading,
+    lost_programs,
+    manifests,
     placeholders,
     preparation,
     work,
@@ -30,6 +34,8 @@ from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.jump_host import JumpHost
 from kubedrill.runbooks.loading import LoadedRunbook
+from kubedrill.runbooks.lost_programs import LostProgram
+from kubedrill.runbooks.manifests import Manifests
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import images, offer, repository
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
@@ -95,6 +101,9 @@ class RunbookSession:
         self.problem = ""
         self.start_timestamp = 0.0
         self.ended_at = 0.0
+        self._began_at = 0.0
+        self._manifests_before: dict[str, Manifests] = {}
+        self._is_ended = False
 
     @property
     def has_broken_off(self) -> bool:
@@ -191,6 +200,7 @@ class RunbookSession:
 
     def end(self) -> None:
         """End the runbook in its container and in all nodes."""
+        self._is_ended = True
         with live_line.waiting_for("the runbook to end in all nodes"):
             try:
                 self.jump_host.remove()
@@ -202,6 +212,8 @@ class RunbookSession:
         assert self._loaded, "call `begin` first"
         lab = self._lab
         self.start_timestamp = node_clock.measure_seconds_ahead(self.jump_host.node, lab.now)
+        self._manifests_before = {node.name: manifests.read(node) for node in self.servers}
+        self._began_at = lab.now()
         lab.change(f"running {self.name}")
         self.jump_host.start(self.runbook, self._loaded)
         status = None  # the exit status, unless the wait times out
@@ -245,9 +257,7 @@ class RunbookSession:
         leftovers: list[str] = []
 
         def list_leftovers() -> list[str]:
-            leftovers[:] = self.jump_host.list_leftovers()
-            for node in self.servers:
-                leftovers.extend(f"{job} on {node.name}" for job in _list_jobs(node))
+            leftovers[:] = self._list_background_jobs()
             return leftovers
 
         with (
@@ -261,6 +271,47 @@ class RunbookSession:
         if leftovers:
             jobs = join_first_items(leftovers)
             self.problem = f"it left {jobs}, still pending after {_BACKGROUND_TIMEOUT} s"
+
+    def _list_background_jobs(self) -> list[str]:
+        jobs = [] if self._is_ended else self.jump_host.list_leftovers()
+        for node in self.servers:
+            jobs.extend(f"{job} on {node.name}" for job in _list_jobs(node))
+        return jobs
+
+    def list_lost_programs(self) -> list[Flaw]:
+        """Return each program that ran before the runbook, and does not now. It may yet come up."""
+        return lost_programs.describe(self._find_lost_programs())
+
+    def list_programs_lost_for_good(self) -> list[Flaw]:
+        """Return the lost programs for which no wait helps.
+
+        Their manifests are gone, and no background job is left that could bring them back.
+        """
+        if not any(lost.is_manifest_gone for lost in self._find_lost_programs()):
+            return []
+        if self._list_background_jobs():
+            return []
+        # Look again: the last job may have moved a manifest back just before it ended.
+        lost = self._find_lost_programs()
+        return lost_programs.describe(item for item in lost if item.is_manifest_gone)
+
+    def _find_lost_programs(self) -> list[LostProgram]:
+        self.read_histories()
+        return lost_programs.find(self.histories, self._manifests_before, self._read_manifests())
+
+    def _read_manifests(self) -> dict[str, Manifests]:
+        manifests_by_node = {}
+        for node in self.servers:
+            with contextlib.suppress(KubedrillError):  # the node is down
+                manifests_by_node[node.name] = manifests.read(node)
+        return manifests_by_node
+
+    def find_excuse(self) -> str:
+        """Return why the runbook may have failed here, and not in production; '' for no reason.
+
+        Call this instead of `excuses.find`, which knows nothing of the firewall.
+        """
+        return excuses.find(self.output)
 
     def read_commands(self) -> str:
         """Return the nodes' logs of kubeadm, apt and etcd commands. They may hold secrets."""
@@ -296,7 +347,8 @@ class RunbookSession:
     def read_histories(self) -> None:
         for node in self.servers:
             text = logs.text_of(node.read_tree(f"{preparation.HOME}/witness.log"))
-            self.histories[node.name] = evidence.parse_history(text, self.start_timestamp)
+            history = evidence.parse_history(text, self.start_timestamp, self._began_at)
+            self.histories[node.name] = history
 
     def record_histories(self) -> None:
         """Add the witnesses' logs to the run. Each reboot or stop of etcd counts as a fault."""
