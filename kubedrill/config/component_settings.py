@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Annotated, Any
 
 from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
 from kubedrill.config import node_paths
-from kubedrill.config.edits import Edits
+from kubedrill.config.edits import Edit, Edits, parse_description
 from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import OneOrMore, Truth
 
@@ -44,7 +44,8 @@ class Imported(Frozen):
         kubernetes: the version that the file names, unless the user chose another. The cluster may
             run a different one if that version is not available.
         edits: a twin's hand edits, by node key.
-        untried: descriptions of the source's hand edits that the twin lacks.
+        lacking: the source's hand edits that the twin lacks, by node key.
+        untried: descriptions of such edits, which earlier releases stored instead.
         unread: descriptions of the parts of the source that could not be read.
         corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.
         missing_plugin: the source's network plugin, if the twin has flannel instead.
@@ -59,6 +60,7 @@ class Imported(Frozen):
     like: str = ""
     kubernetes: str = ""
     edits: dict[str, Edits] = Field(default_factory=dict)
+    lacking: dict[str, Edits] = Field(default_factory=dict)
     untried: tuple[str, ...] = Field(default=(), strict=False)
     unread: tuple[str, ...] = Field(default=(), strict=False)
     corefile: str = ""
@@ -80,7 +82,28 @@ class Imported(Frozen):
             values = [edit.model_dump(mode="json") for edit in node_edits]
             edit_digests[node] = _digest(json.dumps(values, sort_keys=True))
         corefile = _digest(self.corefile) if self.corefile else None
-        return {"files": self.files, "edits": edit_digests, "corefile": corefile}
+        digests = {"files": self.files, "edits": edit_digests, "corefile": corefile}
+        # These edits are on no node, but they decide the verdict on an upgrade.
+        names: set[str] = set()
+        for lacking in self.list_lacking_edits().values():
+            names |= {edit.full_name for edit in lacking if not edit.survives}
+        return {**digests, "lacking": ", ".join(sorted(names))} if names else digests
+
+    def list_lacking_edits(self) -> dict[str, list[Edit]]:
+        """Return `lacking`, and the edits in `untried`."""
+        lacking = {node: list(node_edits) for node, node_edits in self.lacking.items()}
+        for nodes, edit in map(parse_description, self.untried):
+            lacking.setdefault(nodes, []).append(edit)
+        return lacking
+
+    def with_lacking_edits(self, edits_by_node: Mapping[str, Iterable[Edit]]) -> Imported:
+        """Return a copy that also lacks these edits. Private values and mere lags are not kept."""
+        lacking = dict(self.lacking)
+        for node, node_edits in edits_by_node.items():
+            for edit in node_edits:
+                if not edit.is_default:
+                    lacking[node] = (*lacking.get(node, ()), edit.without_private_value())
+        return self.model_copy(update={"lacking": lacking})
 
     def with_files(self, contents: Mapping[str, str], changes: Sequence[str]) -> Imported:
         """Return a copy with further files and changes."""

@@ -28,12 +28,19 @@ PATCH_CAVEAT = (
     "a patch of kubeadm or a flag of a kubelet looks the same in the API, but survives; "
     "mark it `survives: true` in a saved twin"
 )
+# How the remarks on a hand edit that the twin lacks, and on a part that was not read, begin.
+LEFT_OUT = "left out the hand edit "
+NOT_READ = "not read: "
 _NAME_PATTERNS = {
     "flag": r"\w[\w.-]*",
     "volume": r"/[^\x00\n]*",
     "resource": r"(requests|limits)\.[\w./-]+",
     "field": r"\w[\w/-]*(\.[\w/-]+)*",
+    "variable": r"[ -~]+",
+    "container": r"[\w-]+",
 }
+# What `describe_all` writes before an edit's value.
+_DESCRIPTION = re.compile(r"(\S+) (without )?(--|volume )?([^ =]+)")
 
 
 class SettingKey(NamedTuple):
@@ -48,8 +55,8 @@ class Edit(Frozen):
     """One setting of one node that differs from what kubeadm would write.
 
     Args:
-        name: a flag without dashes, a volume's mountPath, 'limits.memory', or a field of the
-            kubelet, with dots between its levels.
+        name: a flag without dashes, a volume's mountPath, 'limits.memory', a variable, a further
+            container, or a field of the kubelet, with dots between its levels.
         value: None if the node lacks the setting. A repeated flag has a list.
         survives: the user has declared that an upgrade keeps the setting.
         is_default: the node runs with the default, although the ConfigMaps specify another value.
@@ -58,7 +65,7 @@ class Edit(Frozen):
     component: Literal[
         "kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd", "kubelet"
     ]
-    type: Literal["flag", "volume", "resource", "field"]
+    type: Literal["flag", "volume", "resource", "field", "variable", "container"]
     name: str
     value: Any = None
     survives: Truth = False
@@ -103,6 +110,18 @@ class Edit(Frozen):
         """The setting that this edit changes."""
         return SettingKey(self.component, self.type, self.name)
 
+    @property
+    def full_name(self) -> str:
+        """The name for `--accept`: 'etcd:election-timeout'."""
+        return f"{self.component}:{self.name}"
+
+    def without_value(self) -> Edit:
+        """Return the edit with a marker in place of its value, so that no twin can get it."""
+        return self if self.is_removal else self.model_copy(update={"value": production.WITHHELD})
+
+    def without_private_value(self) -> Edit:
+        return self.without_value() if self.why_left_out() else self
+
     def list_texts(self) -> list[str]:
         """Return the value as text, or each value of a repeated flag."""
         if self.is_removal:
@@ -115,9 +134,13 @@ class Edit(Frozen):
 
     def why_left_out(self) -> str:
         """Return why this edit is unsafe or impossible in a twin; '' if it can be applied."""
+        if self.type in ("variable", "container"):
+            return f"{self.type}s are not copied"
         if self.type in ("volume", "resource"):
-            is_withheld = self.value == production.WITHHELD
-            return "only volumes with a hostPath are read" if is_withheld else ""
+            lacks_own_volume = self.type == "volume" and self.is_removal and not self.is_default
+            if self.value == production.WITHHELD or lacks_own_volume:
+                return "a twin keeps kubeadm's own volumes, and adds only those with a hostPath"
+            return ""
         component = EXTRA_ARGS_KEYS[self.component]
         # A removed setting has no value, but its name must still be checked.
         for text in self.list_texts() or [""]:
@@ -128,8 +151,8 @@ class Edit(Frozen):
 
     def describe(self) -> str:
         """Return the edit in words, without secrets: 'etcd --election-timeout=2500'."""
-        names = {"flag": f"--{self.name}", "volume": f"volume {self.name}"}
-        name = names.get(self.type, self.name)
+        names = {"flag": f"--{self.name}", "resource": self.name, "field": self.name}
+        name = names.get(self.type, f"{self.type} {self.name}")
         if self.is_removal:
             return f"{self.component} without {name}"
         if self.type == "volume" or self.value == production.WITHHELD:
@@ -156,6 +179,27 @@ def describe_all(edits_by_node: Mapping[str, Iterable[Edit]], nodes: Sequence[st
         f"{edit} on {_name_nodes(edited_nodes, nodes)}"
         for edit, edited_nodes in nodes_by_edit.items()
     ]
+
+
+def describe_left_out(
+    edits_by_node: Mapping[str, Iterable[Edit]], nodes: Sequence[str], reason: str
+) -> list[str]:
+    return [f"{LEFT_OUT}{line}: {reason}" for line in describe_all(edits_by_node, nodes)]
+
+
+def parse_description(line: str) -> tuple[str, Edit]:
+    """Return the nodes and the edit, without its value, in a line that an old release stored."""
+    found = _DESCRIPTION.match(line)
+    assert found
+    component, removal, prefix, name = found.groups()
+    plain_type = "field" if component == KUBELET else "resource"
+    fields = {
+        "component": component,
+        "type": {"--": "flag", "volume ": "volume"}.get(prefix, plain_type),
+        "name": name,
+        "value": None if removal else production.WITHHELD,
+    }
+    return line.rpartition(" on ")[2], Edit.model_validate(fields)
 
 
 def _name_nodes(edited_nodes: Sequence[str], nodes: Sequence[str]) -> str:

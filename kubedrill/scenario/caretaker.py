@@ -35,6 +35,7 @@ from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.terminal.console import Console
+from kubedrill.twin import omissions
 
 _REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits", "missing_plugin"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
@@ -118,6 +119,7 @@ class Caretaker:
     def _report_imported_settings(self, lab: Lab) -> None:
         """Report how the cluster differs from the settings that the user has imported."""
         spec = self.cluster.spec
+        lab.omissions.extend(omissions.list_all(spec))
         if spec.imported.changes:
             lab.fact("left out of your settings, or changed", "\n".join(spec.imported.changes))
         edits = twin_edits.describe_edits(spec.imported, spec.node_keys())

@@ -12,13 +12,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from kubedrill.config import production
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.config.twins import twin_directory
 from kubedrill.config.twins.twin_directory import MOST_WORKER_KINDS, Twin, TwinNode
 from kubedrill.kube import plugins
-from kubedrill.kube.settings import comparison, static_pods
+from kubedrill.kube.settings import comparison, computed, static_pods
 from kubedrill.kube.settings.static_pods import Settings
 from kubedrill.terminal.console import several
 from kubedrill.twin.source_nodes import SourceNode
@@ -60,9 +59,13 @@ def design_twin(survey: SourceSurvey, context: str, changes: Sequence[str] = ())
     """
     nodes = _list_nodes(survey)
     control_planes = [node for node in nodes if _is_control_plane(node, survey)]
-    workers = [node for node in nodes if node not in control_planes and node.is_linux]
+    workers = [node for node in nodes if node not in control_planes and node.has_linux_kubelet]
     kinds = _group_workers(workers, survey)
     chosen_kinds = kinds[:MOST_WORKER_KINDS]
+    further_nodes = [kind.twin_node for kind in kinds[MOST_WORKER_KINDS:]]
+    for node in control_planes[twin_directory.MOST_CONTROL_PLANES :]:
+        further_nodes.append(_as_twin_node(node, survey))
+    further_edits = {edit.describe(): edit for node in further_nodes for edit in node.edits}
     control_planes = control_planes[: twin_directory.MOST_CONTROL_PLANES]
 
     twin_workers = [kind.twin_node for kind in chosen_kinds]
@@ -81,6 +84,7 @@ def design_twin(survey: SourceSurvey, context: str, changes: Sequence[str] = ())
             "changes": [*_describe_differences(survey, nodes, kinds[MOST_WORKER_KINDS:]), *changes],
             "controlPlanes": twin_control_planes or [usual_control_plane],
             "workers": twin_workers,
+            "furtherEdits": list(further_edits.values()),
         }
     )
     source_names = _map_to_source_nodes(control_planes, chosen_kinds)
@@ -143,35 +147,32 @@ def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
     mirror_pods = (survey.mirror_pods or {}).get(node.name, {})
     for component, pod in sorted(mirror_pods.items()):
         configured = None
+        own_values = static_pods.read_computed(component, pod)
         if survey.cluster_config is not None:
             configured = static_pods.read_configuration(component, survey.cluster_config)
-        edits += _list_edits(component, static_pods.read_pod(component, pod), configured)
+            own_values = computed.compute(component, survey.cluster_config, mirror_pods)
+        live = static_pods.read_pod(component, pod)
+        edits += _list_edits(component, live, configured, own_values)
     if node.name in survey.live_kubelet_settings:
         configured = None
         if survey.kubelet_config is not None:
             configured = comparison.read_kubelet(survey.kubelet_config)
-        edits += _list_edits(KUBELET, survey.live_kubelet_settings[node.name], configured)
-    return TwinNode(
-        zone=node.zone, taints=node.taints, edits=tuple(map(_withhold_private_value, edits))
-    )
+        edits += _list_edits(KUBELET, survey.live_kubelet_settings[node.name], configured, {})
+    safe_edits = tuple(edit.without_private_value() for edit in edits)
+    return TwinNode(zone=node.zone, taints=node.taints, edits=safe_edits)
 
 
-def _list_edits(component: str, live: Settings, configured: Settings | None) -> list[Edit]:
-    """Return how a component's live settings differ from those of its ConfigMap."""
-    edits = comparison.list_edits(component, live, configured or {})
+def _list_edits(
+    component: str, live: Settings, configured: Settings | None, own_values: Settings
+) -> list[Edit]:
+    """Return how a component's live settings differ from its ConfigMap and kubeadm's own values."""
+    edits = comparison.list_edits(component, live, configured or {}, own_values)
     if configured is not None:
         return edits
     # The ConfigMap is unreadable, so any setting may come from it. Assume that each survives an
     # upgrade.
     with_values = [edit for edit in edits if edit.value is not None]
     return [edit.model_copy(update={"survives": True}) for edit in with_values]
-
-
-def _withhold_private_value(edit: Edit) -> Edit:
-    """Return the edit, with a marker in place of a value that must not be copied."""
-    if edit.value is None or not edit.why_left_out():
-        return edit
-    return edit.model_copy(update={"value": production.WITHHELD})
 
 
 def _has_kube_proxy(survey: SourceSurvey) -> bool:
@@ -247,6 +248,9 @@ def _describe_differences(
     non_linux_count = sum(not node.is_linux for node in nodes)
     if non_linux_count:
         yield f"left out {several(non_linux_count, 'node')} that do not run Linux"
+    hollow_count = sum(node.is_hollow for node in nodes)
+    if hollow_count:
+        yield f"left out {several(hollow_count, 'hollow node')}"
     versions = collections.Counter(
         node.version for node in nodes if node.name in survey.live_kubelet_settings
     )
@@ -261,12 +265,9 @@ def _describe_uncopied_pod_parts(survey: SourceSurvey) -> Iterator[str]:
         for component, pod in sorted(pods.items()):
             container = static_pods.find_container(component, pod)
             variables = container.get("env") or ()
-            names = [variable["name"] for variable in variables if variable.get("value")]
+            names = [variable["name"] for variable in variables]
+            names = list(filter(static_pods.is_unjudged_variable, names))
             if names:
                 yield f"left out the variables of {component}: {', '.join(names)}"
             if static_pods.has_changed_liveness(component, pod):
                 yield f"left out the changed liveness probe of {component}; the twin has kubeadm's"
-            init_containers = pod["spec"].get("initContainers") or ()
-            for other in (*pod["spec"]["containers"], *init_containers):
-                if other is not container:
-                    yield f"left out the container {other['name']} of {component}"

@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
+from kubedrill.kube.client import HOLLOW
 
 _CONTROL_PLANE_LABEL = CONTROL_PLANE_TAINT.partition(":")[0]
+_KWOK_ANNOTATION = "kwok.x-k8s.io/node"
 # Taints that Kubernetes, autoscalers and network plugins set only temporarily. They are not copied,
 # because nothing in the twin would ever remove them.
 _TEMPORARY_TAINT = re.compile(
@@ -36,6 +38,11 @@ class SourceNode:
     taints: tuple[str, ...] = ()
     version: str = ""
     addresses: tuple[str, ...] = ()
+    is_hollow: bool = False
+
+    @property
+    def has_linux_kubelet(self) -> bool:
+        return self.is_linux and not self.is_hollow
 
     @property
     def placement(self) -> tuple[str, tuple[str, ...]]:
@@ -51,6 +58,8 @@ def from_items(items: Iterable[Mapping[str, Any]]) -> list[SourceNode]:
 
 def _convert_node(item: Mapping[str, Any]) -> SourceNode:
     labels = item["metadata"].get("labels") or {}
+    annotations = item["metadata"].get("annotations") or {}
+    is_virtual = labels.get("type") == "virtual-kubelet"
     status = item.get("status") or {}
     conditions = {
         condition["type"]: condition["status"] for condition in status.get("conditions") or ()
@@ -66,6 +75,7 @@ def _convert_node(item: Mapping[str, Any]) -> SourceNode:
         taints=tuple(sorted(map(_format_taint, lasting_taints))),
         version=(status.get("nodeInfo") or {}).get("kubeletVersion", ""),
         addresses=tuple(address["address"] for address in status.get("addresses") or ()),
+        is_hollow=HOLLOW in labels or _KWOK_ANNOTATION in annotations or is_virtual,
     )
 
 

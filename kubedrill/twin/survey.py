@@ -48,7 +48,8 @@ class SourceSurvey:
         proxy_config: the KubeProxyConfiguration in the ConfigMap kube-proxy.
         mirror_pods: the control plane's static pods, by node and component.
         live_kubelet_settings: the live settings of those kubelets that responded, by node.
-        unread: each part that could not be read, with the reason.
+        unread: each part that could not be read, with the reason. See `omissions.py` before you
+            reword one.
     """
 
     version: str
@@ -198,7 +199,7 @@ def _list_daemon_sets(api: Kube) -> list[str]:
 
 def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
     """Fill `survey.live_kubelet_settings` with the settings of as many kubelets as time allows."""
-    nodes = survey.nodes or ()
+    nodes = [node for node in survey.nodes or () if node.has_linux_kubelet]
     names = _order_by_turns(nodes)
     deadline = time.monotonic() + _ALL_KUBELETS_SECONDS
     refusals: list[ApiForbidden] = []
@@ -214,17 +215,24 @@ def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
             return  # counted below
 
     # Query one kubelet alone first, so that a missing permission causes only one refused request.
-    read_kubelet(names[0])
+    for name in names[:1]:
+        read_kubelet(name)
     with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
         for _ in range(_TRIES):
             list(pool.map(read_kubelet, names))
     if refusals and not survey.live_kubelet_settings:
         raise refusals[0]
-    unread_count = len(nodes) - len(survey.live_kubelet_settings)
-    if unread_count:
-        kubelets = several(unread_count, "kubelet")
+    unread = [node for node in nodes if node.name not in survey.live_kubelet_settings]
+    ready_count = sum(node.is_ready for node in unread)
+    if ready_count:
+        kubelets = several(ready_count, "kubelet")
         survey.unread.append(
             f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time"
+        )
+    # No permission and no second try would help with these, so they leave no verdict open.
+    if len(unread) > ready_count:
+        survey.unread.append(
+            f"the kubelet of {several(len(unread) - ready_count, 'NotReady node')}"
         )
 
 

@@ -23,6 +23,7 @@ def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported
     kept: dict[str, tuple[Edit, ...]] = {}
     # {reason: {node key: rejected edits}}
     left_out: dict[str, dict[str, list[Edit]]] = {}
+    lacking: dict[str, list[Edit]] = {}
     for node, node_edits in spec.imported.edits.items():
         # Handle volumes last, because their type depends on the files that the flags have copied.
         for edit in sorted(node_edits, key=lambda edit: edit.type == "volume"):
@@ -32,29 +33,14 @@ def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported
             elif not edit.is_default:  # the twin has the default anyway, which needs no report
                 edits_by_node = left_out.setdefault(reason, {})
                 edits_by_node.setdefault(node, []).append(edit)
+            # A flag that has lost an item of its list is not the source's edit any more.
+            if reason or adapted.describe() != edit.describe():
+                lacking.setdefault(node, []).append(edit)
 
-    untried = _report_rejected_edits(left_out, spec.node_keys(), collector)
-    return spec.imported.model_copy(update={"edits": kept, "untried": tuple(untried)})
-
-
-def _report_rejected_edits(
-    left_out: Mapping[str, Mapping[str, list[Edit]]], nodes: Sequence[str], collector: FileCollector
-) -> list[str]:
-    """Note a change for each rejected edit. `left_out` is {reason: {node key: edits}}.
-
-    Returns:
-        Descriptions of the rejected edits that an upgrade would drop. The twin cannot test the
-        effect of losing them.
-    """
-    untried = []
     for reason, edits_by_node in left_out.items():
-        for line in edits.describe_all(edits_by_node, nodes):
-            collector.note_change(f"left out the hand edit {line}: {reason}")
-        lost_in_upgrade = {
-            node: _list_lost_in_upgrade(node_edits) for node, node_edits in edits_by_node.items()
-        }
-        untried += edits.describe_all(lost_in_upgrade, nodes)
-    return untried
+        for line in edits.describe_left_out(edits_by_node, spec.node_keys(), reason):
+            collector.note_change(line)
+    return spec.imported.model_copy(update={"edits": kept}).with_lacking_edits(lacking)
 
 
 def remove_overridden_edits(
@@ -67,17 +53,19 @@ def remove_overridden_edits(
         return edit.name in names or edit.top_level_name in names
 
     kept = {}
-    overridden = []
+    overridden = {}
+    descriptions = []
     for key, node_edits in imported.edits.items():
         kept[key] = tuple(edit for edit in node_edits if not is_overridden(edit))
-        overridden += [edit.describe() for edit in node_edits if is_overridden(edit)]
+        overridden[key] = [edit for edit in node_edits if is_overridden(edit)]
+        descriptions += [edit.describe() for edit in overridden[key]]
     reason = "--setting or the drill gives it a value"
-    changes = [f"left out the hand edit {edit}: {reason}" for edit in dict.fromkeys(overridden)]
+    changes = [f"{edits.LEFT_OUT}{edit}: {reason}" for edit in dict.fromkeys(descriptions)]
     update = {
         "edits": {key: node_edits for key, node_edits in kept.items() if node_edits},
         "changes": (*imported.changes, *changes),
     }
-    return imported.model_copy(update=update)
+    return imported.model_copy(update=update).with_lacking_edits(overridden)
 
 
 def describe_edits(imported: Imported, nodes: Sequence[str]) -> list[str]:
@@ -121,10 +109,6 @@ def _list_differing_settings(imported: Imported, nodes: Sequence[str]) -> list[s
         if not is_same_everywhere:
             differing.append(f"{key.name} of {key.component}")
     return differing
-
-
-def _list_lost_in_upgrade(node_edits: Sequence[Edit]) -> list[Edit]:
-    return [edit for edit in node_edits if not edit.survives]
 
 
 def _adapt(

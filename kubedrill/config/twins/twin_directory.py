@@ -58,6 +58,7 @@ class Twin(Frozen):
             control plane; '' if that is not known.
         unread: the parts that could not be read, each with the reason.
         changes: what was left out while reading, each with the reason.
+        further_edits: the hand edits of the nodes that did not fit into the twin.
     """
 
     format: Literal[1]
@@ -72,6 +73,7 @@ class Twin(Frozen):
         alias="controlPlanes", min_length=1, max_length=MOST_CONTROL_PLANES
     )
     workers: _Nodes = Field(default=(), max_length=4 * MOST_WORKER_KINDS)
+    further_edits: Edits = Field(default=(), alias="furtherEdits")
 
 
 def render(twin: Twin) -> str:

@@ -6,7 +6,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill.config import config_file, foreign
+from kubedrill.config import config_file, edits, foreign
+from kubedrill.config.component_settings import Imported
+from kubedrill.config.edits import Edit
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
 from kubedrill.config.spec import MAX_WORKERS
 from kubedrill.config.twins import corefile, twin_directory
@@ -59,13 +61,15 @@ def _combine(
     network = _choose_network(twin, flags)
     effective_settings = {**network, **flags}
     has_flannel = effective_settings.get("network", "flannel") == "flannel"
+    lacking = Imported().with_lacking_edits(_list_edits_of_other_nodes(twin, nodes)).lacking
     changes = [
         *_describe_network(
             twin, has_flannel=has_flannel, proxy_mode=effective_settings.get("proxyMode")
         ),
         *_describe_endpoint(twin, counts["controlPlanes"]),
         *_describe_counts(twin, counts),
-        *(f"not read: {part}" for part in twin.unread),
+        *edits.describe_left_out(lacking, [], "the twin has no such node"),
+        *(f"{edits.NOT_READ}{part}" for part in twin.unread),
         *twin.changes,
         *dns_changes,
         *kubeadm_settings["imported"]["changes"],
@@ -78,10 +82,27 @@ def _combine(
         "unread": twin.unread,
         "changes": changes,
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},
+        "lacking": lacking,
         "corefile": clean_corefile,
     }
     node_settings = _add_placements(kubeadm_settings.get("nodes", {}), nodes)
     return {**kubeadm_settings, **counts, **network, "nodes": node_settings, "imported": imported}
+
+
+def _list_edits_of_other_nodes(
+    twin: Twin, nodes: Mapping[str, TwinNode]
+) -> dict[str, Sequence[Edit]]:
+    """Return, by node of the source, the hand edits that none of `nodes` has."""
+    source_nodes = {
+        **_assign_nodes("control-plane", twin.control_planes, len(twin.control_planes)),
+        **_assign_nodes("worker", twin.workers, len(twin.workers)),
+        "further nodes": TwinNode(edits=twin.further_edits),
+    }
+    present = {edit.describe() for node in nodes.values() for edit in node.edits}
+    return {
+        key: [edit for edit in node.edits if edit.describe() not in present]
+        for key, node in source_nodes.items()
+    }
 
 
 def _choose_node_counts(twin: Twin, flags: Mapping[str, Any]) -> dict[str, int]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from kubedrill.config import production
 from kubedrill.config.edits import KUBELET, Edit, SettingKey
 from kubedrill.config.quantities import parse_quantity
 from kubedrill.kube.settings import node_agents, static_pods
@@ -28,7 +29,7 @@ def read_kubelet(configuration: Mapping[str, Any]) -> Settings:
 
 
 def list_non_default_settings(node: NodeState) -> list[Edit]:
-    """Return all non-default settings of a node, whether from the ConfigMaps or from hand edits."""
+    """Return a node's settings that are no defaults: computed, configured or edited by hand."""
     chosen = []
     for component, live in node.items():
         for key in sorted({*live, *_list_kubeadm_defaults(component)}):
@@ -38,17 +39,39 @@ def list_non_default_settings(node: NodeState) -> list[Edit]:
     return chosen
 
 
-def list_edits(component: str, live: Settings, configured: Settings) -> list[Edit]:
-    """Return a component's hand edits: settings that match neither ConfigMap nor defaults."""
+def list_edits(
+    component: str, live: Settings, configured: Settings, computed: Settings | None = None
+) -> list[Edit]:
+    """Return a component's hand edits: settings that match neither ConfigMap nor defaults.
+
+    Args:
+        computed: the defaults that kubeadm computes for this node. An edit of one has no value,
+            since the source's paths and addresses would break a twin.
+    """
+    computed = computed or {}
     edits = []
-    for key in sorted({*live, *configured, *_list_kubeadm_defaults(component)}):
-        is_default = _is_default(key, live)
+    for key in sorted({*live, *configured, *computed, *_list_kubeadm_defaults(component)}):
+        if key in computed:
+            is_default = _is_same(key, live.get(key), computed[key])
+        else:
+            is_default = _is_default(key, live)
         if key in configured:
             if not _is_as_configured(key, live, configured):
                 edits.append(_as_edit(key, live, is_default=is_default))
         elif not is_default and key.name not in node_agents.NETWORKING_FIELDS:
             edits.append(_as_edit(key, live))
-    return edits
+    return [edit.without_value() if edit.key in computed else edit for edit in edits]
+
+
+def has_gained(edit: Edit, before: NodeState, after: NodeState) -> bool:
+    """Return whether a node has got an edit. If its value is not known, any new value counts."""
+    old = before.get(edit.component)
+    new = after.get(edit.component)
+    if old is None or new is None or _is_same(edit.key, old.get(edit.key), new.get(edit.key)):
+        return False
+    if edit.value == production.WITHHELD:
+        return edit.key in new and not _is_default(edit.key, new)
+    return _has_edit(new, edit)
 
 
 def list_missing_edits(edits: Iterable[Edit], node: NodeState) -> list[Edit]:

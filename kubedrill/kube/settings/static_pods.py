@@ -5,8 +5,9 @@ The defaults are those of kubeadm 1.32 to 1.38: cmd/kubeadm/app/phases/controlpl
 
 from __future__ import annotations
 
+import posixpath
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from kubedrill.config import production
@@ -54,19 +55,24 @@ _OCCASIONAL_FLAGS = {
     "listen-metrics-urls": "http://[::1]:2381",
     "watch-progress-notify-interval": "5s",
 }
+# etcd reads these flags only when it creates a member, and kubeadm changes two of them by itself.
+_BOOTSTRAP_FLAGS = ("name", "initial-cluster", "initial-cluster-state")
 # kubeadm computes these flags from the names, addresses and directories of a cluster.
 _COMPUTED_FLAGS = re.compile(
     r"advertise-(address|client-urls)|secure-port|etcd-(servers|cafile|certfile|keyfile)"
     r"|(requestheader-)?client-ca-file|root-ca-file|(tls|proxy-client|cluster-signing)-cert-file"
     r"|(tls-private|proxy-client|cluster-signing|service-account(-signing|-private)?)-key-file"
     r"|kubelet-client-(certificate|key)|service-cluster-ip-range|cluster-(cidr|name)"
-    r"|(authentication-|authorization-)?kubeconfig|name|data-dir|listen-(client|peer)-urls"
-    r"|initial-(advertise-peer-urls|cluster|cluster-state)|(peer-)?(cert|key|trusted-ca)-file"
+    r"|(authentication-|authorization-)?kubeconfig|data-dir|listen-(client|peer)-urls"
+    r"|initial-advertise-peer-urls|(peer-)?(cert|key|trusted-ca)-file"
 )
-# kubeadm's value of --service-account-issuer, and the names of the volumes that it adds itself.
+# kubeadm's value of --service-account-issuer.
 _KUBEADMS_ISSUER = re.compile(r"https://kubernetes\.default\.svc\.[\w.-]+")
-_KUBEADMS_VOLUMES = re.compile(
-    r"ca-certs|k8s-certs|kubeconfig|flexvolume-dir|etcd-(data|certs(-\d+)?)"
+# The names of the volumes whose paths kubeadm computes.
+_COMPUTED_VOLUMES = ("k8s-certs", "kubeconfig", "etcd-data", "etcd-certs")
+# Whether kubeadm adds these volumes depends on its version, and on the node's directories.
+_OCCASIONAL_VOLUMES = re.compile(
+    r"ca-certs|flexvolume-dir|etcd-certs-\d+"
     r"|etc-pki(-ca-trust|-tls-certs)?|(etc|usr-share|usr-local-share)-ca-certificates"
 )
 # kubeadm's resource requests and liveness probe.
@@ -95,19 +101,46 @@ def find_container(component: str, pod: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
-    """Return the settings of a static pod, except those that kubeadm computes."""
+    """Return the settings of a static pod, without the values of its variables."""
     container = find_container(component, pod)
-    return {
+    settings = {
         **_read_flags(component, container),
         **_read_volumes(component, container, pod),
         **_read_resources(component, container),
+        **_read_variables(component, container.get("env")),
     }
+    for other in (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ())):
+        if other is not container:
+            settings[SettingKey(component, "container", other["name"])] = production.WITHHELD
+    return settings
+
+
+def read_computed(component: str, pod: Mapping[str, Any]) -> Settings:
+    """Return those settings of a static pod that kubeadm computes, and so have no default."""
+    settings = read_pod(component, pod)
+    keys = [key for key in settings if key.type == "flag" and _COMPUTED_FLAGS.fullmatch(key.name)]
+    for mount in find_container(component, pod).get("volumeMounts") or ():
+        if mount["name"] in _COMPUTED_VOLUMES:
+            keys.append(_identify_mount(component, mount))
+    return {key: settings[key] for key in keys}
+
+
+def is_unjudged_variable(name: str) -> bool:
+    """Return whether a variable may come from kubeadm's environment, or from kubedrill's patch."""
+    return name.lower().endswith("_proxy") or name == "GOGC"
+
+
+def sort_urls(urls: Any) -> Any:
+    """Return a value of --etcd-servers in a fixed order, since the order means nothing."""
+    return ",".join(sorted(urls.split(","))) if isinstance(urls, str) else urls
 
 
 def _read_flags(component: str, container: Mapping[str, Any]) -> Settings:
     flags: dict[str, list[str]] = {}
     for name, value, _ in parse_flags(list_words(container)):
         flags.setdefault(name, []).append(value)
+    # Only a patch repeats this flag, as kubedrill's own does in an IPv6 cluster.
+    del flags.get("advertise-address", [])[1:]
     return _flags_as_settings(component, flags)
 
 
@@ -115,9 +148,27 @@ def _read_volumes(component: str, container: Mapping[str, Any], pod: Mapping[str
     volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
     settings: Settings = {}
     for mount in container.get("volumeMounts") or ():
-        if not _KUBEADMS_VOLUMES.fullmatch(mount["name"]):
-            key = SettingKey(component, "volume", mount["mountPath"])
-            settings[key] = _describe_mount(mount, volumes.get(mount["name"], {}))
+        settings |= _read_mount(component, mount, volumes.get(mount["name"], {}))
+    return settings
+
+
+def _read_mount(component: str, mount: Mapping[str, Any], volume: Mapping[str, Any]) -> Settings:
+    """Return a mount as one setting, or as none if kubeadm may have added it just so."""
+    has_same_path = (volume.get("hostPath") or {}).get("path") == mount["mountPath"]
+    if has_same_path and _OCCASIONAL_VOLUMES.fullmatch(mount["name"]):
+        return {}
+    return {_identify_mount(component, mount): _describe_mount(mount, volume)}
+
+
+def _identify_mount(component: str, mount: Mapping[str, Any]) -> SettingKey:
+    return SettingKey(component, "volume", posixpath.normpath(mount["mountPath"]))
+
+
+def _read_variables(component: str, variables: Iterable[Mapping[str, Any]] | None) -> Settings:
+    settings: Settings = {}
+    for variable in variables or ():
+        if not is_unjudged_variable(variable["name"]):
+            settings[SettingKey(component, "variable", variable["name"])] = production.WITHHELD
     return settings
 
 
@@ -152,21 +203,23 @@ def list_defaults(component: str) -> Settings:
     return settings
 
 
+def find_section(component: str, cluster: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a component's section of a ClusterConfiguration; empty if it has none."""
+    if component == "etcd":
+        return (cluster.get("etcd") or {}).get("local") or {}
+    return cluster.get(_SECTIONS[component]) or {}
+
+
 def read_configuration(component: str, cluster: Mapping[str, Any]) -> Settings:
     """Return the settings that a ClusterConfiguration adds to a component's defaults."""
-    if component == "etcd":
-        section = (cluster.get("etcd") or {}).get("local") or {}
-    else:
-        section = cluster.get(_SECTIONS[component]) or {}
+    section = find_section(component, cluster)
     flags = as_arguments(section.get("extraArgs"))  # kubeadm's list of name and value, as a dict
     assert isinstance(flags, dict)
     settings = _flags_as_settings(component, flags)
     for volume in section.get("extraVolumes") or ():
-        if not _KUBEADMS_VOLUMES.fullmatch(volume["name"]):
-            host_path = {"hostPath": {"path": volume["hostPath"], "type": volume.get("pathType")}}
-            key = SettingKey(component, "volume", volume["mountPath"])
-            settings[key] = _describe_mount(volume, host_path)
-    return settings
+        host_path = {"hostPath": {"path": volume["hostPath"], "type": volume.get("pathType")}}
+        settings |= _read_mount(component, volume, host_path)
+    return settings | _read_variables(component, section.get("extraEnvs"))
 
 
 def is_occasional_default(key: SettingKey, value: object) -> bool:
@@ -182,7 +235,9 @@ def _flags_as_settings(component: str, flags: Mapping[str, Any]) -> Settings:
     for name, value_or_list in flags.items():
         values = value_or_list if isinstance(value_or_list, list) else [value_or_list]
         texts = ["" if value is None else str(as_text(value)) for value in values]
-        if not _COMPUTED_FLAGS.fullmatch(name):
+        if name == "etcd-servers":
+            texts = [sort_urls(text) for text in texts]
+        if name not in _BOOTSTRAP_FLAGS:
             settings[SettingKey(component, "flag", name)] = texts if len(texts) > 1 else texts[0]
     return settings
 
@@ -192,7 +247,7 @@ def _describe_mount(mount: Mapping[str, Any], volume: Mapping[str, Any]) -> Any:
     if "hostPath" not in volume or mount.get("subPath") or mount.get("subPathExpr"):
         return production.WITHHELD  # the text "<left out>"
     fields = {
-        "hostPath": volume["hostPath"]["path"],
+        "hostPath": posixpath.normpath(volume["hostPath"]["path"]),
         "readOnly": mount.get("readOnly"),
         "pathType": volume["hostPath"].get("type"),
     }

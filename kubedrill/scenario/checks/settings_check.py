@@ -10,10 +10,12 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from kubedrill.config import edits
-from kubedrill.config.edits import Edit
+from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.judge.findings import lost_settings
+from kubedrill.judge.findings.omissions import DrillClaim, list_requirements
 from kubedrill.kube.settings import comparison, live
 from kubedrill.kube.settings.comparison import NodeState
+from kubedrill.twin import omissions
 
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
@@ -24,10 +26,11 @@ class SettingsCheck:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
+        self._states_before = self._read_nodes()
         # By a node's short name: its non-default settings before the upgrade.
         self._settings_before = {
             node: comparison.list_non_default_settings(state)
-            for node, state in self._read_nodes().items()
+            for node, state in self._states_before.items()
         }
         # Those of them that `require_kept` finds missing afterwards.
         self.lost: dict[str, list[Edit]] = {}
@@ -44,28 +47,44 @@ class SettingsCheck:
             self._settings_before[node] = [edit for edit in chosen if edit.key not in patched_keys]
 
     def require_kept(self) -> None:
-        """Require that each node still has all the non-default settings that it had before."""
+        """Require that each node has kept its settings, and that the source would keep its own."""
         spec = self._lab.cluster.spec
-        self.lost = find_lost(self._settings_before, self._read_nodes())
+        states = self._read_nodes()
+        self.lost = find_lost(self._settings_before, states)
         descriptions = edits.describe_all(self.lost, spec.node_keys())
         compared_count = sum(len(settings) for settings in self._settings_before.values())
         self._lab.add_requirement(lost_settings.require_none(descriptions, compared_count))
+
+        dropped = omissions.list_edits(self._find_dropped_in_source(states), spec)
+        untested = [*dropped, *omissions.list_unread(spec)]
+        for requirement in list_requirements(DrillClaim.KEEPS_SETTINGS, untested):
+            self._lab.add_requirement(requirement)
         is_twin = bool(spec.imported.like)
-        if descriptions and is_twin:
+        if is_twin and (descriptions or dropped):
             # This note explains how to declare that an edit survives.
             self._lab.note(edits.PATCH_CAVEAT)
-        self._note_untested_settings()
 
-    def _note_untested_settings(self) -> None:
-        """Name the production cluster's settings that the twin does not have."""
+    def _find_dropped_in_source(self, states: Mapping[str, NodeState]) -> dict[str, list[Edit]]:
+        """Return the edits that the twin lacked, and that the upgrade has not given it."""
         spec = self._lab.cluster.spec
-        if spec.imported.untried:
-            untried = "; ".join(spec.imported.untried)
-            self._lab.note(
-                f"the twin lacks these hand edits, which an upgrade drops, too: {untried}"
-            )
-        if spec.imported.unread:
-            self._lab.note(f"not read, and so not tested: {'; '.join(spec.imported.unread)}")
+        dropped: dict[str, list[Edit]] = {}
+        gained: dict[str, list[Edit]] = {}
+        for node, node_edits in omissions.find_untested_edits(spec).items():
+            for edit in node_edits:
+                group = gained if self._has_gained(edit, node, states) else dropped
+                group.setdefault(node, []).append(edit)
+        for line in edits.describe_all(gained, spec.node_keys()):
+            self._lab.note(f"your hand edit {line} counts as kept: the upgrade gave it to the twin")
+        return dropped
+
+    def _has_gained(self, edit: Edit, node: str, states: Mapping[str, NodeState]) -> bool:
+        """Return whether a node has got an edit. For a missing node, all of its role must have."""
+        is_control_plane = edit.component != KUBELET or "control" in node
+        role = "control-plane" if is_control_plane else "worker"
+        nodes = [node] if node in states else [key for key in states if key.startswith(role)]
+        return bool(nodes) and all(
+            comparison.has_gained(edit, self._states_before[key], states[key]) for key in nodes
+        )
 
     def _read_nodes(self) -> dict[str, NodeState]:
         spec = self._lab.cluster.spec

@@ -12,13 +12,12 @@ import yaml
 from source_cluster import SourceCluster
 
 from kubedrill.clusters import edited_files
-from kubedrill.config.component_settings import Imported
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.verdict import Ending
 from kubedrill.kube.components.static_manifest import Manifest
-from kubedrill.kube.settings import comparison, static_pods
+from kubedrill.kube.settings import comparison, computed, static_pods
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Requirement, Run
@@ -49,7 +48,9 @@ def edit(type: str, name: str, value: Any, **more: Any) -> Edit:
 def test_an_edited_manifest_is_read_as_that_edit(source: SourceCluster, change: Edit) -> None:
     manifest = Manifest(SCHEDULER, json.dumps(source.pod("a", SCHEDULER)))
     pod = yaml.safe_load(edited_files.edit_manifest(manifest, [change]))
-    assert comparison.list_edits(SCHEDULER, static_pods.read_pod(SCHEDULER, pod), {}) == [change]
+    live = static_pods.read_pod(SCHEDULER, pod)
+    own_values = computed.compute(SCHEDULER, {}, {SCHEDULER: pod})
+    assert comparison.list_edits(SCHEDULER, live, {}, own_values) == [change]
 
 
 def test_a_field_of_the_kubelet_leaves_its_neighbors_alone() -> None:
@@ -116,14 +117,3 @@ def test_new_defaults_and_new_settings_are_no_loss(source: SourceCluster, lab: M
     check.require_kept()
     assert judged(lab).ok
     lab.note.assert_not_called()
-
-
-def test_a_pass_names_what_was_not_tested(lab: Mock) -> None:
-    imported = Imported(
-        like="production", untried=("kube-apiserver --oidc-client-id",), unread=("etcd",)
-    )
-    lab.cluster.spec = ClusterSpec(workers=0, imported=imported)
-    SettingsCheck(lab).require_kept()
-    untried, unread = (call.args[0] for call in lab.note.call_args_list)
-    assert untried.endswith("--oidc-client-id")
-    assert unread.endswith("etcd")

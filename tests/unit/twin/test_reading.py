@@ -12,6 +12,7 @@ from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError
+from kubedrill.twin import omissions
 
 
 def list_edits(spec: ClusterSpec) -> list[str]:
@@ -23,7 +24,7 @@ def test_a_cluster_that_nobody_has_edited_has_no_edits(
 ) -> None:
     spec = source.twin(tmp_path)
     assert (spec.control_planes, spec.workers, spec.kubernetes) == (3, 1, "~1.34.3")
-    assert (spec.imported.edits, spec.imported.untried, spec.imported.unread) == ({}, (), ())
+    assert (spec.imported.edits, spec.imported.lacking, spec.imported.unread) == ({}, {}, ())
     assert not [path for path in source.paths if "secret" in path]
 
 
@@ -108,7 +109,7 @@ def test_planted_secrets_and_addresses_arrive_nowhere(
         "nodePortAddresses",
     ):
         assert [line for line in said if line.startswith("left out") and name in line], name
-    assert "kube-apiserver --oidc-issuer-url on control-plane-1" in spec.imported.untried
+    assert "oidc-issuer-url" in [edit.name for edit in spec.imported.lacking["control-plane-1"]]
 
 
 def test_one_worker_of_each_kind(source: SourceCluster, tmp_path: Path) -> None:
@@ -178,7 +179,7 @@ def test_a_missing_permission_leaves_its_part_out(
     assert f"not read: {unread}" in spec.imported.changes
     assert spec.control_planes == 3
     assert all(edit.survives for of_node in spec.imported.edits.values() for edit in of_node)
-    assert not spec.imported.untried
+    assert not omissions.find_untested_edits(spec)
 
 
 def test_a_managed_cluster_is_refused(source: SourceCluster, tmp_path: Path) -> None:

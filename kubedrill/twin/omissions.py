@@ -1,0 +1,78 @@
+"""List what a cluster lacks of the source or the file from which its settings were imported."""
+
+from __future__ import annotations
+
+import re
+
+from kubedrill.config import edits
+from kubedrill.config.edits import Edit
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.results.run import Omission
+
+# The parts of a source that can hold hand edits, or tell them from settings: {name: how its line
+# begins}. Saved twins store only the lines, so their beginnings must not change.
+_PARTS_WITH_EDITS = {
+    "static-pods": r"hand edits of the static pods|\S+ of control-plane-\d+, which has no mirror",
+    "kubelets": r"hand edits of \S+ kubelet|the workers, zones, taints and hand edits",
+    "kubeadm-config": r"the ConfigMap kubeadm-config",
+    "kubelet-config": r"the ConfigMap kubelet-config",
+}
+
+
+def list_all(spec: ClusterSpec) -> list[Omission]:
+    imported = spec.imported
+    omissions = [*list_edits(find_untested_edits(spec), spec), *list_unread(spec)]
+    for line in edits.describe_all(_find_lacking(spec, survives=True), spec.node_keys()):
+        omissions.append(Omission("setting", "", f"left out {line}, which survives an upgrade"))
+    for change in imported.changes:
+        if not change.startswith((edits.LEFT_OUT, edits.NOT_READ)):  # these are listed above
+            omissions.append(Omission("setting", "", change))
+    return omissions
+
+
+def find_untested_edits(spec: ClusterSpec) -> dict[str, list[Edit]]:
+    """Return, by node, the source's edits that an upgrade drops and no node of the twin has."""
+    return _find_lacking(spec, survives=False)
+
+
+def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[Omission]:
+    """Return one omission for each setting, whatever its nodes and values."""
+    by_name: dict[str, dict[str, list[Edit]]] = {}
+    for node, node_edits in edits_by_node.items():
+        for edit in node_edits:
+            by_name.setdefault(edit.full_name, {}).setdefault(node, []).append(edit)
+    omissions = []
+    for name, same_setting in by_name.items():
+        described = " and ".join(edits.describe_all(same_setting, spec.node_keys()))
+        text = f"an upgrade drops your hand edit {described}, which the twin lacks"
+        omissions.append(Omission("edit", name, text))
+    return omissions
+
+
+def list_unread(spec: ClusterSpec) -> list[Omission]:
+    return [_describe_unread(part) for part in spec.imported.unread]
+
+
+def _describe_unread(part: str) -> Omission:
+    text = f"{edits.NOT_READ}{part}"
+    for name, beginning in _PARTS_WITH_EDITS.items():
+        if re.match(beginning, part):
+            return Omission("unread", f"unread:{name}", text)
+    return Omission("setting", "", text)
+
+
+def _find_lacking(spec: ClusterSpec, *, survives: bool) -> dict[str, list[Edit]]:
+    lacking = spec.imported.list_lacking_edits()
+    present = set()
+    for node, node_edits in spec.imported.edits.items():
+        if node in spec.node_keys():
+            present |= {edit.describe() for edit in node_edits}
+        else:  # the node was removed from a kept twin
+            lacking.setdefault(node, []).extend(node_edits)
+
+    wanted: dict[str, list[Edit]] = {}
+    for node, node_edits in lacking.items():
+        for edit in node_edits:
+            if edit.survives == survives and not edit.is_default and edit.describe() not in present:
+                wanted.setdefault(node, []).append(edit)
+    return wanted
