@@ -213,8 +213,16 @@ def _judge_as_on_idle_host(
 def _blame_load(sent: Sequence[Sample], sampling: Sampling) -> Excuse:
     """Name what used the CPUs during the excused requests, or else during all requests."""
     excused_samples = [sample for sample in sent if is_excused(sample, sampling)]
-    windows = [(sample.start, sample.end) for sample in excused_samples or sent]
+    windows = [_find_excusing_window(sample, sampling) for sample in excused_samples or sent]
     return sampling.load.blame(windows)
+
+
+def _find_excusing_window(sample: Sample, sampling: Sampling) -> Window:
+    """Return the time of a request, or the time before it if the load then has misrouted it."""
+    before = (sample.start - sampling.shutdown_seconds, sample.start)
+    if failures.is_misrouted(sampling.probe, sample) and sampling.load.explains(before):
+        return before
+    return sample.start, sample.end
 
 
 def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> LimitResult:

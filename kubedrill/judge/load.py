@@ -19,17 +19,19 @@ from kubedrill.results.run import Cause, Overload, Window
 # needs more than the remainder on an idle host is nearly too slow anyway.
 _EXPLAINING_SHARE = 0.5
 # A CPU limit or other programs are named as the cause if they took more than this share of the
-# time.
+# time. If more than this share was idle, nobody has used all cores.
 _BLAMED_SHARE = 0.25
 _OVERLOAD_WORDS: dict[Overload, str] = {
     "limit": "a CPU limit held the nodes back",
     "others": "other programs or the hypervisor took the cores",
     "nodes": "the nodes themselves used all cores",
+    "bursts": "the nodes waited for a core at times, although the cores were not always full",
 }
 ADVICE: dict[Overload, str] = {
     "limit": "raise the CPU limit of Docker or of the CI job, and run the same command again",
     "others": "close other programs, and run the same command again",
     "nodes": "stop your other clusters, or use a machine with more cores",
+    "bursts": "run the same command again; if this recurs, use a machine with more cores",
     "": "run the same command again on an idle machine",
 }
 # A cumulative counter: pairs of a time in the run, and the total seconds counted up to that time.
@@ -72,19 +74,19 @@ class HostLoad:
         self.log = log or LoadLog()
         # Each counter starts with 0 at the first reading of the CPUs, if there is one.
         origin = [(time, 0.0) for time, _ in self.log.cpu[:1]]
-        # Three cumulative counters: time stolen by the hypervisor, time taken by the hypervisor or
-        # by other programs, and time with all cores busy.
+        # Cumulative counters: time stolen by the hypervisor, time taken by the hypervisor or by
+        # other programs, idle time, and time with all cores busy.
         self._stolen = list(origin)
         self._taken_by_others = list(origin)
+        self._idle = list(origin)
         saturated = list(origin)
         for (start, before), (end, after) in pairwise(self.log.cpu):
             busy, stolen = cpu.compute_shares(before, after) or (0, 0)
             others = (after.others - before.others) / max(after.total - before.total, 1)
             seconds = end - start
             _append_reading(self._stolen, end, stolen * seconds)
-            # Idle time counts too: if nodes wait while cores seem idle, niced programs are using
-            # them.
-            _append_reading(self._taken_by_others, end, max(stolen + others, 1 - busy) * seconds)
+            _append_reading(self._taken_by_others, end, (stolen + others) * seconds)
+            _append_reading(self._idle, end, (1 - busy) * seconds)
             _append_reading(saturated, end, seconds if busy >= cpu.SATURATED_SHARE else 0)
         # Without figures from the kernel, assume that nodes waited whenever all cores were busy.
         self._waits = self.log.waits or saturated
@@ -128,10 +130,13 @@ class HostLoad:
         seconds = sum(end - start for start, end in windows)
         throttled_seconds = sum(_measure_growth(self.log.throttled, window) for window in windows)
         taken_seconds = sum(_measure_growth(self._taken_by_others, window) for window in windows)
+        idle_seconds = sum(_measure_growth(self._idle, window) for window in windows)
         if throttled_seconds > _BLAMED_SHARE * seconds:
             overload = "limit"
         elif taken_seconds > _BLAMED_SHARE * seconds:
             overload = "others"
+        elif idle_seconds > _BLAMED_SHARE * seconds:
+            overload = "bursts"
         return Excuse(f"{_OVERLOAD_WORDS[overload]}: {cpu.TOO_BUSY}", "busy", overload)
 
 

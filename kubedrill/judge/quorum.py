@@ -11,6 +11,13 @@ from kubedrill.results import observed
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import Requirement, Window
 
+# The `kind` of the requirement on the quorum, if that was lost.
+LOSS_KIND = "quorum"
+CURE = (
+    "take one node at a time (in a playbook: `serial: 1`), "
+    "and wait until its member of etcd is healthy again"
+)
+
 
 @dataclass(frozen=True)
 class Explanation:
@@ -64,7 +71,7 @@ def require_kept(history: ClusterHistory, outages: Sequence[Window] = ()) -> Req
     text = "etcd keeps its quorum"
     losses = list_losses(history, outages)
     if losses:
-        return Requirement(text, losses[0].reason, ok=False, proven=True)
+        return Requirement(text, losses[0].reason, False, {"kind": LOSS_KIND}, proven=True)
     if _may_be_lost_unseen(history):
         return Requirement(text, "its members could not be observed", ok=False, undecided="other")
     return Requirement(text, f"most of its {len(history.members)} members always ran", ok=True)

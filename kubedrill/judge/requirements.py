@@ -46,6 +46,8 @@ AWAKE = "awake"
 ANSWERED = "answered"
 # The kind of the requirement that the user's maintenance procedure leaves the cluster intact.
 CLUSTER_INTACT = "whole"
+# The kind of the requirement that stands for the `Unmet` with which a drill ended.
+EXPECTATION = "expectation"
 # The usual interval between two requests of a probe, in seconds. It is longer only if the host
 # cannot sustain that rate.
 USUAL_INTERVAL_SECONDS = 0.1
@@ -264,6 +266,11 @@ def _make_rule(kind: str, restored: Restored | None) -> dict[str, Any]:
     if restored:
         return {"kind": kind, "restored": asdict(restored)}
     return {"kind": kind}
+
+
+def missed_expectation(error: str) -> Requirement:
+    """Return the missed requirement of a drill that ended with this `Unmet`."""
+    return Requirement("what the drill expects happens", error, False, {"kind": EXPECTATION})
 
 
 def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:

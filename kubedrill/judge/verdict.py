@@ -14,9 +14,11 @@ from kubedrill.judge.load import Excuse
 from kubedrill.judge.requirements import (
     ANSWERED,
     AWAKE,
+    EXPECTATION,
     describe_undecided,
     is_proven_failure,
     mark_undecided,
+    missed_expectation,
 )
 from kubedrill.results.run import Cause, Overload, Requirement, Verdict
 from kubedrill.terminal.console import several
@@ -88,6 +90,15 @@ class RunDoubt:
     reason: str
     probes: frozenset[str] | None = None
 
+    @classmethod
+    def of_pass(cls, reason: str) -> RunDoubt:
+        """Return a doubt that keeps the run from passing, but voids nothing."""
+        return cls(reason, frozenset())
+
+    @property
+    def voids_nothing(self) -> bool:
+        return self.probes == frozenset()
+
     def voids(self, requirement: Requirement) -> bool:
         """Return whether this doubt makes the result of a requirement unreliable."""
         if is_proven_failure(requirement):
@@ -128,6 +139,7 @@ def judge(
     A proven failure always fails the run. Any other missed requirement fails it unless a doubt
     voids that requirement. A doubt that is given as a plain string concerns all measurements.
     """
+    requirements = _add_old_failure(ending, requirements)
     # Flaws of the run itself: the host slept (AWAKE), or a probe never got a response (ANSWERED).
     # They come first in the reason, unless there is a proven failure.
     run_flaws = describe_undecided(item for item in requirements if item.kind in (AWAKE, ANSWERED))
@@ -135,15 +147,13 @@ def judge(
     missed = [
         item for item in void_doubted(ending, requirements, doubts) if item.state == "not met"
     ]
-    certainly_missed = [item for item in missed if is_proven_failure(item)]
     in_doubt = [item for item in requirements if item.state == "undecided"]
     has_slept = any(item.kind == AWAKE for item in requirements)
+    if has_slept:
+        missed = [item for item in missed if is_proven_failure(item)]
 
-    if certainly_missed:
-        return _build_failure(certainly_missed, run_flaws)
     # `missed` contains only requirements that no doubt voids, so they outweigh the doubts.
-    is_doubted = bool(all_doubts) or ending.untrustworthy
-    if is_doubted and missed and not has_slept:
+    if missed:
         return _build_failure(missed, run_flaws)
     if ending.untrustworthy:
         cause = "other" if run_flaws else ending.cause
@@ -154,10 +164,6 @@ def judge(
         return Judged("inconclusive", _join_reasons(*run_flaws, *doubt_reasons), "other")
     if has_slept:
         return Judged("inconclusive", _join_reasons(*run_flaws), "other", by_requirements=True)
-    if ending.error:
-        return Judged("failed", _join_reasons(*run_flaws, ending.error))
-    if missed:
-        return _build_failure(missed, run_flaws)
     if in_doubt:
         return _build_inconclusive(in_doubt, run_flaws)
     if not requirements:
@@ -165,14 +171,30 @@ def judge(
     return Judged("passed", f"{several(len(requirements), 'requirement')} met")
 
 
+def _add_old_failure(ending: Ending, requirements: Sequence[Requirement]) -> Sequence[Requirement]:
+    """Add the requirement for an `Unmet`, which runs of earlier releases have only as an ending."""
+    is_recorded = any(item.kind == EXPECTATION for item in requirements)
+    if ending.error and not ending.untrustworthy and not is_recorded:
+        return [missed_expectation(ending.error), *requirements]
+    return requirements
+
+
 def _build_failure(missed: Sequence[Requirement], run_flaws: Sequence[str]) -> Judged:
     """Return the verdict of a run that has missed these requirements."""
-    misses = "not met: " + "; ".join(f"{item.text}: {item.measured}" for item in missed)
-    if is_proven_failure(missed[0]):
+    misses = _join_reasons(*map(_describe_miss, missed))
+    if missed[0].kind != EXPECTATION:
+        misses = f"not met: {misses}"
+    if any(map(is_proven_failure, missed)):
         reason = _join_reasons(misses, *run_flaws)
     else:
         reason = _join_reasons(*run_flaws, misses)
     return Judged("failed", reason, probes=_list_probes(missed), by_requirements=True)
+
+
+def _describe_miss(requirement: Requirement) -> str:
+    if requirement.kind == EXPECTATION:
+        return requirement.measured
+    return f"{requirement.text}: {requirement.measured}"
 
 
 def _build_inconclusive(in_doubt: Sequence[Requirement], run_flaws: Sequence[str]) -> Judged:

@@ -427,6 +427,7 @@ class Evidence:
         doubts: why the samples cannot be trusted.
         ending: how the run ended, for example with an error.
         later_runs: the outcomes of the drills that `--event` added after this run.
+        pass_doubts: those of the `doubts` that only keep the run from passing.
     """
 
     rows: tuple[TableRow, ...]
@@ -436,6 +437,7 @@ class Evidence:
     ending: Ending
     doubts: tuple[str, ...] = ()
     later_runs: tuple[RunOutcome, ...] = ()
+    pass_doubts: tuple[str, ...] = ()
 
 
 def save(evidence: Evidence, directory: Path) -> None:

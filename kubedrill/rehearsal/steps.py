@@ -179,12 +179,21 @@ def _install_play_and_judge(
     parts = player.choose_runner_parts(
         drill, deletes_cluster=leave_in_place and is_last and not site.kept
     )
+    is_temporary = not (site.kept or site.is_borrowed)
     # `measure` calls `body`, which fills in the variables above. It records an error of `body` in
     # `measured.ending`.
-    with runner.measure(scenario, site.cluster, site.console, parts=parts) as measured:
+    with runner.measure(
+        scenario, site.cluster, site.console, parts=parts, is_cluster_temporary=is_temporary
+    ) as measured:
         measured = player.add_samples(measured, more_samples)
         evidence = Evidence(
-            plan.rows.all, plan.limits, plan.advice, played, measured.ending, measured.doubts
+            plan.rows.all,
+            plan.limits,
+            plan.advice,
+            played,
+            measured.ending,
+            measured.doubts,
+            pass_doubts=measured.pass_doubts,
         )
         run = verdict.judge(measured.run, measured.samples, evidence)  # 4. judge
         result = result_files.save_run(measured, run, evidence, site.console)  # 5. report

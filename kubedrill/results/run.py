@@ -30,8 +30,9 @@ CellState = Literal[
 ]
 # Why a run or a requirement has no verdict: only because the host was busy, or for another reason.
 Cause = Literal["", "busy", "other"]
-# What overloaded the host: a CPU limit, other programs, or the cluster's own nodes.
-Overload = Literal["", "limit", "others", "nodes"]
+# What overloaded the host: a CPU limit, other programs, or the cluster's own nodes. With 'bursts',
+# nodes waited for a core although much of the time was idle.
+Overload = Literal["", "limit", "others", "nodes", "bursts"]
 # A start and an end, in seconds of the run.
 Window = tuple[float, float]
 # The prefix of the names of probes that call one of the user's Services.
@@ -57,6 +58,7 @@ _OPTIONAL_KEYS = (
     "failed_requests",
     "lanes_in_reason",
     "overload",
+    "is_cluster_temporary",
 )
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
@@ -528,6 +530,7 @@ class Run:
         previous: the name of the sibling directory with the last run of the same `command`.
         plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is
             among the `parts`.
+        is_cluster_temporary: whether the cluster is removed after the drills.
     """
 
     drill: str
@@ -576,6 +579,7 @@ class Run:
     previous: str = ""
     plugin: str = ""
     omissions: tuple[Omission, ...] = ()
+    is_cluster_temporary: bool = False
 
     @property
     def is_rehearsal(self) -> bool:

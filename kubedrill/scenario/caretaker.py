@@ -173,6 +173,12 @@ class Caretaker:
         """
         if not self._own_namespaces:
             return
+        if lab.is_judged_broken:
+            # Its controllers may never finish the deletion. The next drill waits for it.
+            flags = ("--ignore-not-found", "--wait=false")
+            with contextlib.suppress(KubedrillError):
+                lab.kubectl("delete", "namespace", *self._own_namespaces, *flags, timeout=5)
+            return
         timeout_flag = f"--timeout={lab.cluster.limit(30):g}s"
         kinds = "deployments,daemonsets,statefulsets,replicasets,pods"
         deletions: list[tuple[str, ...]] = [

@@ -27,6 +27,7 @@ from kubedrill.host.clock import Jump
 from kubedrill.judge import recoveries
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.findings import omissions
+from kubedrill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, Doubt, RequestLimit
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.judge.verdict import Inconclusive, Unmet
@@ -525,7 +526,8 @@ class Lab:
         """
         seconds *= self.cluster.slowdown
         began_at = self.now()
-        with live_line.waiting_for(f"{seconds:g} s of samples"):
+        # A pause never gives up, so the line shows no deadline.
+        with live_line.waiting_for(f"{seconds:g} s of samples"), live_line.polling("a pause"):
             until(
                 lambda: self.now() - began_at,
                 lambda elapsed: (elapsed >= seconds, f"{elapsed:.0f} s"),
@@ -677,15 +679,25 @@ class Lab:
 
     # Requirements
 
+    @property
+    def is_judged_broken(self) -> bool:
+        """Whether the drill itself has found the cluster broken.
+
+        Nothing waits for the cluster then, and its state is no reason to doubt the run.
+        """
+        kinds = (rules.CLUSTER_INTACT, FLAWS_KIND)
+        return any(item.kind in kinds and not item.ok for item in self.requirements)
+
     def verify(self) -> None:
         """Stop sampling, and begin to check requirements.
 
         Call this once all faults are undone and all is settled.
         """
-        self.monitor.await_proven_recoveries()
+        if not self.is_judged_broken:
+            self.monitor.await_proven_recoveries()
         self._narrator.enter("verify")
         self.monitor.stop()
-        self.monitor.complete()
+        self.monitor.complete(tries_once=self.is_judged_broken)
         self.has_verified = True
         # Check the user's pods now, since the drill may restore a checkpoint next.
         self.services.watched.detect_hits(self.api)

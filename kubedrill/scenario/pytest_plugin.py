@@ -224,6 +224,7 @@ class DrillItem(pytest.Item):
                 parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
                 watching=self.request.watching,
                 summary=self.shows_result,
+                is_cluster_temporary=self.pool.will_remove(cluster),
             )
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error

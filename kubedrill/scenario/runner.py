@@ -24,8 +24,7 @@ from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded as saved_builds
 from kubedrill.judge.findings import omissions
-from kubedrill.judge.findings.flaws import FLAWS_KIND
-from kubedrill.judge.requirements import CLUSTER_INTACT
+from kubedrill.judge.requirements import missed_expectation
 from kubedrill.judge.verdict import (
     Ending,
     Inconclusive,
@@ -44,7 +43,7 @@ from kubedrill.results.run import ClusterEvent, Run, Sample
 from kubedrill.scenario import Scenario, discovery, rejudge, timeouts
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.output import mistakes, repeat_command, result_screen
+from kubedrill.scenario.output import mistakes, removed_cluster, repeat_command, result_screen
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.probe_limits import UserLimit
 from kubedrill.scenario.safeguards import kept_secrets
@@ -123,6 +122,7 @@ class Measured:
         run: judged by the drill's own requirements. Its reason lacks the notes.
         doubts: why the samples cannot be trusted.
         keep: saves the run with its final verdict, and the cluster's logs if it has not passed.
+        pass_doubts: those of the `doubts` that only keep the run from passing.
     """
 
     run: Run
@@ -131,6 +131,7 @@ class Measured:
     ending: Ending
     doubts: tuple[str, ...]
     keep: Callable[[Run], None]
+    pass_doubts: tuple[str, ...] = ()
 
 
 def run(
@@ -143,6 +144,7 @@ def run(
     watching: Watching | None = None,
     summary: bool = True,
     cluster_flags: Sequence[str] = (),
+    is_cluster_temporary: bool = False,
 ) -> tuple[Run, Path]:
     """Run a drill whose programs `build` has built.
 
@@ -152,6 +154,7 @@ def run(
         summary: print the figures and the verdict at the end.
         cluster_flags: the flags that select this cluster in suggested commands, unless that is
             `--name`.
+        is_cluster_temporary: the cluster is removed afterwards, so no advice may concern it.
 
     Returns:
         The run and its directory, which holds report.json, the samples, junit.xml, log.txt and
@@ -165,7 +168,15 @@ def run(
     """
     kept_run = None
     try:
-        measuring = measure(drill, cluster, console, slow=slow, parts=parts, watching=watching)
+        measuring = measure(
+            drill,
+            cluster,
+            console,
+            slow=slow,
+            parts=parts,
+            watching=watching,
+            is_cluster_temporary=is_cluster_temporary,
+        )
         with measuring as measured:
             final_run = replace(
                 notes.note_failed_requests(measured.run), cluster_flags=tuple(cluster_flags)
@@ -191,6 +202,7 @@ def measure(
     slow: bool = False,
     parts: Parts | None = None,
     watching: Watching | None = None,
+    is_cluster_temporary: bool = False,
 ) -> Iterator[Measured]:
     """Run a drill, and yield the unsaved result. Clean up the cluster after the block.
 
@@ -230,7 +242,14 @@ def measure(
             publish_progress()
             caretaker = classes.caretaker(cluster, console)
             measured = _sample_and_judge(
-                drill, caretaker, lab, narrator, directory, clock, watching or Watching()
+                drill,
+                caretaker,
+                lab,
+                narrator,
+                directory,
+                clock,
+                watching or Watching(),
+                is_cluster_temporary,
             )
             try:
                 with live_line.waiting_for("the report, and the logs of a run that has not passed"):
@@ -255,6 +274,7 @@ def _sample_and_judge(
     directory: Path,
     clock: RunClock,
     watching: Watching,
+    is_cluster_temporary: bool,
 ) -> Measured:
     """Call a drill, undo the faults that it has left, and judge the run."""
     stopwatch = cpu.Stopwatch(read=cpu.read)
@@ -267,11 +287,28 @@ def _sample_and_judge(
     cpu_usage = stopwatch.taken()
     if cpu_usage.words:
         lab.fact("the host's CPU was", cpu_usage.words)
+    if is_cluster_temporary:
+        ending, doubts = _drop_advice_on_cluster(lab, ending, doubts)
     judged_run = _build_run(drill, caretaker, lab, narrator, clock, ending, doubts)
+    judged_run = replace(judged_run, is_cluster_temporary=is_cluster_temporary)
     keep = partial(_save_run, caretaker, lab, directory, cpu_usage)
     ending = replace(ending, is_interrupted=drill_ending.is_interrupted)
     reasons = tuple(doubt.reason for doubt in doubts)
-    return Measured(judged_run, directory, lab.monitor.samples(), ending, reasons, keep)
+    pass_doubts = tuple(doubt.reason for doubt in doubts if doubt.voids_nothing)
+    samples = lab.monitor.samples()
+    return Measured(judged_run, directory, samples, ending, reasons, keep, pass_doubts)
+
+
+def _drop_advice_on_cluster(
+    lab: Lab, ending: Ending, doubts: Sequence[RunDoubt]
+) -> tuple[Ending, list[RunDoubt]]:
+    """Take such advice out of the lab's results. Return the ending and the doubts without it."""
+    drop = removed_cluster.drop_advice
+    lab.requirements = list(map(removed_cluster.drop_from_requirement, lab.requirements))
+    lab.notes = list(map(drop, lab.notes))
+    lab.background = list(map(drop, lab.background))
+    bare_doubts = [replace(doubt, reason=drop(doubt.reason)) for doubt in doubts]
+    return replace(ending, error=drop(ending.error)), bare_doubts
 
 
 def _prepare_and_call(
@@ -309,36 +346,34 @@ def _wind_down(
     stopped_at = lab.now()
     with live_line.waiting_for("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
-        health_problems = [] if _is_judged_broken(lab) else caretaker.unhealthy(lab)
+        health_problems = [] if lab.is_judged_broken else caretaker.unhealthy(lab)
     for loss in lab.rollbacks.describe_losses():
         lab.note(loss)
     # Fetch the remaining samples. If the API was down when the drill ended, it is back by now.
-    monitor.complete()
+    has_had_its_try = lab.is_judged_broken and lab.has_verified
+    if not has_had_its_try:
+        monitor.complete(tries_once=lab.is_judged_broken)
 
     # Missing samples are no further doubt if the drill ended inconclusively before sampling began.
     has_sampled = bool(monitor.names())
-    expects_samples = has_sampled or not ending.untrustworthy
+    expects_samples = (has_sampled or not ending.untrustworthy) and not lab.is_judged_broken
     doubts = _list_probe_doubts(lab, expects_samples=expects_samples)
-    doubts += map(RunDoubt, [*lab.doubts, *undo_errors])
-    doubts += map(_doubt_only_the_pass, health_problems)
+    doubts += map(RunDoubt, lab.doubts)
+    # These came after all measurements, so they cannot explain a failure.
+    doubts += map(RunDoubt.of_pass, [*undo_errors, *health_problems])
     # Nothing was sampled, and the drill's error is the reason.
     if doubts and ending.error and not has_sampled:
-        doubts.append(RunDoubt(ending.error))
+        doubts.append(RunDoubt.of_pass(ending.error))
     has_undo_timed_out = ending.late
     if has_undo_timed_out and not undo_errors and not health_problems:
         ending = _excuse_late_undo(ending, lab, stopped_at)
-    elif health_problems and not undo_errors and not ending.untrustworthy:
+    elif health_problems and not undo_errors and not ending.error:
         ending = _excuse_late_recovery(ending, lab, stopped_at, doubts)
     unused_flags = _check_user_flags(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
-    doubts += map(_doubt_only_the_pass, unused_flags)
+    doubts += map(RunDoubt.of_pass, unused_flags)
     return ending, doubts
-
-
-def _doubt_only_the_pass(reason: str) -> RunDoubt:
-    """Return a doubt that keeps the run from passing, but invalidates no probe's measurements."""
-    return RunDoubt(reason, probes=frozenset())
 
 
 def _excuse_late_undo(ending: Ending, lab: Lab, stopped_at: float) -> Ending:
@@ -362,7 +397,7 @@ def _excuse_late_recovery(
     if not excuse:
         return ending
     late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
-    return _end_inconclusively(lab, late_recovery)
+    return replace(Ending.of(late_recovery), spoils="nothing")
 
 
 def _build_run(
@@ -435,20 +470,9 @@ def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
         )
 
 
-def _is_judged_broken(lab: Lab) -> bool:
-    """Return whether the drill itself has found the cluster broken.
-
-    An unhealthy cluster is then the drill's result, and no reason to doubt the run.
-    """
-    return any(
-        requirement.kind in (CLUSTER_INTACT, FLAWS_KIND) and not requirement.ok
-        for requirement in lab.requirements
-    )
-
-
 def _list_probe_doubts(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     """Return why the samples of a run cannot be trusted."""
-    if _is_judged_broken(lab):
+    if lab.is_judged_broken:
         return []
     with live_line.waiting_for("the API, to look at the probe's pod"):
         pod_problems = probe_pod.list_doubts(lab)
@@ -550,8 +574,8 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         _reject_false_result(drill.body(lab))
     except InterruptedWithResults:
         return Ending(is_interrupted=True)
-    except Unmet as error:
-        return Ending(str(error))
+    except (Unmet, DrainFailed) as error:
+        return _end_with_failure(lab, error)
     except Inconclusive as error:
         return _end_inconclusively(lab, error) if error.cause == "busy" else Ending.of(error)
     except VacuousCheck as error:
@@ -565,17 +589,33 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         if isinstance(error.during, KeyboardInterrupt):
             lab.say(f"the heal failed: {error}")
             raise error.during from error
+        first_error = _find_error_before_undos(error)
+        if isinstance(first_error, Unmet | DrainFailed):
+            _end_with_failure(lab, first_error)
         ending = _end_inconclusively(lab, Inconclusive(f"the heal failed: {error}"))
         return replace(ending, late=error.late)
-    except DrainFailed as error:
-        excuse = None if error.is_hopeless else lab.excuse([_recent_window(lab)])
-        if excuse:
-            return _end_inconclusively(lab, Inconclusive(error.what, excuse))
-        return Ending(str(error))
     except KubedrillError as error:
         excuse = lab.excuse([_recent_window(lab)]) if timeouts.ran_out_of_time(error) else None
         return _end_inconclusively(lab, Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
+
+
+def _end_with_failure(lab: Lab, error: Unmet | DrainFailed) -> Ending:
+    """Record the error as a missed requirement, unless it is a drain that a busy host delayed."""
+    if isinstance(error, DrainFailed) and not error.is_hopeless:
+        excuse = lab.excuse([_recent_window(lab)])
+        if excuse:
+            return _end_inconclusively(lab, Inconclusive(error.what, excuse))
+    # The event log has told the error already.
+    lab.requirements.append(missed_expectation(str(error)))
+    return Ending(str(error))
+
+
+def _find_error_before_undos(error: BaseException | None) -> BaseException | None:
+    """Return the error that ended a block, however many undos have failed after it."""
+    while isinstance(error, HealFailed):
+        error = error.during
+    return error
 
 
 def _end_inconclusively(lab: Lab, error: Inconclusive) -> Ending:
@@ -621,7 +661,7 @@ def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
         with live_line.waiting_for("the cluster's events"):
-            cluster_events = lab.read(lab.api.events, within=6)
+            cluster_events = lab.read(lab.api.events, within=0 if lab.is_judged_broken else 6)
     except TimedOut:
         return ()
     events = []

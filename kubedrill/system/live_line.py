@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import math
 import os
 import sys
 import termios
@@ -27,6 +28,8 @@ _FRAME_SECONDS = 0.2
 _QUIET_SECONDS = 0.6
 # Seconds of silence after which a pipe gets the line's text as an ordinary line.
 _QUIET_SECONDS_IN_PIPE = 25.0
+# Seconds after which a wait says when it will give up.
+_LASTING_SECONDS = 5.0
 
 
 @dataclass(eq=False)
@@ -36,6 +39,17 @@ class _Activity:
     description: str
     thread: int
     observed_state: str = ""
+    # While the activity polls: its time limit, and a function that returns the seconds left.
+    limit: float = math.inf
+    read_seconds_left: Callable[[], float] | None = None
+
+    def describe_deadline(self) -> str:
+        """Return a suffix that says when a lasting wait gives up; '' for any other activity."""
+        if self.read_seconds_left is None or self.limit == math.inf:
+            return ""
+        seconds_left = max(0.0, self.read_seconds_left())
+        is_lasting = self.limit - seconds_left >= _LASTING_SECONDS
+        return f" (giving up in {seconds_left:.0f} s)" if is_lasting else ""
 
 
 _lock = threading.RLock()
@@ -161,20 +175,58 @@ def showing(words: str) -> Iterator[None]:
         yield
     finally:
         note("")  # a note belongs to the activity that has just ended
+        _remove(activity)
+
+
+@contextlib.contextmanager
+def polling(
+    what: str, limit: float = math.inf, read_seconds_left: Callable[[], float] = float
+) -> Iterator[Callable[[str], None]]:
+    """Show a wait's deadline with this thread's newest activity. Yield a function to show a state.
+
+    A wait inside another one shows nothing. `what` is shown only if the line would be empty.
+    """
+    with contextlib.ExitStack() as stack:
         with _lock:
-            _activities.remove(activity)
+            if not _activities and threading.current_thread() is threading.main_thread():
+                _activities.append(_Activity(f"waiting: {what}", threading.get_ident()))
+                stack.callback(_remove, _activities[-1])
+            activity = _find_own_activity()
+        if activity is None or activity.read_seconds_left is not None:
+            yield lambda _state: None
+            return
+        activity.limit = limit
+        activity.read_seconds_left = read_seconds_left
+        try:
+            yield show_observed_state
+        finally:
+            with _lock:
+                activity.read_seconds_left = None
+                activity.observed_state = ""
 
 
 def show_observed_state(present: str) -> None:
-    """Append the latest observed state to this thread's newest activity.
+    """Append the latest observed state to this thread's newest activity."""
+    activity = _find_own_activity()
+    if activity:
+        activity.observed_state = present
 
-    This function fits the `seen` parameter of `wait.until`.
-    """
+
+def describe_deadline() -> str:
+    """Return a suffix that says when this thread's wait gives up; '' unless the wait lasts."""
+    activity = _find_own_activity()
+    return activity.describe_deadline() if activity else ""
+
+
+def _find_own_activity() -> _Activity | None:
     thread = threading.get_ident()
     with _lock:
-        thread_activities = [activity for activity in _activities if activity.thread == thread]
-        if thread_activities:
-            thread_activities[-1].observed_state = present
+        return next((item for item in reversed(_activities) if item.thread == thread), None)
+
+
+def _remove(activity: _Activity) -> None:
+    with _lock:
+        _activities.remove(activity)
 
 
 def note(text: str) -> None:
@@ -190,7 +242,7 @@ def _compose_text() -> str:
         return "working"
     newest = _activities[-1]
     other_threads = len({activity.thread for activity in _activities}) - 1
-    description = newest.description
+    description = newest.description + newest.describe_deadline()
     if other_threads:
         description += f" (and {other_threads} more)"
     return wait_words.append_observed_state(description, newest.observed_state)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Generic, Protocol, TypeVar, cast
 
 from kubedrill.errors import Hopeless, KubedrillError, TimedOut
-from kubedrill.system import check_results, connection_errors
+from kubedrill.system import check_results, connection_errors, live_line
 
 # Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds
 # before the end.
@@ -18,6 +19,7 @@ _DIAGNOSE_EVERY_SECONDS = 5.0
 # Seconds for which the diagnosis must remain a Hopeless error before the wait ends. Kubernetes may
 # notice a change up to 10 s late: the scheduler waits that long before it retries a pod.
 _HOPELESS_AFTER_SECONDS = 10.0
+_NO_EXPLANATION = "the check does not hold"
 
 T = TypeVar("T")
 # Whether a check has passed, and its explanation.
@@ -57,7 +59,8 @@ def until(
         what: a name of the condition, for the error.
         every: seconds between two reads.
         transient: errors of `read` that only mean "not yet".
-        seen: progress callback, called with the check's explanation each time that changes.
+        seen: progress callback, called with the check's explanation each time that changes. By
+            default, the live line shows the explanation. It always shows the time that is left.
         because: diagnoses why the check fails, and returns an error or None. It is called every
             5 s and at the timeout, whose error then includes the diagnosis. If it keeps returning
             a `Hopeless` error (waiting will not help) for 10 s, that error is raised early.
@@ -70,7 +73,6 @@ def until(
     import tenacity  # imported late, so that commands that never wait start faster
 
     started_at = clock.monotonic()
-    poller = _ConditionPoller(read, check, transient, seen, because, clock, started_at)
 
     def seconds_left() -> float:
         return within - (clock.monotonic() - started_at)
@@ -89,13 +91,21 @@ def until(
         sleep=clock.sleep,
     )
     try:
-        retrying(poller.poll_once)
+        with live_line.polling(what, within, seconds_left) as show_state:
+            report = seen or partial(_show_if_explained, show_state)
+            poller = _ConditionPoller(read, check, transient, report, because, clock, started_at)
+            retrying(poller.poll_once)
     except tenacity.RetryError:
         waited = clock.monotonic() - started_at
         message = f"{what}: not within {within:g} s (waited {waited:.1f} s)"
         raise _timeout_error(message, poller.last_explanation, because()) from poller.last_error
     # The check has passed, so a state has been read.
     return cast(T, poller.last_state)
+
+
+def _show_if_explained(show_state: Callable[[str], None], explanation: str) -> None:
+    if explanation != _NO_EXPLANATION:
+        show_state(explanation)
 
 
 class _ConditionPoller(Generic[T]):
@@ -106,7 +116,7 @@ class _ConditionPoller(Generic[T]):
         read: Callable[[], T],
         check: Callable[[T], object],
         transient_errors: tuple[type[Exception], ...],
-        report_progress: Callable[[str], None] | None,
+        report_progress: Callable[[str], None],
         diagnose: Callable[[], KubedrillError | None],
         clock: Clock,
         started_at: float,
@@ -131,7 +141,7 @@ class _ConditionPoller(Generic[T]):
         self.last_explanation = explanation
         if has_passed:
             return True
-        if is_news and self._report_progress is not None:
+        if is_news:
             self._report_progress(explanation)
         if self._clock.monotonic() - self._diagnosed_at >= _DIAGNOSE_EVERY_SECONDS:
             self._raise_if_hopeless()
@@ -147,7 +157,7 @@ class _ConditionPoller(Generic[T]):
         self.last_error = None
         has_passed, explanation = check_results.read(self._check(state))
         # Do not fall back on printing the state, which may contain a secret.
-        return has_passed, explanation or "the check does not hold"
+        return has_passed, explanation or _NO_EXPLANATION
 
     def _raise_if_hopeless(self) -> None:
         """End the wait if the diagnosis is a Hopeless error, and has been for a while."""

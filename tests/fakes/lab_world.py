@@ -105,7 +105,7 @@ class FakeMonitor:
         """End."""
         self.stops += 1
 
-    def complete(self) -> None:
+    def complete(self, *, tries_once: bool = False) -> None:
         assert self.stops
 
     def await_proven_recoveries(self) -> None:

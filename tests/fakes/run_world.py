@@ -174,9 +174,9 @@ def monitor_of(world: World) -> type:
         def doubts(self) -> list[str]:
             return world.doubts if self.stopped else ["nothing was sampled"]
 
-        def complete(self) -> None:
+        def complete(self, *, tries_once: bool = False) -> None:
             """What could not be had before the heal."""
-            world.did.append("fetch")
+            world.did.append("fetch once" if tries_once else "fetch")
 
     return FakeMonitor
 

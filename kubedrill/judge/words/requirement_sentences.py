@@ -11,12 +11,13 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kubedrill.judge import outages, recoveries
+from kubedrill.judge import outages, quorum, recoveries
 from kubedrill.judge.findings import controllers, flaws, lost_agents
 from kubedrill.judge.findings.lost_settings import SETTINGS_KIND
 from kubedrill.judge.findings.omissions import OMISSION_KIND
 from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.requirements import EXPECTATION
 from kubedrill.judge.words import plain_reasons
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.old_requirements import read_doubt, read_found
@@ -347,8 +348,10 @@ def _describe_failed(figures: ProbeFigures) -> str:
 
 def _describe_other_kind(run: Run, item: Requirement) -> str:
     """Describe any other kind of requirement. The fallback is 'expected: ...; saw: ...'."""
-    if item.kind == OMISSION_KIND:
+    if item.kind in (OMISSION_KIND, quorum.LOSS_KIND):
         return item.measured
+    if item.kind == EXPECTATION:
+        return plain_reasons.reword_reason(item.measured)
     controller_observations = controllers.read_observations([item])
     if controller_observations:
         return controller_observations[0].describe()

@@ -8,9 +8,10 @@ from __future__ import annotations
 from functools import partial
 from itertools import chain
 
+from kubedrill.judge import quorum
 from kubedrill.judge.findings import controllers, failovers, lost_agents, omissions
 from kubedrill.judge.limits import RECOVERY_TIME
-from kubedrill.judge.requirements import ANSWERED, AWAKE
+from kubedrill.judge.requirements import ANSWERED, AWAKE, EXPECTATION
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.judge.words.requirement_sentences import describe_requirement as describe_requirement
@@ -74,9 +75,14 @@ def _list_lines(run: Run) -> list[str]:
             others = [f"also: {first}", *further]
             first = root_cause
     has_given_up = run.has_stopped_early and any(step.kind == "fail" for step in run.steps)
-    if missed_by_agents or (has_given_up and not run.by_requirements):
+    is_told_first = not run.by_requirements or _is_expectation_first(run)
+    if missed_by_agents or (has_given_up and is_told_first):
         first = "; ".join(filter(None, [worst_outage.describe(run), first]))
     return [first, *others]
+
+
+def _is_expectation_first(run: Run) -> bool:
+    return any(item.kind == EXPECTATION for item in list_unmet(run)[:1])
 
 
 def _list_reasons(run: Run) -> list[str]:
@@ -105,19 +111,30 @@ def _list_reasons(run: Run) -> list[str]:
 
 
 def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
-    """Return the lines of the run's own reason, followed by a line for each unmet requirement."""
+    """Return the lines of the run's own reason, and a line for each unmet requirement."""
     reason = notes.read_bare_reason(run)
     # Skip AWAKE (the host slept) and ANSWERED (a probe never worked): `reason` includes them.
-    others = [
-        f"also: {describe_requirement(run, item)}"
-        for item in missed
-        if item.kind not in (AWAKE, ANSWERED)
-    ]
+    items = [item for item in missed if item.kind not in (AWAKE, ANSWERED)]
+    # Skip an `Unmet`, too, if a doubt repeats it.
+    items = [item for item in items if item.kind != EXPECTATION or item.measured not in reason]
     # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
-        return [f"this precondition does not hold: {reason}", *others]
-    lines = [*plain_reasons.reword_reason(reason).splitlines(), *others]
-    return lines or ["no reason was recorded"]
+        lines = [f"this precondition does not hold: {reason}"]
+    else:
+        lines = plain_reasons.reword_reason(reason).splitlines() or ["no reason was recorded"]
+    earlier = next((item for item in items if _is_obstacle(run, item)), None)
+    if earlier:
+        items.remove(earlier)
+        lines = [describe_requirement(run, earlier), f"also: {lines[0]}", *lines[1:]]
+    return [*lines, *(f"also: {describe_requirement(run, item)}" for item in items)]
+
+
+def _is_obstacle(run: Run, item: Requirement) -> bool:
+    """Return whether the drill itself met an obstacle, such as a failed task, before its end."""
+    has_run_flaw = any(other.kind in (AWAKE, ANSWERED) for other in run.requirements)
+    if run.verdict != "inconclusive" or run.is_rehearsal or has_run_flaw:
+        return False
+    return item.undecided == "other" and not item.is_on_probe
 
 
 def _describe_later_controllers(run: Run) -> list[str]:
@@ -146,7 +163,7 @@ def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
         if failover in described_failovers:
             continue
         prefix = "also: " if lines else ""
-        lines.append(f"{prefix}{describe_requirement(run, item)}")
+        lines += f"{prefix}{describe_requirement(run, item)}".splitlines()
         if failover:
             described_failovers.append(failover)
             lines += [f"cause: {cause}" for cause in failover.causes]
@@ -154,11 +171,19 @@ def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
 
 
 def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
-    """Return a sort key that prefers requirements that decide the verdict, then user Services."""
+    """Return a sort key that prefers what decides the verdict, then causes, then user Services.
+
+    Otherwise the order stays that in which the drill saw things go wrong. A lost quorum is judged
+    at the end, but precedes all that is found afterwards.
+    """
     is_built_in_probe = not words.is_user_probe(run, item.rule.get("lane", ""))
     if run.verdict == "failed":
-        return item.state != "not met", not item.proven, is_built_in_probe
-    return item.state != "undecided", item.kind not in (AWAKE, ANSWERED), is_built_in_probe
+        is_cause = item.proven or (run.has_stopped_early and not item.is_on_probe)
+        is_later = item.kind != quorum.LOSS_KIND
+        return item.state != "not met", is_later, not is_cause, is_built_in_probe
+    is_run_flaw = item.kind in (AWAKE, ANSWERED)
+    is_obstacle = _is_obstacle(run, item)
+    return item.state != "undecided", not is_run_flaw, not is_obstacle, is_built_in_probe
 
 
 def _describe_pass(run: Run) -> str:

@@ -58,6 +58,8 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     )
     run = _merge_with_later_runs(run, this_run, cells, requirements, evidence)
     remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
+    if run.verdict == "failed" and run.by_cells:
+        remarks += [f"also: {trouble}" for trouble in _list_later_troubles(evidence)]
     return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
 
 
@@ -162,19 +164,35 @@ def _combine_verdicts(
     ending = evidence.ending
     if not (drill_requirements or ending.error or evidence.doubts):
         return table_outcome
-    drill_verdict = run_verdict.judge(ending, drill_requirements, evidence.doubts)
+    host_was_suspended = any(requirement.kind == AWAKE for requirement in drill_requirements)
+    is_failure_sound = _list_later_troubles(evidence) and not host_was_suspended
+    if table_outcome.verdict == "failed" and is_failure_sound:
+        return table_outcome
+    doubts = [
+        run_verdict.RunDoubt.of_pass(doubt) if doubt in evidence.pass_doubts else doubt
+        for doubt in evidence.doubts
+    ]
+    drill_verdict = run_verdict.judge(ending, drill_requirements, doubts)
     drill_outcome = RunOutcome(
         drill_verdict.verdict, drill_verdict.cause, drill_verdict.reason, table_outcome.cells
     )
     # The table does not count if it is empty, the run was aborted, its samples are in doubt, or the
     # host was suspended (which adds an AWAKE requirement).
-    host_was_suspended = any(requirement.kind == AWAKE for requirement in drill_requirements)
     is_table_invalid = (
         ending.untrustworthy or ending.error or evidence.doubts or host_was_suspended or not judged
     )
     if is_table_invalid or _rank_worst_first(drill_outcome) < _rank_worst_first(table_outcome):
         return replace(drill_outcome, by_requirements=drill_verdict.by_requirements)
     return table_outcome
+
+
+def _list_later_troubles(evidence: Evidence) -> list[str]:
+    """Return what went wrong after sampling had ended; nothing if the samples are in doubt, too."""
+    ending = evidence.ending
+    has_ended_early = bool(ending.error) and ending.spoils != "nothing"
+    if has_ended_early or set(evidence.doubts) - set(evidence.pass_doubts):
+        return []
+    return [ending.error] if ending.error else list(evidence.doubts)
 
 
 def _judge_table(judged: Sequence[table.JudgedCell], *, has_drill: bool) -> RunOutcome:

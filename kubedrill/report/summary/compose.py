@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from kubedrill.judge import load
+from kubedrill.judge import load, quorum
 from kubedrill.judge.findings import (
     controllers,
     failovers,
@@ -73,6 +73,8 @@ def _explain_verdict(run: Run, context: RunContext) -> tuple[str, CauseAndCure]:
     if agents_requirement:
         cure = lost_agents.advise(agents_requirement.found)
         return sentence, CauseAndCure(lost_agents.CAUSE, NextStep(cure) if cure else None)
+    if any(item.kind == quorum.LOSS_KIND for item in run.requirements):
+        return sentence, CauseAndCure(step=NextStep(quorum.CURE))
     limit = _find_deciding_limit(run)
     if limit:
         diagnosis = causes.explain(run, limit, context.samples, context.history)
@@ -143,7 +145,7 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
         return [NextStep(load.ADVICE[run.overload])]
     steps = [diagnosis.step] if diagnosis.step else []
     steps += _advise_on_omissions(run)
-    if not run.is_rehearsal:
+    if not run.is_rehearsal and not run.is_cluster_temporary:
         steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
         return steps

@@ -8,6 +8,7 @@ from kubedrill.judge import outages
 from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.judge.measurement import Measurement, from_stored
+from kubedrill.judge.requirements import EXPECTATION
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report.summary.model import LimitRow, Mark
 from kubedrill.report.summary.on_purpose import IntendedOutage
@@ -45,7 +46,10 @@ def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None
         if requirement.ok or values["lost"]:
             # A full `share_used` keeps this row from being dropped when the table is shortened.
             return LimitRow(mark, "writes lost", lost, "0", share_used=1)
-    return None if requirement.ok else LimitRow(mark, requirement.text)
+    # The verdict's sentence tells an `Unmet`, which has no name of its own.
+    if requirement.ok or requirement.kind == EXPECTATION:
+        return None
+    return LimitRow(mark, requirement.text)
 
 
 def build_unlimited_rows(run: Run, figures: ProbeFigures) -> list[LimitRow]:

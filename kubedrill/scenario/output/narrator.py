@@ -143,10 +143,13 @@ class Narrator:
         Args:
             is_news: print the line even if output is piped and another was printed a moment ago.
         """
-        self.awaited = wait_words.append_observed_state(
-            wait_words.describe_wait_for_state(state), seen
-        )
-        self._tell(Waiting(self.awaited) if is_news else Passing(self.awaited))
+        wait = wait_words.describe_wait_for_state(state)
+        self.awaited = wait_words.append_observed_state(wait, seen)
+        line = wait_words.append_observed_state(wait + live_line.describe_deadline(), seen)
+        self._tell(Waiting(line) if is_news else Passing(line))
+        # The live line counts down by itself, and a note would hide that.
+        live_line.note("")
+        live_line.show_observed_state(seen)
         self._on_change()
 
     def _print(self, line: str) -> None:

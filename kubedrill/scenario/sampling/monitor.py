@@ -56,6 +56,8 @@ INTERVAL = SHORTEST_INTERVAL
 READ_BACK = 60
 # Seconds for one attempt to read all test writes. Both limits are longer on slow nodes.
 READ_ALL = 10
+# Seconds for the only try, if the API is not expected to come back.
+_READ_ONCE_SECONDS = 4
 POD = "probe"
 # The name of the pod that takes over after `move_pod`.
 SECOND_POD = f"{POD}-2"
@@ -387,17 +389,17 @@ class Monitor:
         self.doubted_probes |= dict.fromkeys(reasons, frozenset(probes))
         return reasons
 
-    def complete(self) -> None:
+    def complete(self, *, tries_once: bool = False) -> None:
         """Fetch the samples of the pod, and read back the writes, once sampling has ended.
 
         A second call repeats only what failed.
         """
         if self._has_stopped:
-            pod_errors = self._assign_doubts(self._fetch_pod_samples(), self.list_pod_probe_names())
-            write_errors = self._assign_doubts(self._read_back(), ["api-write"])
-            self._fetch_errors = pod_errors + write_errors
+            errors = self._fetch_pod_samples() + self._read_back(tries_once)
+            # What cannot be fetched is not judged, and spoils nothing that was seen before.
+            self._fetch_errors = self._assign_doubts(errors, [])
 
-    def _read_back(self) -> list[str]:
+    def _read_back(self, tries_once: bool) -> list[str]:
         """Read which writes the API has stored, and save them.
 
         Return the reason if they cannot be read.
@@ -405,8 +407,9 @@ class Monitor:
         is_already_read = self._stored_writes is not None
         if self._writer is None or is_already_read:
             return []
-        read_back = partial(self._writer.read_back, self._cluster.limit(READ_ALL))
-        limit = self._cluster.limit(READ_BACK)
+        timeout = self._cluster.limit(_READ_ONCE_SECONDS if tries_once else READ_ALL)
+        read_back = partial(self._writer.read_back, timeout)
+        limit = 0 if tries_once else self._cluster.limit(READ_BACK)
         try:
             # If the API was down when the drill ended, it is on its way back: the fault was undone
             # a moment ago.
