@@ -71,8 +71,8 @@ def _find_lacking(spec: ClusterSpec, *, survives: bool) -> dict[str, list[Edit]]
             lacking.setdefault(node, []).extend(node_edits)
 
     wanted: dict[str, list[Edit]] = {}
-    for node, node_edits in lacking.items():
-        for edit in node_edits:
+    for node, lacking_edits in lacking.items():
+        for edit in lacking_edits:
             if edit.survives == survives and not edit.is_default and edit.describe() not in present:
                 wanted.setdefault(node, []).append(edit)
     return wanted

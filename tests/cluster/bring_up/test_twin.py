@@ -44,6 +44,8 @@ FRAGILE = [
 ]
 # The user declares that these are patches of kubeadm.
 DECLARED = {"bind-address", "requests.cpu", "/mine", "kubeAPIQPS"}
+# The edits that hold the password, and that the twin therefore lacks.
+LACKING = ["etcd:initial-cluster-token", "kube-scheduler:S3_KEY"]
 
 
 def kubedrill(*words: str, check: bool = True) -> shell.Result:
@@ -87,8 +89,9 @@ def save(context: str, directory: Path) -> str:
     return output
 
 
-def upgrade(directory: Path) -> tuple[Run, Path]:
-    output = kubedrill("scenario", "upgrade", "--config", str(directory), check=False).output
+def upgrade(directory: Path, *flags: str) -> tuple[Run, Path]:
+    words = ["scenario", "upgrade", "--config", str(directory), *flags]
+    output = kubedrill(*words, check=False).output
     sys.stdout.write(output)
     (page,) = re.findall(r"^report: (.*)", output, re.MULTILINE)
     return load(Path(page).parent), Path(page).parent
@@ -105,9 +108,8 @@ def test_an_upgrade_of_the_twin_names_the_lost_settings(context: str, tmp_path: 
     output = save(context, tmp_path)
     assert all(f"hand edit: {edit}" in output for edit in FRAGILE), output
     run, report = upgrade(tmp_path)
-    (kept,) = (
-        requirement for requirement in run.requirements if "every setting" in requirement.text
-    )
+    (kept,) = (requirement for requirement in run.requirements if requirement.kind == "settings")
+    assert [item.name for item in run.omissions if item.kind == "edit"] == LACKING
     assert (run.verdict, kept.found["lost"]) == ("failed", FRAGILE)
     for file in (*tmp_path.iterdir(), *report.rglob("*")):
         assert not file.is_file() or PASSWORD.encode() not in file.read_bytes(), file
@@ -125,4 +127,4 @@ def test_it_passes_once_they_are_in_the_config_maps(
     assert "lags behind the ConfigMaps: kubelet maxPods=110 on control-plane-1" in save(
         context, tmp_path
     )
-    demand(upgrade(tmp_path)[0], "passed")
+    demand(upgrade(tmp_path, *(f"--accept={name}" for name in LACKING))[0], "passed")
