@@ -39,8 +39,8 @@ ctr images tag --force --local
 ctr tasks kill --all --signal=
 etcdctl --cacert= --cert= --command-timeout= --dial-timeout= --endpoints= --key= -w=
 etcdctl endpoint health --cluster
-etcdctl endpoint status --cluster
-etcdctl get --consistency= --keys-only
+etcdctl endpoint status --cluster --write-out=
+etcdctl get --consistency= --keys-only --prefix --rev=
 etcdctl member add --peer-urls=
 etcdctl member list --consistency=
 etcdctl member remove
@@ -60,7 +60,7 @@ kubeadm version --output=
 kubectl --kubeconfig= --namespace= --request-timeout= --server= -n=
 kubectl annotate --overwrite
 kubectl api-resources --namespaced --output= --verbs=
-kubectl apply --validate= -f=
+kubectl apply --filename= --validate= -f=
 kubectl cordon
 kubectl auth whoami -o=
 kubectl create --dry-run= --validate= -f= -o=
