@@ -14,6 +14,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube.components import etcd, static_manifest
 from kubedrill.kube.network import etcd_peer
 from kubedrill.providers.base import Node
+from kubedrill.runbooks.restores import programs
+from kubedrill.runbooks.restores.programs import EtcdOutlook
 
 _PKI = "/etc/kubernetes/pki/etcd"
 # Use etcdctl on the node, and not in etcd's pod: the script may have started etcd in any way.
@@ -52,16 +54,19 @@ class MemberView:
     version: str = ""
     peers: tuple[Peer, ...] = ()
     directory: str = ""
+    outlook: EtcdOutlook = EtcdOutlook.MAY_CHANGE
 
     @property
     def is_responding(self) -> bool:
-        """Whether the member has responded. If not, only `node`, `url` and `directory` are set."""
+        """Whether the member has responded. If not, only what its node shows is set."""
         return self.keys is not None
 
 
 def read(node: Node, prefix: str) -> MemberView:
     """Return the state of a node's etcd member, with its keys below a prefix."""
-    view = MemberView(node.name, etcd_peer(node.address))
+    # The outlook comes first. Read later, it could be that of the responding process's successor.
+    outlook = programs.read_etcd_outlook(node)
+    view = MemberView(node.name, etcd_peer(node.address), outlook=outlook)
     with contextlib.suppress(KubedrillError):  # the runbook may have moved or broken the manifest
         manifest = static_manifest.find(node, "etcd")
         if manifest:

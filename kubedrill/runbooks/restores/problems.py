@@ -9,14 +9,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks.restores.members import MemberView
+from kubedrill.runbooks.restores.programs import EtcdOutlook
 
 # The names of the two markers.
 IN_SNAPSHOT = "in-the-snapshot"
 AFTER_SNAPSHOT = "after-the-snapshot"
+DATA_ARE_BACK = "the data are back"
 # Advice for flaws.
 BUMP_REVISION_ADVICE = "add --bump-revision 1000000000 --mark-compacted to etcdutl snapshot restore"
 _RESTORE_ALL_ADVICE = (
@@ -37,6 +39,37 @@ class RestoreTrace:
     node: str
     directory: str
     moment: str
+
+
+def keep_final_responses(
+    members: Sequence[MemberView], traces: Sequence[RestoreTrace]
+) -> list[MemberView]:
+    """Return the members, but as silent if their response may still change."""
+    return [
+        replace(member, keys=None) if _may_change(member, traces) else member for member in members
+    ]
+
+
+def _may_change(member: MemberView, traces: Sequence[RestoreTrace]) -> bool:
+    if member.outlook is EtcdOutlook.AS_CONFIGURED:
+        # If restored files were copied over the open ones, etcd may crash and then read them.
+        return _was_written(member, traces) and not is_restored(member.keys)
+    return member.outlook is EtcdOutlook.MAY_CHANGE
+
+
+def _was_written(member: MemberView, traces: Sequence[RestoreTrace]) -> bool:
+    """Return whether a snapshot was restored into the directory that a member's manifest names."""
+    return any((trace.node, trace.directory) == (member.node, member.directory) for trace in traces)
+
+
+def describe_restored_data(members: Sequence[MemberView]) -> str:
+    """Say where the snapshot's data are back; '' if nowhere, or if a member has other data."""
+    responding = [member for member in members if member.is_responding]
+    if not responding or not all(is_restored(member.keys) for member in responding):
+        return ""
+    if len(responding) == len(members):
+        return DATA_ARE_BACK
+    return f"{DATA_ARE_BACK} on {', '.join(member.node for member in responding)}"
 
 
 def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace]) -> list[Flaw]:
@@ -75,9 +108,8 @@ def _list_restored_but_silent(
 
     A restored member serves no client until a quorum of restored members has joined it.
     """
-    written = {(trace.node, trace.directory) for trace in traces}
     silent = [member for member in members if not member.is_responding]
-    return [member.node for member in silent if (member.node, member.directory) in written]
+    return [member.node for member in silent if _was_written(member, traces)]
 
 
 def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace]) -> Flaw:
@@ -112,14 +144,18 @@ def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
     count = _count_clusters(responding)
     if count > 1:
         count_word = _NUMBER_WORDS.get(count, count)
-        return [Flaw(f"etcd is {count_word} separate clusters", _RESTORE_ALL_ADVICE)]
+        at_least = "at least " if len(responding) < len(members) else ""
+        return [Flaw(f"etcd is {at_least}{count_word} separate clusters", _RESTORE_ALL_ADVICE)]
 
     nodes = {member.url: member.node for member in members}
     peers = dict.fromkeys(peer for member in responding for peer in member.peers)
     flaws = []
     for peer in peers:
         if peer.url not in nodes:
-            problem = f"etcd knows a member at {peer.url}, which is not the address of a node"
+            problem = (
+                f"etcd knows a member at {peer.url}, which is not the address of a node, "
+                "so no further member can reach it and join"
+            )
             advice = "restore with the node's address in --initial-cluster and in its peer URLs"
             flaws.append(Flaw(problem, advice))
         elif peer.is_learner:
@@ -154,8 +190,13 @@ def _are_in_one_cluster(first: MemberView, second: MemberView) -> bool:
 
 def list_silent_members(members: Sequence[MemberView]) -> list[Flaw]:
     silent = [member.node for member in members if not member.is_responding]
-    advice = "put etcd's manifest back, and start the kubelet; the report has etcd's log"
+    advice = "read etcd's log in the report"
     return [Flaw(f"etcd does not respond on {', '.join(silent)}", advice)] if silent else []
+
+
+def list_stopped_kubelets(nodes: Sequence[str]) -> list[Flaw]:
+    advice = "let the runbook start it again: systemctl start kubelet"
+    return [Flaw(f"the kubelet is stopped on {', '.join(nodes)}", advice)] if nodes else []
 
 
 def list_wrong_servers(shown: Mapping[str, Sequence[Collection[str]] | None]) -> list[Flaw]:
@@ -179,7 +220,7 @@ def list_wrong_servers(shown: Mapping[str, Sequence[Collection[str]] | None]) ->
             Flaw(problem, f"stop all API servers during the restore, or {BUMP_REVISION_ADVICE}")
         )
     if silent:
-        advice = "put its manifest back, and start the kubelet; the report has its log"
+        advice = "read the API server's log in the report"
         flaws.append(Flaw(f"the API server does not respond on {', '.join(silent)}", advice))
     return flaws
 

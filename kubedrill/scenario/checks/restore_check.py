@@ -8,19 +8,21 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.judge import requirements as rules
 from kubedrill.judge.findings import flaws
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.components import etcd
-from kubedrill.results.run import Window
-from kubedrill.runbooks import excuses, placeholders, preparation
-from kubedrill.runbooks.restores import members, problems
+from kubedrill.providers.base import Node
+from kubedrill.results.run import Requirement
+from kubedrill.runbooks import placeholders, preparation
+from kubedrill.runbooks.restores import members, problems, programs
 from kubedrill.runbooks.restores.members import MemberView
 from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT, RestoreTrace
 from kubedrill.runbooks.runbook import Runbook
@@ -30,6 +32,8 @@ from kubedrill.scenario.checks import baseline, recovery
 from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system import live_line
+from kubedrill.system.wait import CheckResult
+from kubedrill.terminal.console import several
 
 _SNAPSHOT_PATH = f"{preparation.HOME}/backups/snapshot.db"
 # Matches a line of runbooks/assets/list_work.sh: when, and into which directory, etcd was restored.
@@ -43,6 +47,24 @@ _CONTROLLER_TIMEOUT = 120
 _RESTART_CONTROLLERS = (
     f"restart the controller managers, schedulers and kubelets, or {problems.BUMP_REVISION_ADVICE}"
 )
+# The texts of the requirements.
+_HAS_DATA = "etcd has the data of the snapshot"
+_HAS_MEMBERS = "etcd is one cluster, and each member votes at its node's address"
+_SERVERS_AGREE = "all API servers show the snapshot"
+_ACTS_ON_WRITES = "a new write reaches all API servers, and controllers and kubelets act on it"
+_PROGRAMS_RUN = "every program that ran before the runbook runs again"
+
+
+@dataclass(frozen=True)
+class _Miss:
+    """A requirement that is not met now. It is certain if no wait can change that."""
+
+    text: str
+    flaws: list[Flaw]
+    is_certain: bool = False
+
+    def __str__(self) -> str:
+        return "; ".join(flaw.problem for flaw in self.flaws)
 
 
 class RestoreCheck:
@@ -62,6 +84,7 @@ class RestoreCheck:
         self._etcd_nodes = etcd.etcd_nodes(lab.cluster.nodes)
         self._servers = baseline.create_api_clients(lab, lab.cluster)
         self._members: list[MemberView] = []
+        self._traces_by_node: dict[str, list[RestoreTrace]] = {}
         self._old_revision = 0
         self._began_at = 0.0
 
@@ -103,16 +126,16 @@ class RestoreCheck:
         session.run()
         session.await_background_jobs()
         if session.has_broken_off:
-            reasons = filter(None, [session.problem, excuses.find(session.output)])
+            reasons = filter(None, [session.problem, session.find_excuse()])
             session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
         session.flag_unchecked_work(session.list_unchecked_work())
         session.flag_unknown_groups()
 
     def require_working_cluster(self) -> None:
         """Require the snapshot's data, one etcd, and a cluster that acts on a new write."""
-        # Each check runs only if the one before it has passed.
-        is_restored = not self._session.has_broken_off and self._require_restored()
-        if is_restored and self._require_new_pods():
+        if self._session.has_broken_off:
+            self._record_what_is_left()
+        elif self._require_restored() and self._require_all_at_work():
             self._report_success()
             recovery.await_answer(
                 self._lab, "writes succeed", ["api-write"], within=_CONTROLLER_TIMEOUT
@@ -139,72 +162,116 @@ class RestoreCheck:
         )
         self._warn_of_lower_revision()
 
+    def _record_what_is_left(self) -> None:
+        """Say in which state a runbook has broken off. No wait could lead to a verdict."""
+        miss = self._examine_restore()
+        if miss:
+            self._add_undecided(miss)
+
     def _require_restored(self) -> bool:
-        """Wait for the restored etcd, and record the requirement. Return whether it is met."""
-        lab = self._lab
-        began = lab.now()
-        remaining_flaws = self._await_no_flaws("the restored etcd", self._list_flaws, _ETCD_TIMEOUT)
-        # Wrong data or membership is certain to be a flaw: a slow host cannot cause either.
-        traces = self._read_traces()
-        certain_flaws = [
-            *problems.list_wrong_data(self._members, traces),
-            *problems.list_wrong_members(self._members),
-        ]
-        requirement_text = "all API servers show the snapshot, from one etcd with all members"
-        # An excuse is a reason why the runbook may work in production, but not in this cluster.
-        excuse = excuses.find(self._session.output)
-        if remaining_flaws and not traces and excuse:
-            self._session.add_undecided(requirement_text, f"nothing was restored, but {excuse}")
-        elif certain_flaws or not remaining_flaws:
-            lab.add_requirement(flaws.require_none(requirement_text, certain_flaws, "they do"))
-        else:
-            self._require_in_time(requirement_text, remaining_flaws, (began, lab.now()))
-        return not remaining_flaws
-
-    def _require_new_pods(self) -> bool:
-        """Require that a new DaemonSet gets a pod on every node. Return whether it does."""
+        """Wait for etcd and the API servers, and return whether they show the snapshot."""
         began = self._lab.now()
-        remaining_flaws = self._await_no_flaws(
-            "a new pod on every node", self._list_new_pod_flaws, _CONTROLLER_TIMEOUT
-        )
-        text = "a new write reaches all API servers, and controllers and kubelets act on it"
-        self._require_in_time(text, remaining_flaws, (began, self._lab.now()))
-        return not remaining_flaws
+        miss = self._await_outcome("the restored etcd", self._examine_restore, _ETCD_TIMEOUT)
+        good_news = problems.describe_restored_data(self._members)
+        if good_news == problems.DATA_ARE_BACK:
+            self._add_met(_HAS_DATA, good_news)
+        if miss is None:
+            self._add_met(_HAS_MEMBERS, several(len(self._members), "member"))
+            self._add_met(_SERVERS_AGREE, "they do")
+            return True
+        excuse = self._session.find_excuse()
+        if excuse and not self._read_traces() and not good_news:
+            excused = Flaw(f"nothing was restored, but {excuse}", "")
+            self._add_undecided(_Miss(_HAS_DATA, [excused]))
+        else:
+            self._add_missed(miss, began)
+        return False
 
-    def _require_in_time(self, text: str, remaining_flaws: Sequence[Flaw], waited: Window) -> None:
-        """Add a requirement whose flaws a busy host could explain."""
-        requirement = flaws.require_none(text, remaining_flaws, "each node runs a new pod")
-        # A failure that counts as `proven` could not be excused.
-        self._lab.add_requirement(replace(requirement, proven=False), [waited])
+    def _require_all_at_work(self) -> bool:
+        """Wait for a new pod on every node and for all programs, and return whether they run."""
+        began = self._lab.now()
+        miss = self._await_outcome("a working cluster", self._examine_work, _CONTROLLER_TIMEOUT)
+        if miss:
+            self._add_missed(miss, began)
+            return False
+        self._add_met(_ACTS_ON_WRITES, "each node runs a new pod")
+        self._add_met(_PROGRAMS_RUN, "they do")
+        return True
 
-    def _await_no_flaws(
-        self, what: str, list_flaws: Callable[[], list[Flaw]], seconds: float
-    ) -> list[Flaw]:
-        """Poll `list_flaws` until it returns none. Return the flaws of the last poll."""
-        remaining_flaws: list[Flaw] = []
+    def _await_outcome(
+        self, what: str, examine: Callable[[], _Miss | None], seconds: float
+    ) -> _Miss | None:
+        """Poll until nothing is missed, or a miss is certain. Return the last poll's miss."""
+        last_miss: _Miss | None = None
 
-        def check() -> list[Flaw]:
-            remaining_flaws[:] = list_flaws()
-            return remaining_flaws
+        def is_decided(miss: _Miss | None) -> CheckResult:
+            nonlocal last_miss
+            last_miss = miss
+            return miss is None or miss.is_certain, str(miss or "")
 
-        with contextlib.suppress(TimedOut), live_line.waiting_for(what):
-            self._lab.expect_quietly(check, lambda _: not remaining_flaws, within=seconds, every=2)
-        return remaining_flaws
+        try:
+            with live_line.waiting_for(what):
+                return self._lab.expect_quietly(
+                    examine, is_decided, within=seconds, what=what, every=2
+                )
+        except TimedOut:
+            if last_miss is None:  # every poll has raised an error
+                raise
+            return last_miss
 
-    def _list_flaws(self) -> list[Flaw]:
-        """Return the flaws of etcd. If it has none, return those of the API servers."""
+    def _add_met(self, text: str, seen: str) -> None:
+        self._lab.add_requirement(flaws.require_none(text, [], seen))
+
+    def _add_missed(self, miss: _Miss, waited_since: float) -> None:
+        """Add a missed requirement. A busy host can excuse it unless it is certain."""
+        requirement = replace(self._build_requirement(miss), proven=miss.is_certain)
+        self._lab.add_requirement(requirement, [(waited_since, self._lab.now())])
+
+    def _add_undecided(self, miss: _Miss) -> None:
+        # Its kind tells the runner not to wait for a healthy cluster.
+        requirement = replace(self._build_requirement(miss), proven=False)
+        self._lab.add_requirement(rules.mark_undecided(requirement, ""))
+
+    def _build_requirement(self, miss: _Miss) -> Requirement:
+        """Return a missed requirement, which also says if the data are back."""
+        *others, last = miss.flaws
+        good_news = problems.describe_restored_data(self._members)
+        if good_news:
+            last = replace(last, problem=f"{last.problem}; {good_news}")
+        return flaws.require_none(miss.text, [*others, last], "")
+
+    def _examine_restore(self) -> _Miss | None:
+        """Return the first miss of etcd or of the API servers. Certain ones come first."""
         prefix = f"/registry/configmaps/{self._lab.namespace}/"
         with ThreadPoolExecutor() as pool:
-            self._members = list(
-                pool.map(lambda node: members.read(node, prefix), self._etcd_nodes)
-            )
-        etcd_flaws = [
-            *problems.list_wrong_data(self._members, ()),
-            *problems.list_wrong_members(self._members),
-            *problems.list_silent_members(self._members),
-        ]
-        if etcd_flaws:
-            return etcd_flaws
+            views = list(pool.map(lambda node: members.read(node, prefix), self._etcd_nodes))
+        self._members = views
+        traces = self._read_traces()
+        final_views = problems.keep_final_responses(views, traces)
+        miss = _find_first(
+            _Miss(_HAS_DATA, problems.list_wrong_data(final_views, traces), is_certain=True),
+            _Miss(_HAS_MEMBERS, problems.list_wrong_members(final_views), is_certain=True),
+            _Miss(_PROGRAMS_RUN, self._list_abandoned_programs(), is_certain=True),
+            _Miss(_HAS_DATA, problems.list_wrong_data(views, traces)),
+            _Miss(_HAS_MEMBERS, problems.list_wrong_members(views)),
+            _Miss(_PROGRAMS_RUN, problems.list_silent_members(views)),
+        )
+        return miss or _find_first(_Miss(_SERVERS_AGREE, self._list_server_flaws()))
+
+    def _examine_work(self) -> _Miss | None:
+        return _find_first(
+            _Miss(_ACTS_ON_WRITES, self._list_new_pod_flaws()),
+            _Miss(_PROGRAMS_RUN, self._session.list_lost_programs()),
+        )
+
+    def _list_abandoned_programs(self) -> list[Flaw]:
+        """Return the programs that do not run, and that nothing is going to start."""
+        nodes = self._session.servers
+        stopped = [node.name for node in nodes if programs.is_kubelet_stopped(node)]
+        without_manifest = self._session.list_programs_lost_for_good()
+        return [*without_manifest, *problems.list_stopped_kubelets(stopped)]
+
+    def _list_server_flaws(self) -> list[Flaw]:
         path = f"/api/v1/namespaces/{self._lab.namespace}/configmaps"
         markers_by_server = {name: _list_names(api, path) for name, api in self._servers.items()}
         return problems.list_wrong_servers(markers_by_server)
@@ -240,14 +307,22 @@ class RestoreCheck:
 
     def _read_traces(self) -> list[RestoreTrace]:
         """Return the restores that the etcd nodes have logged, and the task that ran each."""
-        session = self._session
         traces = []
         for node in self._etcd_nodes:
-            with contextlib.suppress(KubedrillError):  # the node is down
-                for stamp, directory in _RESTORE_LOG_LINE.findall(preparation.read_commands(node)):
-                    written = float(stamp) - session.start_timestamp
-                    moment = session.log.describe_moment((written, written))
-                    traces.append(RestoreTrace(node.name, directory, moment))
+            # The search takes a while, and its result stays the same once the runbook has ended.
+            if node.name not in self._traces_by_node:
+                with contextlib.suppress(KubedrillError):  # the node is down
+                    self._traces_by_node[node.name] = self._search_traces(node)
+            traces += self._traces_by_node.get(node.name, [])
+        return traces
+
+    def _search_traces(self, node: Node) -> list[RestoreTrace]:
+        session = self._session
+        traces = []
+        for stamp, directory in _RESTORE_LOG_LINE.findall(preparation.read_commands(node)):
+            written = float(stamp) - session.start_timestamp
+            moment = session.log.describe_moment((written, written))
+            traces.append(RestoreTrace(node.name, directory, moment))
         return traces
 
     def _warn_of_lower_revision(self) -> None:
@@ -264,6 +339,10 @@ class RestoreCheck:
         for command in problems.list_removed_commands(self._session.read_commands(), version):
             removal = f"etcd {version} accepts `etcdctl {command}`, but 3.6 has removed it"
             self._lab.note(f"warning: {removal}; write `etcdutl {command}`")
+
+
+def _find_first(*candidates: _Miss) -> _Miss | None:
+    return next((miss for miss in candidates if miss.flaws), None)
 
 
 def _list_names(api: Kube, path: str) -> list[set[str]] | None:

@@ -55,7 +55,12 @@ def describe(members: list[MemberView], *directories: str) -> list[str]:
         ),
         (
             [replace(RESTORED[0], peers=ALONE)],
-            ["etcd knows a member at http://localhost:2380, which is not the address of a node"],
+            [
+                (
+                    "etcd knows a member at http://localhost:2380, which is not the address of a "
+                    "node, so no further member can reach it and join"
+                )
+            ],
         ),
         (
             [
