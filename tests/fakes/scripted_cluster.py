@@ -219,7 +219,9 @@ class ScriptedCluster:
     # The runner
 
     @contextlib.contextmanager
-    def _measure(self, drill: Scenario, *_: object, parts: runner.Parts | None) -> Iterator[Any]:
+    def _measure(
+        self, drill: Scenario, *_: object, parts: runner.Parts | None, is_cluster_temporary: bool
+    ) -> Iterator[Any]:
         self._begin_run()
         self.runner_parts.append(parts)
         ending = Ending()

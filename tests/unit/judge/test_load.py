@@ -13,7 +13,7 @@ from rehearsed import requests
 from kubedrill.host.cpu import CpuTime
 from kubedrill.judge import limits, quorum
 from kubedrill.judge.limits import DOWNTIME, RequestLimit
-from kubedrill.judge.load import HostLoad, LoadLog
+from kubedrill.judge.load import ADVICE, HostLoad, LoadLog
 from kubedrill.judge.measurement import Measurement, find_largest
 from kubedrill.judge.quorum import Explanation, MemberStop
 from kubedrill.results.run import ProbeInfo
@@ -55,7 +55,9 @@ def test_the_largest_of_some_figures_has_the_largest_bounds() -> None:
         (LoadLog(cpu()), "nodes", "the nodes themselves"),
         (LoadLog(cpu(others=24), ALWAYS), "nodes", "the nodes themselves"),
         (LoadLog(cpu(others=26), ALWAYS), "others", "other programs"),
-        (LoadLog(cpu(idle=50), ALWAYS), "others", "other programs"),
+        (LoadLog(cpu(idle=48, others=4), ALWAYS), "bursts", "not always full"),
+        (LoadLog(cpu(idle=26), ALWAYS), "bursts", "not always full"),
+        (LoadLog(cpu(idle=24), ALWAYS), "nodes", "the nodes themselves"),
         (LoadLog(cpu(idle=40, stolen=50)), "others", "hypervisor"),
         (LoadLog(cpu(idle=80), ((0, 0), (60, 0)), ALWAYS), "limit", "a CPU limit"),
         (LoadLog(cpu(others=50), ALWAYS, ((0, 0), (60, 16))), "limit", "a CPU limit"),
@@ -66,6 +68,15 @@ def test_the_excuse_names_who_took_the_cores(log: LoadLog, overload: str, words:
     excuse = HostLoad(log).excuse((10, 20))
     assert (excuse.cause, excuse.overload) == ("busy", overload)
     assert words in excuse.reason
+    assert ("other programs" in excuse.reason + ADVICE[overload]) == (overload == "others")
+
+
+def test_a_request_that_earlier_load_excuses_blames_that_load() -> None:
+    readings = [(0, CpuTime(0, 0, 0)), (20, CpuTime(100, 0, 0)), (60, CpuTime(200, 90, 0))]
+    load = HostLoad(LoadLog(readings, ((0, 0), (20, 20), (60, 20))))
+    sampling = limits.Sampling(SERVICE, 60, load=load, shutdown_seconds=10)
+    result = limits.judge_limit(RequestLimit(DOWNTIME, 0), requests([205]), sampling)
+    assert result.excuse.overload == "nodes"
 
 
 @pytest.mark.parametrize(

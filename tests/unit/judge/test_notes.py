@@ -16,6 +16,7 @@ from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Run, load, save
 
 TOLD = "17 of 60, longest outage 2.50 s"
+QUOTING_ERROR = Ending("timed out: etcd is never down", untrustworthy=True)
 
 
 def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> Run:
@@ -77,7 +78,7 @@ def test_a_lane_that_the_reason_names_gets_no_note() -> None:
 
 
 def test_an_error_that_quotes_a_limit_does_not_hide_failed_requests() -> None:
-    run = notes.note_failed_requests(missed_limit(Ending("timed out: etcd is never down")))
+    run = notes.note_failed_requests(missed_limit(QUOTING_ERROR))
     assert run.notes == (f"failed requests in the whole run: service ({TOLD})",)
 
 
@@ -122,6 +123,6 @@ def test_an_older_report_gets_the_same_values(run: Run, more: list[str], tmp_pat
 
 
 def test_the_sentences_of_a_new_report_are_not_read(tmp_path: Path) -> None:
-    run = missed_limit(Ending("timed out: etcd is never down"))
+    run = missed_limit(QUOTING_ERROR)
     save(run, tmp_path)
     assert load(tmp_path).lanes_in_reason == ()

@@ -58,7 +58,8 @@ def test_sleep_explains_errors_and_missed_limits() -> None:
 
 
 def test_an_error_fails_a_run_even_with_a_dead_probe() -> None:
-    assert judge(TIMED_OUT, [MISSED, DEAD], []) == Judged("failed", "probes work: never; timed out")
+    judged = judge(TIMED_OUT, [DEAD], [])
+    assert (judged.verdict, judged.reason) == ("failed", "probes work: never; timed out")
 
 
 def test_missed_limits_come_before_undecided_ones() -> None:

@@ -118,8 +118,10 @@ class TestExpect:
         world.narrator.enter("fault")
         world.lab.expect("it is late", world.clock.monotonic, at_least(14), within=20)
         waiting = [line for line in world.told if line.startswith("waiting")]
-        assert len(waiting) == 2
-        assert all(line.startswith("waiting for it to be late; now: ") for line in waiting)
+        assert [line.partition("; now: ")[0] for line in waiting] == [
+            "waiting for it to be late (giving up in 14 s)",
+            "waiting for it to be late (giving up in 8 s)",
+        ]
 
     @pytest.mark.parametrize("phase", ["assumptions", "fault", "converge"])
     def test_an_assumption_says_nothing_of_the_cluster_in_any_phase(

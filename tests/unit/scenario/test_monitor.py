@@ -332,6 +332,26 @@ def test_a_lane_that_is_answered_each_time_is_never_silent_for_long(
     assert monitor.silent_for("api-read") == pytest.approx(3.1)
 
 
+@pytest.mark.parametrize("is_api_down", [True, False])
+def test_a_broken_cluster_gets_one_try_to_show_its_writes(
+    monitor: Monitor, writer: FakeWriter, tmp_path: Path, is_api_down: bool
+) -> None:
+    writer.away = is_api_down
+    monitor.start("")
+    monitor.stop()
+    monitor.complete(tries_once=True)
+    assert writer.reads == 1
+    assert (tmp_path / "writes-found.json").exists() != is_api_down
+
+
+def test_writes_that_cannot_be_read_back_put_no_probe_in_doubt(monitor: Monitor) -> None:
+    monitor.start("")
+    monitor.stop()
+    monitor.complete()
+    (doubt,) = monitor.doubts()
+    assert monitor.doubted_probes[doubt] == frozenset()
+
+
 def test_what_can_never_be_read_back_leaves_one_doubt(monitor: Monitor) -> None:
     monitor.start("")
     monitor.stop()

@@ -420,7 +420,7 @@ class TestVerdict:
                 "not met: no outage longer than 3 s: longest outage 7.50 s; "
                 "no failed request: 4 of 90",
             ),
-            (BROKE, [UNMET], [], "failed", BROKE.error),
+            (BROKE, [UNMET], [], "failed", f"{BROKE.error}; {UNMET.text}: {UNMET.measured}"),
             (
                 WENT_WELL,
                 [MET],
@@ -443,9 +443,9 @@ class TestVerdict:
 
     def test_late_samples_leave_no_doubt_of_a_fact(self) -> None:
         lost = Requirement("no write is lost", "2 lost", False, proven=True)
-        assert verdict(BROKE, [MET, UNMET, lost], [], [DOUBT]) == (
+        assert verdict(BROKE, [MET, lost], [], [DOUBT]) == (
             "failed",
-            "not met: no write is lost: 2 lost",
+            f"{BROKE.error}; no write is lost: 2 lost",
         )
         assert verdict(WENT_WELL, [lost], ["it could not be read back"], [DOUBT])[0] == "failed"
         assert verdict(WORTHLESS, [lost], [], [DOUBT])[0] == "failed"

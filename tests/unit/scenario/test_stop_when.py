@@ -91,5 +91,5 @@ def test_a_failed_undo_after_it_is_no_ctrl_c_of_the_user(
             threading.Event().wait(PLENTY)
 
     run, _ = world.run(body)
-    assert run.verdict == "inconclusive"
+    assert run.verdict == "failed"
     assert "no response on pod-service for more than 5 s" in run.reason

@@ -1,0 +1,147 @@
+"""The end of a run whose cluster is broken: no waits, the first cause, and advice that works."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+import run_world
+from fake_node import Call
+from run_world import KUBELET, World
+
+from kubedrill.errors import KubedrillError
+from kubedrill.judge import quorum
+from kubedrill.judge import requirements as rules
+from kubedrill.judge.findings.flaws import FLAWS_KIND, Flaw, require_none
+from kubedrill.judge.verdict import Unmet
+from kubedrill.judge.words import sentences
+from kubedrill.kube.client import ApiUnavailable
+from kubedrill.report.summary import compose, stored
+from kubedrill.results.observed import ClusterHistory, StateSpan
+from kubedrill.results.run import ProbeInfo, Requirement
+from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.output.removed_cluster import drop_advice
+from kubedrill.terminal.console import Console
+
+world = run_world.world  # a fixture
+FAILED_TASK = Requirement("it runs to its end", 'the task "Chown" failed', False, undecided="other")
+
+
+@pytest.mark.parametrize("verifies", [True, False])
+@pytest.mark.parametrize(("undecided", "verdict"), [("", "failed"), ("other", "inconclusive")])
+@pytest.mark.parametrize("kind", [rules.CLUSTER_INTACT, FLAWS_KIND])
+def test_nothing_waits_for_a_cluster_that_the_drill_has_found_broken(
+    world: World, kind: str, undecided: str, verdict: str, verifies: bool
+) -> None:
+    calls: list[Call] = []
+
+    def refuse_events() -> None:
+        world.did.append("events")
+        raise ApiUnavailable("refused")
+
+    def body(lab: Lab) -> None:
+        lab.baseline(0)
+        world.healthy = False
+        world.doubts.append("the writes could not be read back")
+        world.broken = calls.append
+        world.did.clear()
+        lab.api.events = refuse_events
+        lab.monitor.await_proven_recoveries = lambda: world.did.append("await recoveries")
+        flawed = require_none("etcd runs", [Flaw("no", "start it")], "")
+        lab.add_requirement(replace(flawed, rule={"kind": kind}, undecided=undecided, proven=False))
+        if verifies:
+            lab.verify()
+
+    run, _ = world.run(body)
+    assert (run.verdict, run.reason.removeprefix("not met: ")) == (verdict, "etcd runs: no")
+    assert world.did[:4] == ["stop sampling", "fetch once", "events", "logs"]
+    (deletion,) = [call.argv for call in calls if "delete" in call.argv]
+    assert "--wait=false" in deletion
+
+
+@pytest.mark.parametrize("requirement", [FAILED_TASK, require_none("etcd runs", [], "yes")])
+def test_any_other_cluster_gets_time_to_recover(world: World, requirement: Requirement) -> None:
+    def body(lab: Lab) -> None:
+        lab.baseline(0)
+        lab.add_requirement(requirement)
+
+    world.run(body)
+    assert {"look", "fetch"} <= set(world.did)
+
+
+@pytest.mark.parametrize("breaks_off", [True, False])
+def test_a_failed_task_comes_before_what_followed(world: World, breaks_off: bool) -> None:
+    def body(lab: Lab) -> None:
+        lab.baseline(0)
+        lab.add_requirement(FAILED_TASK)
+        world.healthy = False
+        if breaks_off:
+            raise KubedrillError("no API")
+
+    run, _ = world.run(body)
+    assert run.verdict == "inconclusive"
+    assert FAILED_TASK.measured in sentences.describe_verdict(run)
+    (later,) = sentences.list_details(run)
+    assert later.startswith("also: the drill broke off" if breaks_off else "also: the cluster is")
+
+
+def test_a_miss_comes_before_the_expectation_that_ended_the_drill(world: World) -> None:
+    def body(lab: Lab) -> None:
+        lab.baseline(0)
+        lab.require("the pod moves", False, "it stays")
+        raise Unmet("no leader\nanywhere")
+
+    run, _ = world.run(body)
+    assert sentences.describe_verdict(run) == "expected: the pod moves; saw: it stays"
+    assert sentences.list_details(run) == ["also: no leader", "anywhere"]
+
+
+def test_a_lost_quorum_comes_before_the_damage_and_has_its_advice(world: World) -> None:
+    def body(lab: Lab) -> None:
+        lab.baseline(0)
+        lab.add_requirement(require_none("it is whole", [Flaw("a is cordoned", "uncordon")], ""))
+        down = (StateSpan(0, 1, "up"), StateSpan(1, 9, "down"), StateSpan(9, 20, "up"))
+        members = {"a": down, "b": down, "c": (StateSpan(0, 20, "up"),)}
+        lab.add_requirement(quorum.require_kept(ClusterHistory(members=members)))
+
+    run, directory = world.run(body)
+    summary = compose.summarize(run, stored.read(run, directory))
+    assert summary.headline == "FAILED: etcd had no quorum while a and b were down"
+    assert summary.details == ("also: a is cordoned",)
+    (step,) = summary.next_steps
+    assert step.advice.startswith("take one node at a time")
+
+
+@pytest.mark.parametrize("is_temporary", [True, False])
+def test_no_advice_concerns_a_cluster_that_is_removed(world: World, is_temporary: bool) -> None:
+    def body(lab: Lab) -> None:
+        lab.baseline(0)
+        lab.note("a pod is missing; see why: kubectl describe pod a")
+        lab.require("etcd runs", False, "no; see why: invoke exec a 'cd /; tail log'")
+        lab.doubts.append("nobody looked; see: invoke status")
+        lab.add_requirement(Requirement("no write is lost", "2 lost", False, proven=True))
+        with lab.fault(KUBELET):
+            world.broken = run_world.engine_gone
+
+    drill = Scenario("a-drill", "A title.", "", body)
+    run, directory = runner.run(drill, world.cluster, Console(), is_cluster_temporary=is_temporary)
+    probe = ProbeInfo("own-web", "shop/web", 0.1, "service", "new")
+    run = replace(run, lanes=(probe,), figures=(replace(run_world.FIGURES, lane=probe.name),))
+    texts = f"{run.reason} {run.ended} {compose.summarize(run, stored.read(run, directory))}"
+    for command in ("kubectl", "invoke exec", "invoke status", "invoke heal", "invoke checkup"):
+        assert (command in texts) != is_temporary, command
+    assert "tail log" not in texts or not is_temporary
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        'it broke off; the task "line 3: kubectl delete pod a" failed',
+        "a command failed\n    $ kubectl get nodes",
+        "it is a restore; test it: invoke scenario etcd-disaster --runbook FILE",
+        "no response; last seen: kubectl is missing",
+    ],
+)
+def test_evidence_and_other_advice_stay(text: str) -> None:
+    assert drop_advice(f"{text}; or restore a checkpoint: invoke restore NAME --name a") == text
