@@ -160,7 +160,7 @@ def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
         ({"compare": "endpoint=kubeadm,"}, "2 to 6 values"),
         ({"compare": "endpoint=kubeadm,kubadm"}, "kubadm"),
         ({"compare": "wrokers=2,3", "cluster": "mine"}, "unknown key"),
-        ({"compare": "workers=2,1"}, "needs workers 2 or more"),
+        ({"compare": "control-planes=3,1"}, "needs controlPlanes 3 or more"),
         ({"compare": "workers=2,3", "cluster": "mine"}, "leave out --name"),
         (
             {"compare": "control-planes=3,5", "settings": ["controlPlanes=3"]},
