@@ -15,6 +15,13 @@ from kubedrill.results.run import Run
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 EXAMPLE = "restore-etcd.yml"
 ONE_PLANE = ("--setting", "controlPlanes=1")
+BREAKS_OFF = """\
+#!/bin/bash
+set -e
+sudo mv /etc/kubernetes/manifests/etcd.yaml /root/
+while pgrep -x etcd >/dev/null; do sleep 1; done
+sudo chown nobody-has-this-name /var/lib/etcd
+"""
 
 
 def restore(runbook: Path, *flags: str) -> Run:
@@ -57,7 +64,7 @@ def test_an_unused_directory_fails(tmp_path: Path) -> None:
 def test_members_without_their_list_fail(tmp_path: Path) -> None:
     run = restore(change_example(EXAMPLE, tmp_path, (r"\n +--name .*?\{\{ members \}\}", "")))
     demand(run, "failed")
-    assert "etcd is three separate clusters" in run.reason
+    assert "etcd is three separate clusters; the data are back" in run.reason
 
 
 def test_one_member_of_three_fails(tmp_path: Path) -> None:
@@ -68,3 +75,13 @@ def test_one_member_of_three_fails(tmp_path: Path) -> None:
     run = restore(change_example(EXAMPLE, tmp_path, *changes))
     demand(run, "failed")
     assert "only 1 of 3 members was restored" in run.reason
+
+
+def test_a_script_that_breaks_off_with_etcd_stopped_is_named_first(tmp_path: Path) -> None:
+    script = tmp_path / "ops" / "restore.sh"
+    script.parent.mkdir()
+    script.write_text(BREAKS_OFF)
+    run = run_drill("etcd-disaster", script, "--on-control-planes", *ONE_PLANE)
+    demand(run, "inconclusive")
+    assert run.reason.startswith("the runbook runs to its end: ")
+    assert "etcd no longer runs on " in run.reason
