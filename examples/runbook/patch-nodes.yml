@@ -30,8 +30,10 @@
     - name: Wait for etcd and the API server
       ansible.builtin.shell: |
         cd /etc/kubernetes
-        etcdctl --cacert pki/etcd/ca.crt --cert pki/etcd/peer.crt --key pki/etcd/peer.key endpoint health --cluster &&
-          curl --fail --silent --insecure --max-time 5 https://127.0.0.1:6443/readyz
+        # A control plane with an external etcd has no member.
+        [ ! -e manifests/etcd.yaml ] || etcdctl endpoint health --cluster \
+          --cacert pki/etcd/ca.crt --cert pki/etcd/peer.crt --key pki/etcd/peer.key || exit 1
+        curl --fail --silent --insecure --max-time 5 https://127.0.0.1:6443/readyz
       when: "'control_plane' in group_names"
       changed_when: false
       register: health

@@ -62,8 +62,10 @@
       ansible.builtin.shell: |
         cd /etc/kubernetes
         for _ in $(seq 15); do
-          etcdctl --cacert pki/etcd/ca.crt --cert pki/etcd/peer.crt --key pki/etcd/peer.key endpoint health --cluster &&
-            curl --fail --silent --insecure --max-time 5 https://127.0.0.1:6443/readyz || exit 1
+          # A control plane with an external etcd has no member.
+          [ ! -e manifests/etcd.yaml ] || etcdctl endpoint health --cluster \
+            --cacert pki/etcd/ca.crt --cert pki/etcd/peer.crt --key pki/etcd/peer.key || exit 1
+          curl --fail --silent --insecure --max-time 5 https://127.0.0.1:6443/readyz || exit 1
           sleep 1
         done
       when: is_control_plane

@@ -18,6 +18,11 @@ RUNBOOK_TABLE = "inet kubedrill_runbook"
 # The kernel capabilities that these rules need: conntrack and routing expressions.
 KERNEL_NEEDS = ("nft_ct", "nft_rt")
 DOCKER_RESOLVER = "127.0.0.11"
+# Docker's resolver listens on a random port, to which NAT leads. A query that keeps port 53 has
+# skipped NAT, and reaches only runbooks/assets/lookout.py.
+_LOOKOUT_QUERY = f"ip daddr {DOCKER_RESOLVER} udp dport 53"
+# The netlink group on which the lookout listens.
+_LOOKOUT_GROUP = 127
 # IGMP, VRRP with the authentication AH, and plain VRRP.
 _VRRP_PROTOCOLS = "2, 51, 112"
 
@@ -39,6 +44,7 @@ delete table {ENDPOINT_TABLE}
 table {ENDPOINT_TABLE} {{
   chain leaving {{
     type filter hook output priority filter; policy drop;
+    {_LOOKOUT_QUERY} accept
     ip daddr {DOCKER_RESOLVER} drop
 {_render_accept_rules(allowed_addresses, subnet, pods)}
   }}
@@ -54,16 +60,28 @@ def render_runbook_rules(subnet: IPv4Network, pods: str, services: str) -> str:
     """
     # Allow the nodes' subnet, except .1 (the host) and .64 to .95 (the user's own containers).
     inside = f"{subnet[2]}-{subnet[63]}, {subnet[96]}-{subnet[254]}"
+    # The first SYN is dropped, and only its repetition a second later is rejected. Meanwhile, the
+    # lookout finds the process that owns the socket.
+    attempt = "ip daddr . tcp sport"
+    is_first_syn = f"tcp flags & (syn | ack) == syn {attempt} != @held"
+    # `leaving` comes before the endpoint's firewall, which drops packets without a record.
     return f"""\
 add table {RUNBOOK_TABLE}
 delete table {RUNBOOK_TABLE}
 table {RUNBOOK_TABLE} {{
   set blocked {{ type ipv4_addr . inet_service; flags dynamic; size 1024; }}
+  set held {{ type ipv4_addr . inet_service; flags dynamic, timeout; timeout 5s; size 1024; }}
   chain refusing {{
     meta l4proto {{ tcp, udp }} add @blocked {{ ip daddr . th dport }}
+    ip saddr {pods} reject
+    ip daddr {pods} reject
+    {is_first_syn} add @held {{ {attempt} }} log group {_LOOKOUT_GROUP} drop
+    ip protocol udp log group {_LOOKOUT_GROUP}
     reject
   }}
+  chain asking {{ type filter hook output priority raw; {_LOOKOUT_QUERY} notrack; }}
   chain inside {{
+    {_LOOKOUT_QUERY} accept
     ip daddr {DOCKER_RESOLVER} goto refusing
 {_render_accept_rules(inside, str(subnet), pods)}
     ip daddr {subnet} tcp flags & ack == ack accept comment "a late response to a probe"
@@ -71,7 +89,7 @@ table {RUNBOOK_TABLE} {{
     ip daddr {services} reject comment "kube-proxy does not know the Service yet"
     goto refusing
   }}
-  chain leaving {{ type filter hook output priority filter; policy drop; goto inside; }}
+  chain leaving {{ type filter hook output priority filter - 1; policy drop; goto inside; }}
   chain passing {{ type filter hook forward priority filter; policy drop; goto inside; }}
 }}
 """

@@ -36,11 +36,12 @@ _HEARTBEAT_FILE = "/tmp/alive"
 _RUN_UNTIL_HEARTBEAT_STOPS = f"""\
 touch --date='15 minutes' {_HEARTBEAT_FILE}
 while [ -n "$(find {_HEARTBEAT_FILE} -newermt '60 seconds ago')" ]; do sleep 5; done"""
-# Loads the firewall, links the cluster's binaries, and creates an ssh key. The script's argument is
-# the directory of the store.
+# Loads the firewall, starts the lookout, links the cluster's binaries, and creates an ssh key. The
+# script's argument is the directory of the store.
 _SETUP_SCRIPT = f"""\
 set -e; cd {HOME}
 nft -f guard.nft; cat hosts >>/etc/hosts
+python3 -I {preparation.LOOKOUT} jump-host </dev/null >/dev/null 2>&1
 for program in "$1"/bin/* "$1"/containerd/snapshots/*/fs/usr/local/bin/etcd[cu]tl; do
     [ ! -e "$program" ] || [ -e "/usr/bin/${{program##*/}}" ] || ln -s "$program" /usr/bin/
 done

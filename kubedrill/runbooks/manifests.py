@@ -5,7 +5,7 @@ A change is named by its flag or field, and never by its value, which may be a s
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -48,6 +48,29 @@ def _list_files(program: str, manifests: Manifests) -> list[str]:
         if isinstance(metadata, dict) and metadata.get("name") == program:
             files.append(file)
     return files
+
+
+def describe_changes(
+    before: Mapping[str, Manifests], after: Mapping[str, Manifests], expected: Collection[str]
+) -> list[str]:
+    """Return one line for all nodes with the same changes. `after` lacks the nodes that are down.
+
+    Args:
+        expected: the fields to leave out.
+    """
+    nodes_by_change: dict[str, list[str]] = {}
+    for node, old_manifests in before.items():
+        for file, fields in list_changes(old_manifests, after.get(node, old_manifests)).items():
+            named_fields = ", ".join(field for field in fields if field not in expected)
+            if named_fields:
+                nodes_by_change.setdefault(f"{file} ({named_fields})", []).append(node)
+    changes_by_nodes: dict[str, list[str]] = {}
+    for change, nodes in nodes_by_change.items():
+        changes_by_nodes.setdefault(", ".join(nodes), []).append(change)
+    return [
+        f"changed manifests on {named_nodes}: {', '.join(changes)}"
+        for named_nodes, changes in changes_by_nodes.items()
+    ]
 
 
 def list_changes(before: Manifests, after: Manifests) -> dict[str, list[str]]:

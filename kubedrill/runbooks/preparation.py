@@ -29,6 +29,7 @@ from kubedrill.runbooks.assets import read_asset
 # kubedrill's working directory in each node, and in the runbook's container.
 HOME = "/var/lib/kubedrill-runbook"
 _WITNESS = "witness.py"
+LOOKOUT = "lookout.py"
 _UNIT_DIRECTORY = "/etc/systemd/system"
 # Nodes that an older kubedrill created lack this file, and cannot reboot as a server does.
 _LOGIND_CONFIG_FILE = "/etc/systemd/logind.conf.d/container.conf"
@@ -54,7 +55,7 @@ cd /
 find usr etc/python3* etc/alternatives -cnewer /build/before ! -type d ! -path '*/sysimage/*' |
     tar --create --file /build/programs.tar --files-from -
 """
-# The programs that the witness watches, by node role.
+# The programs that the witness watches, by node role. Its log tells which of them really run.
 _WATCHED_PROGRAMS = {
     "control-plane": ("containerd", "kubelet", "kube-proxy", *STATIC_PODS),
     "worker": ("containerd", "kubelet", "kube-proxy"),
@@ -85,6 +86,17 @@ StandardOutput=append:{HOME}/witness.log
 [Install]
 WantedBy=sysinit.target
 """
+_LOOKOUT_UNIT = f"""\
+[Unit]
+DefaultDependencies=no
+Before=ssh.service
+[Service]
+Type=forking
+ExecStart=/usr/bin/python3 -I {HOME}/{LOOKOUT} node
+Restart=always
+[Install]
+WantedBy=sysinit.target
+"""
 # Ssh sessions must survive a restart of sshd, but end when a shutdown begins, as on a real server.
 # Otherwise, Ansible's `reboot` module would keep polling a node that has lost its mounts, and
 # mistake any changed output for a finished boot.
@@ -100,6 +112,7 @@ Alias=sshd.service
 """
 _CONFIG_FILES = {
     f"{_UNIT_DIRECTORY}/ssh.service": _SSH_UNIT,
+    f"{_UNIT_DIRECTORY}/kubedrill-lookout.service": _LOOKOUT_UNIT,
     f"{HOME}/sshd_config": f"HostKey {HOME}/key\nAuthorizedKeysFile {HOME}/key.pub\n"
     "PasswordAuthentication no\nKbdInteractiveAuthentication no\nSubsystem sftp internal-sftp\n",
     # Turn off sudo's logging: reports include the journal, and a runbook's commands may hold
@@ -139,7 +152,7 @@ def list_servers(cluster: Cluster) -> list[Node]:
 
 
 def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[File]:
-    """Return the files with the firewall rules and with the entries for /etc/hosts.
+    """Return the files with the firewall rules, the entries for /etc/hosts, and the lookout.
 
     Args:
         other_names: entries besides the nodes, as {name: IP address}.
@@ -148,7 +161,11 @@ def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[F
     addresses = {node.name: node.address for node in cluster.nodes} | dict(other_names)
     hosts = "".join(f"{address} {name}\n" for name, address in addresses.items())
     rules = guard.render_runbook_rules(subnet, cluster.spec.pod_subnet, cluster.spec.service_subnet)
-    return [File(f"{HOME}/guard.nft", rules), File(f"{HOME}/hosts", hosts)]
+    return [
+        File(f"{HOME}/guard.nft", rules),
+        File(f"{HOME}/hosts", hosts),
+        File(f"{HOME}/{LOOKOUT}", read_asset(LOOKOUT)),
+    ]
 
 
 def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) -> None:
@@ -224,6 +241,9 @@ def prepare_servers(
         watched = list(_WATCHED_PROGRAMS[node.role])
         if node.role == "control-plane" and cluster.spec.etcd == "external":
             watched.remove("etcd")
+        # For a missing program, the witness would search all processes ten times a second.
+        if node.role != "etcd" and not cluster.spec.has_kube_proxy:
+            watched.remove("kube-proxy")
         unit = _WITNESS_UNIT.format(programs=" ".join(watched))
         node.write([*files, File(f"{_UNIT_DIRECTORY}/kubedrill-witness.service", unit)])
         node.send(archive, f"{HOME}/programs.tar")
@@ -256,12 +276,3 @@ def end_sessions(cluster: Cluster) -> None:
     for node in list_servers(cluster):
         with contextlib.suppress(KubedrillError):  # a node between two boots has no processes
             node.run(["sh", "-c", _END_SESSIONS], check=False, timeout=30)
-
-
-def list_blocked(node: Node) -> list[str]:
-    """Return the addresses and ports that the guard has refused on a node."""
-    script = f"cat {HOME}/blocked; nft list set {guard.RUNBOOK_TABLE} blocked"
-    listed = node.run(["sh", "-c", script], check=False, show=False, timeout=30).stdout
-    # nft prints each element of the set as "ADDRESS . PORT".
-    targets = [f"{address}:{port}" for address, port in re.findall(r"([\d.]+) \. (\d+)", listed)]
-    return ["a name server" if guard.DOCKER_RESOLVER in target else target for target in targets]

@@ -33,6 +33,7 @@ from kubedrill.runbooks import ansible_image, jump_host, manifests, preparation
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.upgrades import images, offer, repository
 from kubedrill.scenario import lab as lab_module
+from kubedrill.scenario import runner
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks import baseline, runbook_session
 from kubedrill.system.shell import Result
@@ -84,6 +85,7 @@ class RunbookWorld:
         self.down: set[str] = set()
         self.unready: set[str] = set()
         self.pods: list[PodSnapshot] = []
+        self.kubelet_settings: dict[str, dict[str, object]] = {}
         self.accepted: Sequence[str] = ()
         self._directory = directory
         self._effects: Callable[[], object] = lambda: None
@@ -138,6 +140,7 @@ class RunbookWorld:
         monkeypatch.setattr(Lab, "figures", lambda *_: run_world.FIGURES)
         monkeypatch.setattr(Lab, "require_writes", lambda *_: None)
         monkeypatch.setattr(Lab, "await_watched", lambda *_: None)
+        monkeypatch.setattr(runner.Monitor, "end", lambda *_: None, raising=False)
 
     # Running a drill
 
@@ -254,6 +257,12 @@ class RunbookWorld:
         key = (name, "cat calls")
         self.outputs[key] = f"{self.outputs.get(key, '')}{command}\n"
 
+    def block(self, name: str, target: str, owner: str = "curl") -> None:
+        """Let the guard block a host name or ADDRESS:PORT. The owner '-' is the node itself."""
+        key = (name, "lookout.log")
+        kind = "address" if ":" in target else "name"
+        self.outputs[key] = f"{self.outputs.get(key, '')}{kind} {target} {owner}\n"
+
     def leave_job(self, name: str, program: str) -> None:
         """Leave a program running in the background of a node; '' ends it."""
         self.outputs[name, "unit=,comm="] = f"ssh.service {program}\n" if program else ""
@@ -354,6 +363,11 @@ class FakeApi:
     def items(self, path: str, **_: object) -> list[dict[str, Any]]:
         self.readyz()
         return self._world.objects.get(path, [])
+
+    def read(self, path: str) -> dict[str, Any]:
+        """Return the settings of a kubelet."""
+        node = path.split("/")[4].removeprefix("lab-")
+        return {"kubeletconfig": self._world.kubelet_settings.get(node, {})}
 
     def events(self) -> list[Any]:
         return []

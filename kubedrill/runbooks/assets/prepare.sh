@@ -23,10 +23,10 @@ for program in kubectl kubeadm etcdctl etcdutl; do
 done
 echo '*** System restart required ***' >/run/reboot-required
 : >witness.log
-rm -f blocked
+rm -f blocked lookout.log
 # The runbook is not to blame for these.
 systemctl list-units --plain --no-legend --full '*.timer' 'run-*.service' >units-before
 # `shutdown` needs logind.
 systemctl --quiet unmask systemd-logind
-systemctl --quiet enable ssh kubedrill-witness
-systemctl restart ssh kubedrill-witness systemd-logind
+systemctl --quiet enable ssh kubedrill-witness kubedrill-lookout
+systemctl restart ssh kubedrill-witness kubedrill-lookout systemd-logind

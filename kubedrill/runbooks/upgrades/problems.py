@@ -20,17 +20,6 @@ from kubedrill.runbooks.upgrades.node_packages import NodePackages
 
 _KUBELET = "kubelet"
 _API_SERVER = "kube-apiserver"
-# The programs that must run the new version, by node role.
-_PROGRAMS_BY_ROLE = {
-    "control-plane": (
-        _KUBELET,
-        _API_SERVER,
-        "kube-controller-manager",
-        "kube-scheduler",
-        "kube-proxy",
-    ),
-    "worker": (_KUBELET, "kube-proxy"),
-}
 # The error for an unknown package version: from apt-get (group 1), or Ansible's apt module (group
 # 2).
 _NO_SUCH_VERSION = re.compile(
@@ -136,7 +125,7 @@ def _explain_missing_version(
 def list_old_programs(
     nodes: Sequence[UpgradedNode], new: str, log: TaskLog
 ) -> tuple[list[Flaw], list[Flaw]]:
-    """Return flaws for the programs that do not run the new version.
+    """Return flaws for the programs that ran before, and do not run the new version.
 
     Returns:
         The kubelets that were installed but not restarted, which is the runbook's mistake; and all
@@ -147,7 +136,7 @@ def list_old_programs(
     # Node names, by a problem such as 'kube-proxy runs 1.33.4'.
     outdated: dict[str, list[str]] = {}
     for node in nodes:
-        for program in _PROGRAMS_BY_ROLE.get(node.role, (_KUBELET,)):
+        for program in _list_kubernetes_programs(node.history):
             running = _find_running(node.history, program)
             if running and running.version == new:
                 continue
@@ -166,6 +155,12 @@ def list_old_programs(
     for (state, moment), names in not_restarted.items():
         missing_restarts.append(_describe_missing_restart(state, moment, names))
     return missing_restarts, others
+
+
+def _list_kubernetes_programs(history: NodeHistory) -> list[str]:
+    """Return those that ran before, the kubelet first. etcd and containerd have other versions."""
+    programs = sorted(program for program in history.ran_before if program.startswith("kube"))
+    return sorted(programs, key=lambda program: program != _KUBELET)
 
 
 def _find_running(history: NodeHistory, program: str) -> ProgramRun | None:
@@ -188,8 +183,6 @@ def list_skews(nodes: Sequence[UpgradedNode], log: TaskLog) -> list[Flaw]:
     advice = "upgrade each control plane before its kubelet, and all before any worker"
     flaws = []
     for node in nodes:
-        if node.role not in _PROGRAMS_BY_ROLE:
-            continue
         first_skew = next(_find_skews(node, control_planes), None)
         if first_skew:
             time, description = first_skew

@@ -1,7 +1,8 @@
 """Run a user's maintenance runbook while measuring downtime, and judge its effects.
 
-The cluster is "whole" if it is healthy, and has no cordoned node, stale certificate or stopped load
-balancer. A "harm" is an outage, a lost quorum, or a node left cordoned.
+The cluster is "whole" if it is healthy, runs all that it ran before, and has no cordoned node,
+stale certificate or stopped load balancer. A "harm" is an outage, a lost quorum, or a node left
+cordoned.
 """
 
 from __future__ import annotations
@@ -9,10 +10,13 @@ from __future__ import annotations
 import contextlib
 import math
 from collections.abc import Mapping
+from dataclasses import replace
 
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge import quorum
 from kubedrill.judge import requirements as rules
+from kubedrill.judge.findings import flaws
+from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.judge.limits import DOWNTIME
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import checks
@@ -37,6 +41,7 @@ _HEALTH_TIMEOUT = 180
 _TAINT_DELAY = 0.5
 # A smaller etcd has no quorum while any member restarts.
 _FEWEST_MEMBERS = 3
+_IS_WHOLE = "the cluster is whole afterwards"
 
 
 class RunbookCheck:
@@ -58,6 +63,7 @@ class RunbookCheck:
         # When each harm began, as (earliest, latest) in seconds of the run.
         self._harm_windows: list[Window] = []
         self._is_healthy = False
+        self._lost_for_good: list[Flaw] = []
 
     def __enter__(self) -> RunbookCheck:
         self._session.begin()
@@ -105,12 +111,18 @@ class RunbookCheck:
         try:
             with live_line.waiting_for("the cluster to be healthy"):
                 lab.expect_quietly(
-                    self._check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2
+                    self._check_health,
+                    lambda result: (True, "") if self._lost_for_good else result,
+                    within=_HEALTH_TIMEOUT,
+                    every=2,
                 )
         except TimedOut as error:
             self._judge_unhealthy_cluster(error, began)
         else:
-            self._judge_healthy_cluster()
+            if self._lost_for_good:
+                self._require_programs(self._lost_for_good)
+            else:
+                self._judge_healthy_cluster()
         self._record_histories()
 
     def _check_runbook_ending(self) -> None:
@@ -129,16 +141,30 @@ class RunbookCheck:
         if self._upgrade:
             self._upgrade.judge_aborted_runbook()
         else:
-            session.add_undecided(RUNS_TO_ITS_END, session.problem)
+            reasons = filter(None, [session.problem, session.find_excuse()])
+            session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
 
     def _judge_unhealthy_cluster(self, timeout: TimedOut, wait_began: float) -> None:
         lab = self._lab
         last_state = timeout.evidence[0].removeprefix("last seen: ").splitlines()[0]
-        damage = [
-            *wholeness.list_stopped_balancers(lab),
-            f"{last_state}, even {_HEALTH_TIMEOUT} s later",
-        ]
-        self._require_whole(damage, waited=(wait_began, lab.now()))
+        damage = wholeness.list_stopped_balancers(lab)
+        waited = (wait_began, lab.now())
+        # A node that is down has lost all its programs, which says nothing new.
+        lost = [] if self._list_down_nodes() else self._session.list_lost_programs()
+        if lost:
+            self._require_programs(lost, waited)
+        else:
+            damage.append(f"{last_state}, even {_HEALTH_TIMEOUT} s later")
+        if damage:
+            self._require_whole(damage, waited)
+
+    def _require_programs(self, lost: list[Flaw], waited: Window | None = None) -> None:
+        """Record that programs are lost. `waited` is as in `_require_whole`."""
+        if self._session.find_hindrance():
+            self._require_whole([flaw.problem for flaw in lost])
+            return
+        requirement = replace(flaws.require_none(_IS_WHOLE, lost, ""), proven=not waited)
+        self._lab.add_requirement(requirement, [waited] if waited else ())
 
     def _judge_healthy_cluster(self) -> None:
         """Look for damage that a health check does not show, and wait for the last samples."""
@@ -205,8 +231,9 @@ class RunbookCheck:
             return
         if self._changes:
             return
-        # A runbook that broke off, or missed its hosts, is flagged for that already.
-        if not session.has_broken_off and not session.list_unknown_groups():
+        # A runbook that broke off, was blocked, or missed its hosts, is flagged for that already.
+        is_flagged = session.has_broken_off or session.describe_block()
+        if not is_flagged and not session.list_unknown_groups():
             session.add_undecided(
                 "the runbook changes something",
                 "nothing was rebooted, restarted, drained or renewed",
@@ -228,7 +255,7 @@ class RunbookCheck:
             lab.note(note)
         changes = "; ".join(self._changes)
         if session.offer:
-            nodes = several(len(session.servers), "node")
+            nodes = several(len([*lab.control_planes(), *lab.workers()]), "node")
             changes = f"upgraded {nodes} from {session.offer.old} to {session.offer.new}"
         pause = lab.figures("api-write").longest
         writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
@@ -242,17 +269,27 @@ class RunbookCheck:
     def _check_health(self) -> CheckResult:
         """Return whether the cluster is healthy after its reboots, and the reason if it is not."""
         session = self._session
-        session.read_histories()
+        lost = session.list_lost_programs()  # this also reads the histories
+        self._lost_for_good = session.list_programs_lost_for_good() if lost else []
+        down = self._list_down_nodes()
+        if down:
+            return False, f"not booted again: {', '.join(down)}"
+        if lost:
+            return False, lost[0].problem
         boots = {}
         for name, history in session.histories.items():
             if history.reboots:
                 _, booted = history.reboots[-1]
                 boots[name] = booted + session.start_timestamp
-        # A reboot that has not ended lasts until infinity.
-        down = [name for name in boots if boots[name] == math.inf]
-        if down:
-            return False, f"not booted again: {', '.join(down)}"
         return wholeness.check_health(self._lab, boots, session.ended_at + session.start_timestamp)
+
+    def _list_down_nodes(self) -> list[str]:
+        down = []
+        for name, history in self._session.histories.items():
+            # A reboot that has not ended lasts until infinity.
+            if any(end == math.inf for _, end in history.reboots):
+                down.append(name)
+        return down
 
     def _list_stale_servers(self) -> list[str]:
         """Describe each server that still uses a certificate which the runbook has renewed."""
@@ -272,7 +309,7 @@ class RunbookCheck:
         """Describe each node that is still cordoned, and record when it was cordoned."""
         cordoned = wholeness.list_cordoned(self._lab)
         for tainted_timestamp in cordoned.values():
-            if tainted_timestamp and not self._session.has_broken_off:
+            if tainted_timestamp and not self._session.find_hindrance():
                 # The taint's timestamp is rounded down to a whole second.
                 tainted_at = tainted_timestamp - self._session.start_timestamp
                 self._harm_windows.append((tainted_at - _TAINT_DELAY, tainted_at + 1))
@@ -281,8 +318,8 @@ class RunbookCheck:
     def _require_whole(self, damage: list[str], waited: Window | None = None) -> None:
         """Require a cluster without damage.
 
-        A runbook that broke off is excused: it may have lacked something that only production has,
-        and would have repaired the rest.
+        A runbook that was hindered is excused: it may have lacked something that only production
+        has, and would have repaired the rest.
 
         Args:
             waited: the period of a wait for health that timed out. An overloaded host may then
@@ -291,13 +328,10 @@ class RunbookCheck:
         seen = "; ".join(damage) or "it is"
         rule = {"kind": rules.CLUSTER_INTACT}
         is_damage_certain = bool(damage) and not waited
-        whole = Requirement(
-            "the cluster is whole afterwards", seen, not damage, rule, proven=is_damage_certain
-        )
-        if damage and self._session.has_broken_off:
-            whole = rules.mark_undecided(
-                Requirement(whole.text, seen, False, rule), "the runbook broke off"
-            )
+        whole = Requirement(_IS_WHOLE, seen, not damage, rule, proven=is_damage_certain)
+        hindrance = self._session.find_hindrance()
+        if damage and hindrance:
+            whole = rules.mark_undecided(replace(whole, proven=False), hindrance)
         self._lab.add_requirement(whole, [waited] if waited else ())
 
     def _record_histories(self) -> None:

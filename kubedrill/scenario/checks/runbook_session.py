@@ -12,13 +12,16 @@ from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge import requirements as rules
+from kubedrill.judge.findings import omissions
 from kubedrill.judge.findings.flaws import Flaw
+from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.results.run import FaultSpan, Requirement
+from kubedrill.results.run import FaultSpan, Omission, Requirement
 from kubedrill.runbooks import (
     ansible_image,
+    blocked,
     evidence,
     excuses,
     files,
@@ -95,9 +98,10 @@ class RunbookSession:
         self.histories: dict[str, NodeHistory] = {}
         self.output = ""
         self._work: list[Work] = []
-        # For each node, and for the runbook's container: the destinations that the guard has
-        # blocked.
+        # By node, and for the jump host: the targets from which the guard has kept the runbook.
         self._blocked: dict[str, list[str]] = {}
+        # By node: the targets of all other traffic that the guard has blocked.
+        self._node_traffic: dict[str, list[str]] = {}
         self.problem = ""
         self.start_timestamp = 0.0
         self.ended_at = 0.0
@@ -245,7 +249,19 @@ class RunbookSession:
         self._lab.tasks = [
             task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK
         ]
-        self._blocked["the runbook"] = preparation.list_blocked(self.jump_host.node)
+        self._read_blocked()
+
+    def _read_blocked(self) -> None:
+        """Add to what is known: a runbook that flushes a firewall also empties its record."""
+        sources = {node.name: node for node in self.servers}
+        if not self._is_ended:
+            sources[blocked.JUMP_HOST] = self.jump_host.node
+        for source, node in sources.items():
+            with contextlib.suppress(KubedrillError):  # the node is down
+                targets = blocked.read(node, is_jump_host=source == blocked.JUMP_HOST)
+                known = self._blocked.get(source, ())
+                self._blocked[source] = sorted({*known, *targets.of_runbook})
+                self._node_traffic[source] = sorted(targets.of_node)
 
     def await_background_jobs(self) -> None:
         """Wait for all that the runbook has started.
@@ -268,6 +284,7 @@ class RunbookSession:
                 list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
             )
         self.ended_at = self._lab.now()
+        self._read_blocked()
         if leftovers:
             jobs = join_first_items(leftovers)
             self.problem = f"it left {jobs}, still pending after {_BACKGROUND_TIMEOUT} s"
@@ -306,12 +323,24 @@ class RunbookSession:
                 manifests_by_node[node.name] = manifests.read(node)
         return manifests_by_node
 
-    def find_excuse(self) -> str:
-        """Return why the runbook may have failed here, and not in production; '' for no reason.
+    def describe_block(self) -> str:
+        """Say from what the guard has kept the runbook; '' if the user has accepted all that."""
+        targets = {target for targets in self._blocked.values() for target in targets}
+        unaccepted = sorted(targets.difference(self._lab.accepted_omissions))
+        return f"the firewall kept it from {join_first_items(unaccepted)}" if unaccepted else ""
 
-        Call this instead of `excuses.find`, which knows nothing of the firewall.
+    def find_excuse(self) -> str:
+        """Return why the runbook may have failed here, and not in production; '' for no reason."""
+        return self.describe_block() or excuses.find(self.output)
+
+    def find_hindrance(self) -> str:
+        """Return why the runbook is not to blame for the state that it has left; '' if it is.
+
+        A timeout in the output is no such reason: kubeadm prints those that it has overcome.
         """
-        return excuses.find(self.output)
+        if self.has_broken_off:
+            return "the runbook broke off"
+        return self.describe_block() or excuses.find_lack(self.output)
 
     def read_commands(self) -> str:
         """Return the nodes' logs of kubeadm, apt and etcd commands. They may hold secrets."""
@@ -351,7 +380,10 @@ class RunbookSession:
             self.histories[node.name] = history
 
     def record_histories(self) -> None:
-        """Add the witnesses' logs to the run. Each reboot or stop of etcd counts as a fault."""
+        """Add to the run what the nodes have logged. Each reboot or stop of etcd is a fault.
+
+        A connection of the runbook that the guard has blocked keeps the run from passing.
+        """
         lab = self._lab
         self.read_histories()
         for node, history in self.histories.items():
@@ -361,10 +393,11 @@ class RunbookSession:
             for name, (start, end) in history.list_outages():
                 has_ended = end < math.inf
                 lab.spans.append(FaultSpan(name, node, "", start, end if has_ended else None))
-            with contextlib.suppress(KubedrillError):  # the node is down
-                self._blocked[node] = preparation.list_blocked(lab.node(node))
         lab.spans.sort(key=lambda span: span.injected)
-        self._note_blocked()
+        self._read_blocked()
+        self._require_no_blocked_connection()
+        self._note_node_traffic()
+        self._note_changed_manifests()
 
     def add_undecided(self, wanted: str, seen: str) -> None:
         """Add an undecided requirement, which keeps the run from passing, unless `seen` is ''.
@@ -402,14 +435,30 @@ class RunbookSession:
                 f'the task "{failure.task}" failed on {failure.node}, and the runbook went on'
             )
 
-    def _note_blocked(self) -> None:
-        """Note the blocked destinations, with one note for all sources that have the same ones."""
-        sources: dict[str, list[str]] = {}
-        for source, targets in self._blocked.items():
+    def _require_no_blocked_connection(self) -> None:
+        connections = blocked.list_connections(self._blocked)
+        self._lab.omissions += connections
+        for requirement in omissions.list_requirements(DrillClaim.RUNBOOK_HAS_WORKED, connections):
+            self._lab.add_requirement(requirement)
+
+    def _note_node_traffic(self) -> None:
+        """Add one note for all sources that were kept from the same targets."""
+        sources_by_targets: dict[str, list[str]] = {}
+        for source, targets in self._node_traffic.items():
             if targets:
-                sources.setdefault(join_first_items(sorted(set(targets))), []).append(source)
-        for named_targets, blocked_sources in sources.items():
-            self._lab.note(f"the guard kept {', '.join(blocked_sources)} from: {named_targets}")
+                sources_by_targets.setdefault(join_first_items(targets), []).append(source)
+        for named_targets, sources in sources_by_targets.items():
+            text = f"the guard kept {', '.join(sources)} from: {named_targets}"
+            self._lab.omissions.append(Omission("node-traffic", "", text))
+            self._lab.note(text)
+
+    def _note_changed_manifests(self) -> None:
+        """List the changes. A runbook may mean them, so none fails the run."""
+        # The summary of an upgrade names its versions.
+        expected = [manifests.IMAGE] if self.offer else []
+        after = self._read_manifests()
+        for line in manifests.describe_changes(self._manifests_before, after, expected):
+            self._lab.note(printable(line))
 
     def _show_output_line(self, line: str) -> None:
         """Print a line of the runbook's output. It enters the report only if the user allows it."""

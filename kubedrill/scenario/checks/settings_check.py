@@ -7,12 +7,14 @@ hand edits.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kubedrill.config import edits
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.judge.findings import lost_settings
 from kubedrill.judge.findings.omissions import DrillClaim, list_requirements
+from kubedrill.judge.requirements import mark_undecided
 from kubedrill.kube.settings import comparison, live
 from kubedrill.kube.settings.comparison import NodeState
 from kubedrill.twin import omissions
@@ -46,19 +48,24 @@ class SettingsCheck:
             chosen = self._settings_before.get(node, ())
             self._settings_before[node] = [edit for edit in chosen if edit.key not in patched_keys]
 
-    def require_kept(self) -> None:
-        """Require that each node has kept its settings, and that the source would keep its own."""
+    def require_kept(self, excuse: str = "") -> None:
+        """Require that each node has kept its settings, and that the source would keep its own.
+
+        With an `excuse`, which says what hindered the upgrade, a loss is undecided.
+        """
         spec = self._lab.cluster.spec
         states = self._read_nodes()
         self.lost = find_lost(self._settings_before, states)
         descriptions = edits.describe_all(self.lost, spec.node_keys())
         compared_count = sum(len(settings) for settings in self._settings_before.values())
-        self._lab.add_requirement(lost_settings.require_none(descriptions, compared_count))
+        kept = lost_settings.require_none(descriptions, compared_count)
 
         dropped = omissions.list_edits(self._find_dropped_in_source(states), spec)
         untested = [*dropped, *omissions.list_unread(spec)]
-        for requirement in list_requirements(DrillClaim.KEEPS_SETTINGS, untested):
-            self._lab.add_requirement(requirement)
+        for requirement in [kept, *list_requirements(DrillClaim.KEEPS_SETTINGS, untested)]:
+            is_excused = bool(excuse) and requirement.state == "not met"
+            undecided = mark_undecided(replace(requirement, proven=False), excuse)
+            self._lab.add_requirement(undecided if is_excused else requirement)
         is_twin = bool(spec.imported.like)
         if is_twin and (descriptions or dropped):
             # This note explains how to declare that an edit survives.

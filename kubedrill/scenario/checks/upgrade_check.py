@@ -12,6 +12,8 @@ from kubedrill.config.edits import KUBELET
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.findings import flaws
 from kubedrill.judge.findings.flaws import Flaw
+from kubedrill.providers.base import KUBERNETES_ROLES
+from kubedrill.providers.nodes import filter_by_role
 from kubedrill.runbooks.upgrades import node_packages, problems
 from kubedrill.runbooks.upgrades.node_packages import NodePackages
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
@@ -55,19 +57,21 @@ class UpgradeCheck:
     def require_upgraded(self, *, is_healthy: bool) -> None:
         """Require the new version everywhere, reached in the right order, with no setting lost.
 
-        Versions and settings are checked only if the cluster is healthy (`is_healthy`). Packages
-        without `apt-mark hold` cause a warning.
+        Versions and settings are checked only if the runbook has run to its end, and the cluster
+        `is_healthy`. Packages without `apt-mark hold` cause a warning.
         """
         lab = self._lab
         session = self._session
         nodes = self._read_nodes()
         skews = problems.list_skews(nodes, session.log)
-        lab.add_requirement(
-            flaws.require_none("no kubelet is ever newer than its API servers", skews, "none was")
-        )
-        if is_healthy:
-            if not session.has_broken_off:
-                self._require_new_version(nodes)
+        text = "no kubelet is ever newer than its API servers"
+        block = session.describe_block()
+        if skews and block:  # the blocked step may have been the upgrade of that server
+            session.add_undecided(text, f"{skews[0].problem}, but {block}")
+        else:
+            lab.add_requirement(flaws.require_none(text, skews, "none was"))
+        if is_healthy and not session.has_broken_off:
+            self._require_new_version(nodes)
             self._require_settings(nodes)
         self._warn_of_unheld_packages(nodes)
 
@@ -83,23 +87,26 @@ class UpgradeCheck:
             )
 
     def _require_new_version(self, nodes: list[UpgradedNode]) -> None:
-        """Require that the kubelets, the control plane and kube-proxy all run the new version."""
+        """Require the new version of each program of Kubernetes that ran before."""
         text = f"all nodes run Kubernetes {self._offer.new}"
         not_restarted, outdated = problems.list_old_programs(
             nodes, self._offer.new, self._session.log
         )
         causes = self._diagnose(nodes) if outdated else FailureCauses()
-        # A kubelet that was not restarted is always the runbook's mistake, so no excuse covers it.
-        if causes.excuse and not not_restarted:
+        block = self._session.describe_block()
+        if not_restarted and block:
+            self._session.add_undecided(text, f"{not_restarted[0].problem}, but {block}")
+        # Nothing that the nodes lack keeps a runbook from restarting a kubelet.
+        elif causes.excuse and not not_restarted:
             self._session.add_undecided(text, f"{outdated[0].problem}, but {causes.excuse}")
         else:
             all_flaws = [*not_restarted, *causes.mistakes, *outdated]
-            text_if_met = "kubelets, control planes and kube-proxy do"
+            text_if_met = "all their programs do"
             self._lab.add_requirement(flaws.require_none(text, all_flaws, text_if_met))
 
     def _require_settings(self, nodes: list[UpgradedNode]) -> None:
         """Require that no setting was lost. For lost ones, note which task rewrote the file."""
-        self._settings.require_kept()
+        self._settings.require_kept(excuse=self._session.find_hindrance())
         by_name = {node.name: node for node in nodes}
         for short_name, edits in self._settings.lost.items():
             node = by_name[f"{self._lab.cluster.spec.name}-{short_name}"]
@@ -113,14 +120,17 @@ class UpgradeCheck:
                     )
 
     def _diagnose(self, nodes: list[UpgradedNode]) -> FailureCauses:
+        block = self._session.describe_block()
+        if block:
+            return FailureCauses(excuse=block)
         return problems.diagnose(self._session.output, nodes, self._offer.old, self._offer.new)
 
     def _read_nodes(self) -> list[UpgradedNode]:
-        """Return each node with its process history and its installed packages."""
+        """Return each node with its history and packages. kubeadm upgrades no external etcd."""
         session = self._session
         session.read_histories()
         nodes = []
-        for node in session.servers:
+        for node in filter_by_role(session.servers, *KUBERNETES_ROLES):
             packages = NodePackages()
             with contextlib.suppress(KubedrillError):  # the node is down
                 packages = node_packages.read(node, session.start_timestamp)

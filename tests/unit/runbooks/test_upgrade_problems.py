@@ -28,9 +28,8 @@ def worker(*runs: ProgramRun, source: str = NEW, installed: str = OLD) -> Upgrad
         sources=[repository.url_for_version(source)],
         written={"kubelet": 20},
     )
-    return UpgradedNode(
-        "worker-1", "worker", "172.28.0.101", NodeHistory(runs=list(runs)), packages
-    )
+    history = NodeHistory(runs=list(runs), ran_before={"containerd", "kubelet", "kube-proxy"})
+    return UpgradedNode("worker-1", "worker", "172.28.0.101", history, packages)
 
 
 def plane(number: int, upgraded_at: float, *runs: ProgramRun) -> UpgradedNode:
@@ -38,7 +37,9 @@ def plane(number: int, upgraded_at: float, *runs: ProgramRun) -> UpgradedNode:
         ProgramRun("kube-apiserver", OLD, 0, upgraded_at),
         ProgramRun("kube-apiserver", NEW, upgraded_at),
     ]
-    history = NodeHistory(runs=[*servers, *runs])
+    history = NodeHistory(
+        runs=[*servers, *runs], ran_before={"etcd", "kube-apiserver", "kube-proxy"}
+    )
     return UpgradedNode(
         f"control-plane-{number}", "control-plane", f"172.28.0.1{number}", history, NodePackages()
     )
@@ -66,7 +67,7 @@ written 120.5 /usr/bin/kubelet\nwritten 130.0 /etc/kubernetes/manifests/kube-api
     )
 
 
-def test_every_program_must_run_the_new_version() -> None:
+def test_every_program_of_kubernetes_that_ran_before_must_run_the_new_version() -> None:
     upgraded = [
         ProgramRun("kubelet", OLD, 0, 60),
         ProgramRun("kubelet", NEW, 60),
@@ -80,9 +81,6 @@ def test_every_program_must_run_the_new_version() -> None:
     assert [flaw.problem for flaw in behind] == [
         "kubelet runs 1.33.4 on worker-1",
         "kube-proxy does not run on worker-1, control-plane-1",
-        "kubelet does not run on control-plane-1",
-        "kube-controller-manager does not run on control-plane-1",
-        "kube-scheduler does not run on control-plane-1",
     ]
 
 
@@ -141,10 +139,10 @@ def test_a_skew_names_both_nodes_and_the_task() -> None:
             "for 1.34.1-1.1, and apt has 1.34.3-1.1",
         ),
         (
-            "Could not resolve host: a\nVersion '1.34.*' for 'kubeadm' was not found",
+            "gpg: command not found\nVersion '1.34.*' for 'kubeadm' was not found",
             OLD,
             "",
-            "the firewall",
+            "a command is missing",
         ),
         ("[ERROR SystemVerification]: cgroups v1", NEW, "", "refuse this host"),
         ("s3same is undefined", OLD, "", ""),

@@ -1,0 +1,77 @@
+"""Which blocked traffic is the runbook's, and what it is called."""
+
+from __future__ import annotations
+
+import struct
+
+import pytest
+
+from kubedrill.runbooks import blocked
+from kubedrill.runbooks.assets import lookout
+
+HOSTS = "host 172.28.0.101 lab-worker-1 Anna.Example\n"
+# As nft prints it.
+SET = "elements = { 10.20.0.11 . 22,\n\t\t\t     127.0.0.11 . 42539 }\n"
+
+
+@pytest.mark.parametrize(
+    ("line", "is_runbooks"),
+    [
+        ("address 10.20.0.11:22 ssh", True),
+        ("address 10.20.0.11:22 ?", True),
+        ("address 10.20.0.11:22 -", False),
+        ("name dl.k8s.io curl", True),
+        ("name dl.k8s.io kubeadm", False),
+        ("name api.example kubeadm", True),
+        ("name lab-worker-1 sudo", False),
+        ("name anna.example python3", False),
+        ("name lab-worker-1.prod.example ssh", True),
+        ("name 4.0.28.172.in-addr.arpa sshd", False),
+        ("name 1.0.ip6.arpa sshd", False),
+    ],
+)
+def test_on_a_node_the_owner_and_the_name_decide(line: str, is_runbooks: bool) -> None:
+    target = {line.split()[1]}
+    expected = (target, set()) if is_runbooks else (set(), target)
+    assert blocked.parse(f"{line}\n{HOSTS}", is_jump_host=False) == expected
+
+
+def test_all_that_the_jump_host_sends_is_the_runbooks() -> None:
+    output = (
+        f"name apt.example -\nname lab-worker-1 ssh\naddress 127.0.0.11:42539 dig\n{HOSTS}{SET}"
+    )
+    targets = blocked.parse(output, is_jump_host=True)
+    assert targets == ({"apt.example", "10.20.0.11:22", "127.0.0.11"}, {"lab-worker-1"})
+
+
+def test_what_a_node_refused_without_a_log_came_from_pods() -> None:
+    assert blocked.parse(SET, is_jump_host=False) == (set(), {"10.20.0.11:22", "127.0.0.11"})
+
+
+@pytest.mark.parametrize(
+    ("cgroups", "is_runbooks"),
+    [
+        ("0::/system.slice/ssh.service\n", True),
+        ("0::/system.slice/run-r3f2a.service\n", True),
+        ("0::/user.slice/user-0.slice/session-c1.scope\n", True),
+        ("0::/system.slice/containerd.service\n", False),
+        ("4:memory:/docker/a\n1:name=systemd:/docker/a/system.slice/ssh.service\n0::/\n", True),
+        # The host's Docker was started through ssh.
+        ("1:name=systemd:/ssh.service/a/kubelet.service\n0::/system.slice/ssh.service\n", False),
+    ],
+)
+def test_the_unit_of_a_process_tells_its_owner(cgroups: str, is_runbooks: bool) -> None:
+    assert lookout.is_of_runbook(cgroups) == is_runbooks
+
+
+def test_a_query_is_refused() -> None:
+    question = b"\x03Apt\x07example\x00\x00\x01\x00\x01"
+    query = struct.pack("!6H", 7, 0x100, 1, 0, 0, 1) + question + b"an option"
+    name, end = lookout.read_question(query)
+    assert name == "apt.example"
+    assert lookout.build_refusal(query, end) == struct.pack("!6H", 7, 0x8185, 1, 0, 0, 0) + question
+
+
+@pytest.mark.parametrize("name", ["a.example", "a.example.corp.lan", "_https._tcp.a.example"])
+def test_a_host_has_one_name(name: str) -> None:
+    assert lookout.shorten(name, "nameserver 127.0.0.11\nsearch lan2 corp.lan\n") == "a.example"
