@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 
 from kubedrill.errors import KubedrillError, TimedOut
@@ -224,13 +225,17 @@ class RestoreCheck:
 
     def _add_missed(self, miss: _Miss, waited_since: float) -> None:
         """Add a missed requirement. A busy host can excuse it unless it is certain."""
+        hindrance = self._session.find_hindrance()
+        if hindrance:
+            self._add_undecided(miss, hindrance)
+            return
         requirement = replace(self._build_requirement(miss), proven=miss.is_certain)
         self._lab.add_requirement(requirement, [(waited_since, self._lab.now())])
 
-    def _add_undecided(self, miss: _Miss) -> None:
+    def _add_undecided(self, miss: _Miss, excuse: str = "") -> None:
         # Its kind tells the runner not to wait for a healthy cluster.
         requirement = replace(self._build_requirement(miss), proven=False)
-        self._lab.add_requirement(rules.mark_undecided(requirement, ""))
+        self._lab.add_requirement(rules.mark_undecided(requirement, excuse))
 
     def _build_requirement(self, miss: _Miss) -> Requirement:
         """Return a missed requirement, which also says if the data are back."""
@@ -251,7 +256,7 @@ class RestoreCheck:
         miss = _find_first(
             _Miss(_HAS_DATA, problems.list_wrong_data(final_views, traces), is_certain=True),
             _Miss(_HAS_MEMBERS, problems.list_wrong_members(final_views), is_certain=True),
-            _Miss(_PROGRAMS_RUN, self._list_abandoned_programs(), is_certain=True),
+            _Miss(_PROGRAMS_RUN, self._abandoned_programs, is_certain=True),
             _Miss(_HAS_DATA, problems.list_wrong_data(views, traces)),
             _Miss(_HAS_MEMBERS, problems.list_wrong_members(views)),
             _Miss(_PROGRAMS_RUN, problems.list_silent_members(views)),
@@ -264,8 +269,9 @@ class RestoreCheck:
             _Miss(_PROGRAMS_RUN, self._session.list_lost_programs()),
         )
 
-    def _list_abandoned_programs(self) -> list[Flaw]:
-        """Return the programs that do not run, and that nothing is going to start."""
+    @cached_property
+    def _abandoned_programs(self) -> list[Flaw]:
+        """The programs that nothing is going to start. Read this once the runbook has ended."""
         nodes = self._session.servers
         stopped = [node.name for node in nodes if programs.is_kubelet_stopped(node)]
         without_manifest = self._session.list_programs_lost_for_good()
