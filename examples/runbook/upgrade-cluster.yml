@@ -27,6 +27,17 @@
     - name: Upgrade the node with kubeadm
       ansible.builtin.shell: kubeadm upgrade {{ 'apply --yes $(kubeadm version -o short)' if is_first else 'node' }}
 
+    # kubeadm does not wait for them, and a node without kube-proxy misses the pods that a drain moves.
+    - name: Wait for kube-proxy and CoreDNS
+      ansible.builtin.command: kubectl --namespace kube-system rollout status {{ item }} --timeout=5m
+      loop: [daemonset/kube-proxy, deployment/coredns]
+      delegate_to: localhost
+      become: false
+      when: is_control_plane
+      changed_when: false
+      register: rollout
+      until: rollout is succeeded or 'NotFound' in rollout.stderr
+
     - name: Drain the node
       ansible.builtin.command: kubectl drain {{ inventory_hostname }} --ignore-daemonsets --timeout=5m
       delegate_to: localhost

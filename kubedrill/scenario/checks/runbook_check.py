@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.judge import quorum
+from kubedrill.judge import outages, quorum
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.findings import flaws
 from kubedrill.judge.findings.flaws import Flaw
@@ -26,6 +26,7 @@ from kubedrill.probes import manifest
 from kubedrill.results.run import Requirement, Window
 from kubedrill.runbooks import evidence, work
 from kubedrill.runbooks.runbook import Runbook
+from kubedrill.runbooks.upgrades import add_ons
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario.checks import recovery, wholeness
 from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
@@ -210,8 +211,26 @@ class RunbookCheck:
                 continue
             at_most = limits.pop_user_limit(probe, DOWNTIME, seconds.get(probe, 0))
             lab.services.require_limit(probe, at_most)
+            self._excuse_loss_by_kubeadm(probe)
             if lab.requirements[-1].state == "not met":
                 self._record_long_outages(probe, at_most)
+
+    def _excuse_loss_by_kubeadm(self, probe: str) -> None:
+        """Make the newest requirement undecided if only the upgrade of the add-ons missed it."""
+        lab = self._lab
+        monitor = lab.monitor
+        requirement = lab.requirements[-1]
+        if requirement.ok or requirement.proven or probe not in monitor.list_pod_probe_names():
+            return
+        senders = {
+            node: history
+            for node, history in self._session.histories.items()
+            if node in (monitor.pod_node, monitor.standby_node)
+        }
+        failures = outages.select_failed(monitor.samples()[probe])
+        excuse = add_ons.explain_failures(failures, senders)
+        if excuse:
+            lab.requirements[-1] = rules.mark_undecided(requirement, excuse)
 
     def _record_long_outages(self, probe: str, at_most: float) -> None:
         """Record each outage of a probe that was longer than `at_most` seconds as a harm."""
