@@ -81,7 +81,9 @@ def test_a_script_that_breaks_off_with_etcd_stopped_is_named_first(tmp_path: Pat
     script = tmp_path / "ops" / "restore.sh"
     script.parent.mkdir()
     script.write_text(BREAKS_OFF)
-    run = run_drill("etcd-disaster", script, "--on-control-planes", *ONE_PLANE)
+    run = run_drill(
+        "etcd-disaster", script, "--on-control-planes", "--arguments={snapshot}", *ONE_PLANE
+    )
     demand(run, "inconclusive")
     assert run.reason.startswith("the runbook runs to its end: ")
     assert "etcd no longer runs on " in run.reason
