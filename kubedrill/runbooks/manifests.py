@@ -6,6 +6,7 @@ A change is named by its flag or field, and never by its value, which may be a s
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from functools import cache
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -26,6 +27,8 @@ def read(node: Node) -> Manifests:
     return {PurePosixPath(path).name: _parse(content) for path, content in files.items()}
 
 
+# A wait reads the same files again and again, and parsing one takes 10 ms.
+@cache
 def _parse(content: bytes) -> Mapping[str, Any]:
     try:
         pod = yaml.safe_load(content)

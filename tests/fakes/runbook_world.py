@@ -338,6 +338,9 @@ class FakeApi:
             nodes, everywhere, everywhere, everywhere if has_kube_proxy else None
         )
 
+    def plugin(self) -> None:
+        """Show no agents of a network plugin."""
+
     def heartbeats(self) -> dict[str, float]:
         return {node.name: _FAR_FUTURE for node in self.nodes()}
 

@@ -21,6 +21,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import Run
 from kubedrill.scenario import runner
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console
 
@@ -34,7 +35,7 @@ Play = Callable[..., Run]
 
 @pytest.fixture
 def play(lab: Cluster, console: Console) -> Play:
-    def run(file: Path, **flags: object) -> Run:
+    def run(file: Path, accepted: tuple[str, ...] = (), **flags: object) -> Run:
         health = partial(status.cluster_status, lab)
         until(
             health,
@@ -44,7 +45,8 @@ def play(lab: Cluster, console: Console) -> Play:
             what="a healthy cluster",
         )
         body = partial(function(DRILL), runbook=Runbook(file, **flags))
-        done, directory = runner.run(control(DRILL, body), lab, console)
+        watching = Watching(accepted=accepted)
+        done, directory = runner.run(control(DRILL, body), lab, console, watching=watching)
         files = [file for file in directory.rglob("*") if file.is_file()]
         assert [file for file in files if SECRET.encode() in file.read_bytes()] == []
         return done
@@ -98,6 +100,40 @@ def test_servers_that_keep_their_old_certificates_fail(play: Play, tmp_path: Pat
     assert run.reason.count("still has its old certificate") == 3
 
 
+def test_a_script_that_leaves_a_scheduler_out_fails(
+    play: Play, lab: Cluster, tmp_path: Path
+) -> None:
+    plane = lab.node("control-plane-3")
+    manifests = "/etc/kubernetes/manifests"
+    script = f"ssh {plane.name} mv {manifests}/kube-scheduler.yaml /root"
+    try:
+        run = play(write_script(tmp_path, script))
+    finally:
+        plane.run(["mv", "/root/kube-scheduler.yaml", manifests], check=False)
+    demand(run, "failed")
+    assert f"kube-scheduler no longer runs on {plane.name}: its manifest is gone" in run.reason
+
+
+def test_blocked_connections_prevent_a_pass_until_they_are_accepted(
+    play: Play, lab: Cluster, tmp_path: Path
+) -> None:
+    worker = lab.node("worker-1")
+    script = f"""
+    curl --silent http://chat.invalid || true
+    ssh {worker.name} 'ssh 198.51.100.7 true; curl --silent http://apt.invalid; getent hosts 198.51.100.7' || true
+    ssh {worker.name} systemctl restart kubelet"""  # noqa: E501
+    targets = ("198.51.100.7:22", "apt.invalid", "chat.invalid")
+    worker.run(["sh", "-c", PRODUCTION])
+    try:
+        run = play(write_script(tmp_path, script))
+        assert run.verdict == "inconclusive"
+        assert tuple(item.name for item in run.omissions if item.kind == "connection") == targets
+        demand(play(tmp_path / "run.sh", accepted=targets), "passed")
+        assert not has_reached_production(worker)
+    finally:
+        worker.run(["sh", "-c", "ip link delete outside; ip netns delete production"], check=False)
+
+
 def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(
     play: Play, lab: Cluster, tmp_path: Path
 ) -> None:
@@ -123,7 +159,9 @@ def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(
 
     try:
         assert not has_reached_production(worker)
-        assert f"the guard kept {worker.name} from: 198.51.100.5:80, 198.51.100.6:81" in run.notes
+        assert f"kept the runbook on {worker.name} from 198.51.100.5:80" in run.reason
+        of_nodes = [item.text for item in run.omissions if item.kind == "node-traffic"]
+        assert any("198.51.100.6:81" in text for text in of_nodes)
         assert "the runbook runs to its end" not in run.reason
         from_production = ["ip", "netns", "exec", "production", "ping", "-c", "1", "198.51.100.1"]
         worker.run(from_production)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 
 import pytest
 
@@ -49,7 +50,21 @@ START = "100 boot a\n100 kubelet 5\n100 etcd 7\n"
     ],
 )
 def test_the_history_of_a_node(lines: str, history: NodeHistory) -> None:
-    assert evidence.parse_history(START + lines, run_start=100) == history
+    parsed = evidence.parse_history(START + lines, run_start=100)
+    assert parsed.ran_before == {"etcd", "kubelet"}
+    assert replace(parsed, ran_before=set(), running=set()) == history
+
+
+@pytest.mark.parametrize(
+    ("lines", "running"),
+    [
+        ("110 etcd none", {"kubelet"}),
+        ("110 witness ends", set()),
+        ("110 witness ends\n120 boot b\n120 kubelet none\n121 etcd 9", {"etcd"}),
+    ],
+)
+def test_what_runs_at_the_end(lines: str, running: set[str]) -> None:
+    assert evidence.parse_history(START + lines, run_start=100).running == running
 
 
 def test_a_worker_has_no_etcd_to_lose() -> None:

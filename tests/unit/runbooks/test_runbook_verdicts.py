@@ -2,243 +2,620 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
 from dataclasses import replace
-from itertools import zip_longest
+from functools import partial
+from typing import Any
 from unittest.mock import Mock
 
 import pytest
 import run_world
-from fake_kubernetes import ADMIN, FakeKubernetes
-from fake_provider import FakeProvider
-from run_world import World
+import runbook_world as worlds
+from runbook_world import CONTROL_PLANE, NEW, OLD, RunbookWorld, build_pod
 
-from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck, SettingsCheck, names
+from kubedrill.api import Lab, RunbookCheck
 from kubedrill.endpoints.running import ApiEndpoint
-from kubedrill.judge.words import sentences
-from kubedrill.results.run import Phase, Run
-from kubedrill.runbooks import preparation
-from kubedrill.runbooks.evidence import NodeHistory, ProgramRun, TaskFailure, TaskLog
-from kubedrill.runbooks.inventory import InventoryMap, UserInventory
-from kubedrill.runbooks.jump_host import JumpHost
-from kubedrill.runbooks.upgrades import node_packages, repository
-from kubedrill.runbooks.upgrades.node_packages import NodePackages
-from kubedrill.scenario.caretaker import Caretaker
-from kubedrill.scenario.checks import recovery, wholeness
-from kubedrill.scenario.checks.runbook_session import RunbookSession
-from kubedrill.scenario.checks.upgrade_check import UpgradeCheck
+from kubedrill.judge.findings import flaws
+from kubedrill.judge.requirements import CLUSTER_INTACT
+from kubedrill.kube.namespaces import PROBE_APP_NAME
+from kubedrill.probes import manifest
+from kubedrill.results.run import Omission, Run
+from kubedrill.runbooks.upgrades import repository
 
 world = run_world.world  # a fixture
+runbook_world = worlds.runbook_world  # a fixture
 
-TASKS = [Phase("Drain", 0, 10), Phase("Reboot", 10, 100)]
-Play = Callable[..., Run]
+SECRET = "s3same"
+SCHEDULER = "kube-scheduler"
+ADDRESS = "10.20.0.11:22"
+Effect = Callable[[], object]
 
 
-def rebooting(start: float, end: float) -> NodeHistory:
-    return NodeHistory([(start, end)], [(start, end + 3)])
+class Drill:
+    """Plays the steps of `maintenance`. Its runbook has the tasks Drain and Reboot."""
 
+    def __init__(self, cluster: RunbookWorld) -> None:
+        self.cluster = cluster
+        self.prepare: Callable[[Lab], object] = lambda _lab: None
 
-@pytest.fixture
-def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
-    """Judge a runbook that has ended, and whose cluster has three members of etcd."""
-    world.provider = FakeProvider(script=world.answer)
-    world.cluster = world.provider.lab(3, 1)
-    FakeKubernetes.put(
-        world.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
-    )
-    monkeypatch.setattr(Caretaker, "keep_logs", lambda *_: None)
-    monkeypatch.setattr(preparation, "list_leftovers", lambda _: [])
-    monkeypatch.setattr(JumpHost, "list_leftovers", lambda _: [])
-    monkeypatch.setattr(preparation, "list_blocked", lambda _: [])
-    monkeypatch.setattr(recovery, "await_requests", lambda _: None)
-    for name in ("require_writes", "await_watched"):
-        monkeypatch.setattr(Lab, name, lambda _: None)
-    monkeypatch.setattr(RunbookSession, "read_histories", lambda _: None)
-    monkeypatch.setattr(SettingsCheck, "_read_nodes", lambda _: {})
-    monkeypatch.setattr(RunbookCheck, "_list_pods", lambda _: set())
-    monkeypatch.setattr(Lab, "figures", lambda *_: run_world.FIGURES)
+    def __call__(self, *effects: Effect, **options: Any) -> Run:
+        cluster = self.cluster
+        for number in "12":
+            pod = build_pod(manifest.NAMESPACE, f"probe-{number}", "worker-1", app=PROBE_APP_NAME)
+            cluster.pods.append(pod)
 
-    def run(
-        *histories: NodeHistory, log: TaskLog | None = None, problem: str = "", **state: object
-    ) -> Run:
-        monkeypatch.setattr(wholeness, "list_cordoned", lambda _: state.get("cordoned", {}))
-        monkeypatch.setattr(wholeness, "check_health", lambda *_: state.get("health", (True, "")))
-        monkeypatch.setattr(wholeness, "list_renewed", lambda *_: set())
-        monkeypatch.setattr(preparation, "read_commands", lambda _: state.get("commands", ""))
-        monkeypatch.setattr(node_packages, "read", lambda *_: state.get("packages", NodePackages()))
-        monkeypatch.setattr(ApiEndpoint, "list_stopped", lambda _: state.get("stopped", []))
-
-        def body(lab: Lab) -> None:
-            check = RunbookCheck(
-                lab, replace(EXAMPLE_RUNBOOK, upgrade_to="1.34" if "output" in state else "")
-            )
-            session = check._session
-            lab.baseline(0, inside=None)
-            session.log, session.problem = log or TaskLog(TASKS), problem
-            session._loaded = Mock(inventory=InventoryMap(UserInventory(), [], {}), made_groups=())
-            check._certificates = {node.name: set() for node in lab.cluster.nodes}
-            session.histories = dict(
-                zip_longest(names(session.servers), histories, fillvalue=NodeHistory())
-            )
-            if "stopped" in state:
-                lab.endpoint.swapped = Mock(floating=())
-                lab.endpoint.swapped.name = "keepalived"
-            if "output" in state:
-                session.output, session.offer = state["output"], Mock(old="1.33.4", new="1.34.3")
-                check._upgrade = UpgradeCheck(lab, session, session.offer)
-            check.await_whole_cluster()
+        def drill(lab: Lab) -> None:
+            with RunbookCheck(lab, cluster.script(**options)) as check:
+                check.measure_baseline()
+                check.run_runbook()
+                self.prepare(lab)
+                check.await_whole_cluster()
             lab.verify()
             check.require_quorum()
             check.require_evidence()
             check.sum_up()
 
-        return world.run(body)[0]
+        def run_runbook() -> None:
+            cluster.task(6, "Drain")
+            cluster.task(10, "Reboot")
+            for effect in effects:
+                effect()
 
-    return run
+        return cluster.play(drill, run_runbook)
 
 
-def test_reboots_in_turn_pass(play: Play) -> None:
-    run = play(rebooting(11, 31), rebooting(35, 55))
+@pytest.fixture
+def cluster(runbook_world: RunbookWorld) -> RunbookWorld:
+    return runbook_world
+
+
+@pytest.fixture
+def play(cluster: RunbookWorld) -> Drill:
+    return Drill(cluster)
+
+
+def reboots(cluster: RunbookWorld, number: int, start: float, end: float | None) -> Effect:
+    return partial(cluster.reboot, f"control-plane-{number}", start, end)
+
+
+def restarts_a_kubelet(cluster: RunbookWorld) -> Effect:
+    return partial(cluster.start, "worker-1", "kubelet", 20)
+
+
+def removes_a_scheduler(cluster: RunbookWorld, node: str = "control-plane-2") -> Effect:
+    def remove() -> None:
+        cluster.remove_manifest(node, SCHEDULER)
+        cluster.stop(node, SCHEDULER, 50)
+
+    return remove
+
+
+def list_cures(run: Run) -> list[str]:
+    missed = flaws.find_missed(run)
+    assert missed
+    return list(missed.found["cures"])
+
+
+# Outages and damage
+
+
+def test_reboots_in_turn_pass(play: Drill, cluster: RunbookWorld) -> None:
+    run = play(reboots(cluster, 1, 11, 31), reboots(cluster, 2, 35, 55))
     assert run.verdict == "passed"
-    assert run.summary.startswith("patch-nodes.yml rebooted 2 nodes; ")
+    assert run.summary.startswith("mine.sh rebooted 2 nodes; ")
     assert [(fault.injected, fault.healed) for fault in run.faults] == [(11, 34), (35, 58)]
+    assert [task.name for task in run.tasks] == ["Drain", "Reboot"]
+    assert run.facts["runbook"] == "mine.sh"
+    assert run.notes == ("no package was really changed: apt has no sources here",)
+    assert run.omissions == ()
 
 
-def test_a_reboot_before_the_last_etcd_is_back_fails(play: Play) -> None:
-    run = play(rebooting(11, 31), rebooting(32, 55))
+def test_a_reboot_before_the_last_etcd_is_back_fails(play: Drill, cluster: RunbookWorld) -> None:
+    run = play(reboots(cluster, 1, 11, 31), reboots(cluster, 2, 32, 55))
     assert run.verdict == "failed"
     assert "etcd had no quorum while control-plane-1 and control-plane-2 were down" in run.reason
     together = "lab-control-plane-1, lab-control-plane-2"
     assert f'the harm began during the task "Reboot"; down together: {together}' in run.notes
 
 
-def test_a_cordoned_node_fails_even_if_nothing_else_happened(play: Play) -> None:
-    log = TaskLog(TASKS, [TaskFailure("Reboot", "worker-1", "s3same", is_ignored=True)])
-    run = play(log=log, cordoned={"worker-1": 5.0})
+def test_a_cordoned_node_fails_even_if_nothing_else_happened(
+    play: Drill, cluster: RunbookWorld
+) -> None:
+    run = play(
+        partial(cluster.cordon, "worker-1", 7),
+        partial(cluster.task, 11, "worker-1", "ignored", SECRET),
+    )
     assert run.verdict == "failed"
     assert "worker-1 is still cordoned" in run.reason
     assert 'the harm began during the task "Drain"' in run.notes
     assert 'the task "Reboot" failed on worker-1, and the runbook went on' in run.notes
-    assert "s3same" not in repr(run)
+    assert SECRET not in repr(run)
 
 
 @pytest.mark.parametrize(
-    ("history", "health", "seen"),
+    ("damage", "seen"),
     [
-        (
-            NodeHistory(restarted={"kubelet"}),
-            (False, "worker-1 is not Ready"),
-            "worker-1 is not Ready",
-        ),
-        (rebooting(11, math.inf), (True, ""), "not booted again: lab-control-plane-1"),
+        (lambda cluster: cluster.unready.add("worker-1"), "worker-1"),
+        (lambda cluster: cluster.down.add("control-plane-3"), "member on lab-control-plane-3"),
+        (lambda cluster: cluster.reboot("worker-1", 11, None), "not booted again: lab-worker-1"),
     ],
 )
 def test_a_cluster_that_stays_broken_is_the_result_and_no_doubt(
-    play: Play, world: World, history: NodeHistory, health: tuple[bool, str], seen: str
+    play: Drill, cluster: RunbookWorld, damage: Callable[[RunbookWorld], None], seen: str
 ) -> None:
-    world.healthy, world.doubts = False, ["the writes could not be read back"]
-    run = play(history, health=health)
+    cluster.world.doubts = ["the writes could not be read back"]
+    run = play(partial(damage, cluster))
     assert run.verdict == "failed"
-    assert f"{seen}, even 180 s later" in run.reason
+    assert seen in run.reason
+    assert "even 180 s later" in run.reason
+    assert "no longer runs" not in run.reason
 
 
-def test_a_runbook_that_broke_off_is_blamed_only_for_outages(play: Play) -> None:
-    assert (
-        play(rebooting(11, 31), problem="it failed", cordoned={"worker-1": 5.0}).verdict
-        == "inconclusive"
-    )
-    assert play(rebooting(11, 31), problem="it failed").verdict == "inconclusive"
-    assert play(rebooting(11, 31), rebooting(11, 31), problem="it failed").verdict == "failed"
-
-
-def test_no_pass_without_a_change_or_with_an_unknown_group(play: Play) -> None:
-    run = play(log=TaskLog(plays_without_hosts=["Patch"]))
-    assert run.verdict == "inconclusive"
-    assert "nothing was rebooted, restarted, drained or renewed" in run.reason
-    assert 'the play "Patch" had no hosts' in run.notes
-
-    run = play(rebooting(11, 31), log=TaskLog(plays=[("Patch", "planes:workers")]))
-    assert run.verdict == "inconclusive"
-    assert "no node is in planes" in run.reason
-
-
-def test_no_pass_while_the_runbook_still_runs_in_the_background(
-    play: Play, monkeypatch: pytest.MonkeyPatch
+def test_a_load_balancer_that_stays_stopped_fails(
+    play: Drill, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(preparation, "list_leftovers", lambda _: ["sleep"])
-    run = play(rebooting(11, 31))
-    assert run.verdict == "inconclusive"
-    assert "it left sleep on lab-control-plane-1" in run.reason
-
-
-@pytest.mark.parametrize(
-    "commands", ["kubeadm upgrade apply v1.34.3", "apt-get install kubelet=1.34.3-1.1"]
-)
-def test_no_pass_for_an_upgrade_that_nobody_has_checked(play: Play, commands: str) -> None:
-    run = play(NodeHistory(restarted={"kubelet"}), commands=commands)
-    assert run.verdict == "inconclusive"
-    assert "--upgrade-to" in run.reason
-
-
-@pytest.mark.parametrize(
-    "histories", [[NodeHistory(restarted={"kubelet"})], [rebooting(11, 31)] * 3]
-)
-def test_a_restore_gets_no_verdict(play: Play, histories: list[NodeHistory]) -> None:
-    run = play(*histories, commands="etcdutl snapshot restore a.db")
-    assert run.verdict == "inconclusive"
-    assert "etcd-disaster --runbook" in run.reason
-
-
-def test_a_load_balancer_that_stays_stopped_fails(play: Play) -> None:
-    run = play(rebooting(11, 31), stopped=[(Mock(node="control-plane-2"), "keepalived")])
+    stopped = [(Mock(node="control-plane-2"), "keepalived")]
+    monkeypatch.setattr(ApiEndpoint, "list_stopped", lambda _: stopped)
+    balancer = Mock(floating=())
+    balancer.name = "keepalived"
+    play.prepare = lambda lab: setattr(lab.endpoint, "swapped", balancer)
+    run = play(reboots(cluster, 1, 11, 31))
     assert run.verdict == "failed"
     assert "keepalived is stopped on control-plane-2" in run.reason
 
 
-def running(version: str) -> list[NodeHistory]:
-    programs = (
-        "kubelet",
-        "kube-proxy",
-        "kube-apiserver",
-        "kube-controller-manager",
-        "kube-scheduler",
-    )
-    return [NodeHistory(runs=[ProgramRun(program, version, 0) for program in programs])] * 4
+@pytest.mark.parametrize(
+    ("stale", "verdict"),
+    [("kube-scheduler scheduler.conf", "failed"), ("etcd pki/etcd/server.crt", "passed")],
+)
+def test_a_server_must_use_its_certificate_only_if_that_was_renewed(
+    play: Drill, cluster: RunbookWorld, stale: str, verdict: str
+) -> None:
+    hashes = ("control-plane-1", "sha256sum <")
+    cluster.outputs[hashes] = "scheduler.conf a\npki/etcd/server.crt b\n"
+    cluster.outputs["control-plane-1", "s_client"] = stale
+    run = play(lambda: cluster.outputs.update({hashes: "scheduler.conf c\npki/etcd/server.crt b"}))
+    assert run.verdict == verdict
+    assert "renewed 1 certificate;" in run.summary
+    is_named = "kube-scheduler on lab-control-plane-1 still has its old certificate" in run.reason
+    assert is_named == (verdict == "failed")
 
 
-def test_an_upgrade_passes_with_a_warning_about_holds(play: Play) -> None:
-    run = play(
-        *running("1.34.3"),
-        output="",
-        commands="kubeadm upgrade node",
-        packages=NodePackages(unheld=["kubelet"]),
-    )
+# Before and after
+
+
+def test_programs_without_their_manifests_fail_at_once(play: Drill, cluster: RunbookWorld) -> None:
+    run = play(removes_a_scheduler(cluster), removes_a_scheduler(cluster, "control-plane-3"))
+    assert run.verdict == "failed"
+    nodes = "lab-control-plane-2, lab-control-plane-3"
+    assert f"kube-scheduler no longer runs on {nodes}: its manifest is gone" in run.reason
+    assert list_cures(run) == [
+        "on every node, move each manifest back to /etc/kubernetes/manifests"
+    ]
+    assert flaws.find_missed(run).proven
+    assert cluster.waited == 0
+
+
+def test_a_program_without_a_manifest_is_lost_before_the_kubelet_stops_it(
+    play: Drill, cluster: RunbookWorld
+) -> None:
+    run = play(partial(cluster.remove_manifest, "control-plane-2", SCHEDULER))
+    assert run.verdict == "failed"
+    assert "its manifest is gone" in run.reason
+
+
+def test_a_manifest_may_get_another_name(play: Drill, cluster: RunbookWorld) -> None:
+    def rename() -> None:
+        text = cluster.remove_manifest("control-plane-2", SCHEDULER)
+        cluster.write_manifest("control-plane-2", "new.yaml", text)
+
+    run = play(rename, restarts_a_kubelet(cluster))
     assert run.verdict == "passed"
-    assert "upgraded 4 nodes from 1.33.4 to 1.34.3" in run.summary
-    assert any("without a hold: kubelet on lab-control-plane-1" in note for note in run.notes)
+    changes = "kube-scheduler.yaml (removed), new.yaml (added)"
+    assert f"changed manifests on lab-control-plane-2: {changes}" in run.notes
 
 
 @pytest.mark.parametrize(
-    ("output", "verdict"), [("", "failed"), ("Could not resolve host: a", "inconclusive")]
+    ("program", "cure"),
+    [("kubelet", "systemctl enable --now kubelet"), (SCHEDULER, "wait for kube-scheduler")],
 )
-def test_an_upgrade_of_nothing_never_passes(play: Play, output: str, verdict: str) -> None:
-    run = play(*running("1.33.4"), output=output)
-    assert run.verdict == verdict
-    assert "kubelet runs 1.33.4 on lab-control-plane-1" in run.reason
-
-
-@pytest.mark.parametrize(("source", "verdict"), [("1.33.4", "failed"), ("1.34.3", "inconclusive")])
-def test_an_upgrade_that_broke_off_fails_only_as_in_production(
-    play: Play, source: str, verdict: str
+def test_a_program_that_stays_stopped_fails_after_its_wait(
+    play: Drill, cluster: RunbookWorld, program: str, cure: str
 ) -> None:
-    log = TaskLog(TASKS, [TaskFailure("Install", "lab-control-plane-1", "", is_ignored=False)])
-    output = "s3same: no available installation candidate for kubeadm=1.34.1-1.1"
-    packages = NodePackages(sources=[repository.url_for_version(source)])
-    run = play(*running("1.33.4"), log=log, problem="it failed", output=output, packages=packages)
+    run = play(partial(cluster.stop, "control-plane-2", program, 50))
+    assert run.verdict == "failed"
+    assert run.reason.count(f"{program} no longer runs on lab-control-plane-2") == 1
+    assert cure in list_cures(run)[0]
+    assert not flaws.find_missed(run).proven
+    assert cluster.waited == 180
+
+
+def test_a_program_may_come_up_late(play: Drill, cluster: RunbookWorld) -> None:
+    cluster.later(150, partial(cluster.start, "control-plane-2", SCHEDULER, 250))
+    assert play(partial(cluster.stop, "control-plane-2", SCHEDULER, 50)).verdict == "passed"
+
+
+def test_a_program_that_did_not_run_before_is_not_required(
+    play: Drill, cluster: RunbookWorld
+) -> None:
+    cluster.stop("worker-1", "kube-proxy", 1)
+    assert play(restarts_a_kubelet(cluster)).verdict == "passed"
+
+
+@pytest.mark.parametrize("lose", ["stop", "start and stop"])
+def test_before_is_the_start_of_the_runbook(play: Drill, cluster: RunbookWorld, lose: str) -> None:
+    cluster.stop("worker-1", "kube-proxy", 1)
+    is_started_before = lose == "stop"
+    cluster.start("worker-1", "kube-proxy", 2 if is_started_before else 20)
+    run = play(partial(cluster.stop, "worker-1", "kube-proxy", 50), reboots(cluster, 1, 60, 70))
+    assert run.verdict == ("failed" if is_started_before else "passed")
+
+
+def test_changed_manifests_are_listed_without_values(play: Drill, cluster: RunbookWorld) -> None:
+    def edit() -> None:
+        for node in ("control-plane-1", "control-plane-2"):
+            text = cluster.remove_manifest(node, "etcd")
+            text = text.replace("    - etcd\n", f"    - etcd\n    - --token={SECRET}\n")
+            text = text.replace(" path: /var/lib/etcd", f" path: /{SECRET}")
+            text = text.replace("    volumeMounts", f"    image: {SECRET}\n    volumeMounts")
+            cluster.write_manifest(node, "etcd.yaml", text)
+
+    run = play(edit, restarts_a_kubelet(cluster))
+    assert run.verdict == "passed"
+    assert run.notes[-1] == (
+        "changed manifests on lab-control-plane-1, lab-control-plane-2: "
+        "etcd.yaml (--token, image, volumes[etcd-data])"
+    )
+    assert SECRET not in repr(run)
+
+
+@pytest.mark.parametrize("text", ["a: [", "a word", "metadata: 1"])
+def test_a_broken_manifest_is_not_gone(play: Drill, cluster: RunbookWorld, text: str) -> None:
+    run = play(
+        partial(cluster.write_manifest, "control-plane-2", f"{SCHEDULER}.yaml", text),
+        partial(cluster.stop, "control-plane-2", SCHEDULER, 50),
+    )
+    assert run.verdict == "failed"
+    assert "its manifest is gone" not in run.reason
+
+
+# A runbook that does not run to its end
+
+
+@pytest.mark.parametrize(("second", "verdict"), [(40, "inconclusive"), (11, "failed")])
+def test_a_runbook_that_broke_off_is_blamed_only_for_outages(
+    play: Drill, cluster: RunbookWorld, second: float, verdict: str
+) -> None:
+    cluster.status = 3
+    run = play(
+        reboots(cluster, 1, 11, 31),
+        reboots(cluster, 2, second, second + 20),
+        partial(cluster.cordon, "worker-1", 7),
+    )
     assert run.verdict == verdict
-    assert "s3same" not in repr(run)
-    if verdict == "failed":
-        assert sentences.describe_verdict(run).startswith(
-            'the task "Install" failed on lab-control-plane-1: apt\'s source'
-        )
+    assert 'it ended with status 3 in the task "Reboot"' in repr(run.requirements)
+    assert not any('began during the task "Drain"' in note for note in run.notes)
+
+
+@pytest.mark.parametrize("status", [1, None])
+def test_a_stopped_runbook_without_a_manifest_is_undecided_at_once(
+    play: Drill, cluster: RunbookWorld, status: int | None
+) -> None:
+    cluster.status = status
+    ended_at = []
+    play.prepare = lambda lab: ended_at.append(lab.now())
+    run = play(removes_a_scheduler(cluster))
+    assert run.verdict == "inconclusive"
+    assert ("it did not end within 60 minutes" in run.reason) == (status is None)
+    (whole,) = [item for item in run.requirements if item.kind == CLUSTER_INTACT]
+    assert (whole.state, whole.excuse) == ("undecided", "the runbook broke off")
+    assert "its manifest is gone" in whole.measured
+    assert ended_at == [cluster.monotonic()]
+
+
+def test_a_background_job_may_bring_a_manifest_back(play: Drill, cluster: RunbookWorld) -> None:
+    cluster.status = 1
+    text = cluster.node("control-plane-2").text(f"/etc/kubernetes/manifests/{SCHEDULER}.yaml")
+    cluster.later(30, partial(cluster.write_manifest, "control-plane-2", f"{SCHEDULER}.yaml", text))
+    cluster.later(30, partial(cluster.start, "control-plane-2", SCHEDULER, 130))
+    run = play(removes_a_scheduler(cluster), partial(cluster.leave_job, "control-plane-2", "sleep"))
+    assert [item.ok for item in run.requirements if item.kind == CLUSTER_INTACT] == [True]
+
+
+def test_the_wait_for_a_manifest_ends_with_the_last_job(play: Drill, cluster: RunbookWorld) -> None:
+    cluster.status = 1
+    cluster.later(30, partial(cluster.leave_job, "worker-1", ""))
+    play(removes_a_scheduler(cluster), partial(cluster.leave_job, "worker-1", "sleep"))
+    assert cluster.waited == 30
+
+
+@pytest.mark.parametrize("node", ["worker-1", "jump-host"])
+def test_no_pass_while_the_runbook_still_runs_in_the_background(
+    play: Drill, cluster: RunbookWorld, node: str
+) -> None:
+    cluster.leave_job(node, "sleep")
+    cluster.outputs[node, "--sid"] = "sleep\n"
+    run = play(restarts_a_kubelet(cluster))
+    assert run.verdict == "inconclusive"
+    job = "sleep" if node == "jump-host" else "sleep on lab-worker-1"
+    assert f"it left {job}, still pending after 180 s" in run.reason
+
+
+@pytest.mark.parametrize("reports_output", [False, True])
+def test_output_and_errors_enter_the_report_only_on_request(
+    play: Drill, cluster: RunbookWorld, reports_output: bool
+) -> None:
+    cluster.status = 2
+    cluster.output = "\x1b[31mprinted\x1b[0m\n"
+    fail = partial(cluster.task, 11, "lab-worker-1", "failed", SECRET)
+    run = play(fail, reports_output=reports_output)
+    assert 'the task "Reboot" failed on lab-worker-1' in run.reason
+    assert (SECRET in run.reason) == (SECRET in repr(run)) == reports_output
+    assert ("| printed" in [step.text for step in run.steps]) == reports_output
+
+
+def test_the_runbooks_processes_are_ended_in_all_nodes(play: Drill, cluster: RunbookWorld) -> None:
+    play()
+    for node in cluster.list_nodes():
+        assert any("systemctl kill -s KILL ssh" in call.line for call in cluster.node(node).calls)
+
+
+# Work that was not tested
+
+
+def test_no_pass_without_a_change(play: Drill, cluster: RunbookWorld) -> None:
+    run = play(
+        partial(cluster.task, 11, "Patch", "play", "all"), partial(cluster.task, 11, "", "no_hosts")
+    )
+    assert run.verdict == "inconclusive"
+    assert "nothing was rebooted, restarted, drained or renewed" in run.reason
+    assert 'the play "Patch" had no hosts' in run.notes
+
+
+def test_a_replaced_pod_is_a_change(play: Drill, cluster: RunbookWorld) -> None:
+    run = play(lambda: cluster.pods.append(replace(cluster.pods.pop(), uid="new")))
+    assert run.verdict == "passed"
+    assert run.summary.startswith("mine.sh replaced or restarted pods; ")
+
+
+def test_no_pass_with_an_unknown_group(play: Drill, cluster: RunbookWorld) -> None:
+    run = play(restarts_a_kubelet(cluster), partial(cluster.task, 11, "Patch", "play", "planes"))
+    assert run.verdict == "inconclusive"
+    assert 'the play "Patch" finds its hosts: no node is in planes' in run.reason
+
+
+@pytest.mark.parametrize(
+    ("node", "command", "advice"),
+    [
+        ("worker-1", "kubeadm upgrade apply v1.34.3", "--upgrade-to"),
+        ("worker-1", "apt-get install kubelet=1.34.3-1.1", "--upgrade-to"),
+        ("jump-host", "etcdutl snapshot restore a.db", "etcd-disaster --runbook"),
+    ],
+)
+def test_no_pass_for_work_that_nobody_has_checked(
+    play: Drill, cluster: RunbookWorld, node: str, command: str, advice: str
+) -> None:
+    run = play(restarts_a_kubelet(cluster), partial(cluster.run_command, node, command))
+    assert run.verdict == "inconclusive"
+    assert advice in run.reason
+
+
+def test_a_restore_is_not_failed_for_its_outage(play: Drill, cluster: RunbookWorld) -> None:
+    restore = partial(cluster.run_command, "control-plane-1", "etcdutl snapshot restore a.db")
+    run = play(restore, reboots(cluster, 1, 11, 31), reboots(cluster, 2, 11, 31))
+    assert run.verdict == "inconclusive"
+
+
+# The firewall
+
+
+@pytest.mark.parametrize(
+    ("node", "target", "place"),
+    [("jump-host", ADDRESS, ""), ("worker-1", "apt.example.com", " on lab-worker-1")],
+)
+def test_a_blocked_connection_prevents_a_pass(
+    play: Drill, cluster: RunbookWorld, node: str, target: str, place: str
+) -> None:
+    run = play(partial(cluster.block, node, target))
+    text = f"the firewall kept the runbook{place} from {target}"
+    assert run.verdict == "inconclusive"
+    assert text in run.reason
+    assert "nothing was rebooted" not in run.reason
+    assert run.omissions == (Omission("connection", target, text),)
+
+
+@pytest.mark.parametrize(
+    ("accepted", "verdict"), [([ADDRESS], "inconclusive"), ([ADDRESS, "a.example"], "passed")]
+)
+def test_a_pass_needs_each_blocked_connection_accepted(
+    play: Drill, cluster: RunbookWorld, accepted: list[str], verdict: str
+) -> None:
+    cluster.accepted = accepted
+    cluster.block("jump-host", ADDRESS)
+    cluster.block("worker-1", "a.example")
+    assert play(restarts_a_kubelet(cluster)).verdict == verdict
+
+
+def test_a_connection_that_is_blocked_late_counts(play: Drill, cluster: RunbookWorld) -> None:
+    cluster.later(10, partial(cluster.block, "worker-1", ADDRESS))
+    cluster.later(10, cluster.unready.clear)
+    run = play(restarts_a_kubelet(cluster), partial(cluster.unready.add, "worker-1"))
+    assert run.verdict == "inconclusive"
+
+
+def test_a_flush_does_not_erase_what_was_blocked(play: Drill, cluster: RunbookWorld) -> None:
+    play.prepare = lambda _: cluster.outputs.clear()
+    run = play(restarts_a_kubelet(cluster), partial(cluster.block, "jump-host", ADDRESS))
+    assert run.verdict == "inconclusive"
+
+
+def test_the_nodes_own_traffic_is_a_note(play: Drill, cluster: RunbookWorld) -> None:
+    for node in ("control-plane-1", "worker-1"):
+        cluster.block(node, "registry.example", "-")
+        cluster.block(node, "dl.k8s.io", "kubeadm")
+    run = play(restarts_a_kubelet(cluster))
+    text = "the guard kept lab-control-plane-1, lab-worker-1 from: dl.k8s.io, registry.example"
+    assert run.verdict == "passed"
+    assert text in run.notes
+    assert run.omissions == (Omission("node-traffic", "", text),)
+
+
+@pytest.mark.parametrize("damage", ["cordon", "manifest"])
+@pytest.mark.parametrize(
+    ("cause", "excuse"),
+    [
+        ("blocked", f"the firewall kept it from {ADDRESS}"),
+        ("yq: command not found", "a command is missing here"),
+        ("accepted", ""),
+        ("Could not resolve host: a", ""),
+        ("context deadline exceeded", ""),
+    ],
+)
+def test_a_runbook_that_was_hindered_is_not_failed_for_what_it_left(
+    play: Drill, cluster: RunbookWorld, damage: str, cause: str, excuse: str
+) -> None:
+    cluster.output = f"{cause}\n"
+    if cause in ("blocked", "accepted"):
+        cluster.block("jump-host", ADDRESS)
+    cluster.accepted = [ADDRESS] if cause == "accepted" else []
+    cordon = partial(cluster.cordon, "worker-1", 7)
+    run = play(cordon if damage == "cordon" else removes_a_scheduler(cluster))
+    assert run.verdict == ("inconclusive" if excuse else "failed")
+    assert excuse in run.reason
+
+
+def test_a_runbook_that_broke_off_is_told_the_block(play: Drill, cluster: RunbookWorld) -> None:
+    cluster.status = 7
+    run = play(partial(cluster.block, "worker-1", ADDRESS))
+    assert f"its output tells why; the firewall kept it from {ADDRESS}" in run.reason
+
+
+# Upgrades
+
+
+def upgrades(cluster: RunbookWorld, *skipped: str, worker_at: float = 60) -> Effect:
+    """Return a correct upgrade, but for the `skipped` programs of the worker."""
+
+    def upgrade() -> None:
+        for node in cluster.list_nodes("control-plane"):
+            cluster.run_command(node, "kubeadm upgrade node")
+            for program in CONTROL_PLANE:
+                cluster.start(node, program, 30, NEW)
+            text = cluster.remove_manifest(node, SCHEDULER)
+            cluster.write_manifest(node, f"{SCHEDULER}.yaml", text.replace("image: ", "image: a"))
+        for node in [*cluster.list_nodes("control-plane"), "worker-1"]:
+            is_worker = node == "worker-1"
+            for program in {"kubelet", "kube-proxy"}.intersection(cluster.list_programs(node)):
+                if not (is_worker and program in skipped):
+                    cluster.start(node, program, worker_at if is_worker else 40, NEW)
+
+    return upgrade
+
+
+def set_packages(cluster: RunbookWorld, node: str, text: str) -> None:
+    cluster.outputs[node, "dpkg-query --show --showformat='package"] = text
+
+
+@pytest.mark.parametrize("shape", [{}, {"etcd": 3}, {"proxy_mode": "none", "network": "none"}])
+def test_a_sound_upgrade_passes(play: Drill, cluster: RunbookWorld, shape: dict[str, Any]) -> None:
+    cluster.build(**shape)
+    run = play(upgrades(cluster), upgrade_to="1.34")
+    assert run.verdict == "passed"
+    assert "upgraded 4 nodes from 1.33.4 to 1.34.3" in run.summary
+    assert run.facts["upgrade"] == "from 1.33.4 to 1.34.3"
+    assert run.notes == ()
+
+
+def test_packages_without_a_hold_get_a_warning(play: Drill, cluster: RunbookWorld) -> None:
+    set_packages(cluster, "worker-1", f"package kubelet install {NEW}\npackage kubeadm hold {NEW}")
+    run = play(upgrades(cluster), upgrade_to="1.34")
+    assert run.verdict == "passed"
+    assert run.notes[0].endswith("without a hold: kubelet on lab-worker-1")
+
+
+@pytest.mark.parametrize(
+    ("output", "is_blocked", "verdict"),
+    [
+        ("", False, "failed"),
+        ("", True, "inconclusive"),
+        ("timed out waiting\n", False, "inconclusive"),
+    ],
+)
+def test_an_old_program_never_passes(
+    play: Drill, cluster: RunbookWorld, output: str, is_blocked: bool, verdict: str
+) -> None:
+    cluster.output = output
+    if is_blocked:
+        cluster.block("worker-1", ADDRESS)
+    run = play(upgrades(cluster, "kube-proxy"), upgrade_to="1.34")
+    assert run.verdict == verdict
+    assert "kube-proxy runs 1.33.4 on lab-worker-1" in run.reason
+
+
+@pytest.mark.parametrize(("is_blocked", "verdict"), [(False, "failed"), (True, "inconclusive")])
+def test_only_the_firewall_excuses_a_kubelet_that_was_not_restarted(
+    play: Drill, cluster: RunbookWorld, is_blocked: bool, verdict: str
+) -> None:
+    cluster.output = "yq: command not found\n"
+    if is_blocked:
+        cluster.block("jump-host", ADDRESS)
+    set_packages(cluster, "worker-1", f"package kubelet hold {NEW}\nwritten 7 /usr/bin/kubelet")
+    run = play(upgrades(cluster, "kubelet", "kube-proxy"), upgrade_to="1.34")
+    assert run.verdict == verdict
+    assert 'it was installed during the task "Drain", and not restarted' in run.reason
+
+
+@pytest.mark.parametrize(("is_blocked", "verdict"), [(False, "failed"), (True, "inconclusive")])
+def test_a_kubelet_must_not_be_newer_than_its_servers(
+    play: Drill, cluster: RunbookWorld, is_blocked: bool, verdict: str
+) -> None:
+    if is_blocked:
+        cluster.block("jump-host", ADDRESS)
+    run = play(upgrades(cluster, worker_at=20), upgrade_to="1.34")
+    assert run.verdict == verdict
+    assert "the kubelet on lab-worker-1 ran 1.34.3 while the API server" in run.reason
+
+
+def test_a_newer_patch_version_is_no_skew(play: Drill, cluster: RunbookWorld) -> None:
+    patch = partial(cluster.start, "worker-1", "kubelet", 20, "1.33.9")
+    assert play(patch, upgrades(cluster), upgrade_to="1.34").verdict == "passed"
+
+
+@pytest.mark.parametrize(
+    ("cause", "verdict"), [("", "failed"), ("blocked", "inconclusive"), ("exit", "inconclusive")]
+)
+def test_a_lost_setting_fails_unless_the_runbook_was_stopped(
+    play: Drill, cluster: RunbookWorld, cause: str, verdict: str
+) -> None:
+    cluster.kubelet_settings["worker-1"] = {"maxPods": 50}
+    cluster.status = int(cause == "exit")
+    if cause == "blocked":
+        cluster.block("worker-1", ADDRESS)
+    set_packages(cluster, "worker-1", "written 7 /var/lib/kubelet/config.yaml")
+    run = play(upgrades(cluster), cluster.kubelet_settings.clear, upgrade_to="1.34")
+    assert run.verdict == verdict
+    assert ("lost: kubelet maxPods=50" in run.reason) == (cause != "exit")
+    note = 'the settings of kubelet on lab-worker-1 were written anew during the task "Drain"'
+    assert (note in run.notes) == (cause != "exit")
+
+
+@pytest.mark.parametrize(
+    ("source", "is_blocked", "verdict"),
+    [(OLD, False, "failed"), (OLD, True, "inconclusive"), (NEW, False, "inconclusive")],
+)
+def test_an_upgrade_that_broke_off_fails_only_as_in_production(
+    play: Drill, cluster: RunbookWorld, source: str, is_blocked: bool, verdict: str
+) -> None:
+    cluster.status = 2
+    cluster.output = f"{SECRET}: no available installation candidate for kubeadm=1.34.1-1.1\n"
+    if is_blocked:
+        cluster.block("control-plane-1", ADDRESS)
+    for node, version in {"control-plane-1": source, "worker-1": OLD}.items():
+        set_packages(cluster, node, f"source '{repository.url_for_version(version)}InRelease'")
+    run = play(partial(cluster.task, 11, "lab-control-plane-1", "failed"), upgrade_to="1.34")
+    assert run.verdict == verdict
+    assert SECRET not in repr(run)
+    cause = (
+        'the task "Reboot" failed on lab-control-plane-1: apt\'s source on lab-control-plane-1 is'
+    )
+    assert (cause in run.reason) == (verdict == "failed")
