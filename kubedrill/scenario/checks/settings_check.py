@@ -43,9 +43,9 @@ class SettingsCheck:
         In the twin, they survive only through kubedrill's own kubeadm patches, which the user's
         upgrade procedure does not apply.
         """
-        for node, node_edits in self._lab.cluster.spec.imported.edits.items():
-            patched_keys = {edit.key for edit in node_edits if edit.survives}
-            chosen = self._settings_before.get(node, ())
+        edits_by_node = self._lab.cluster.spec.imported.edits
+        for node, chosen in self._settings_before.items():
+            patched_keys = {edit.key for edit in edits_by_node.get(node, ()) if edit.survives}
             self._settings_before[node] = [edit for edit in chosen if edit.key not in patched_keys]
 
     def require_kept(self, excuse: str = "") -> None:

@@ -51,9 +51,9 @@ class Upgrade:
         lab.read.side_effect = lambda read, within: read()
         self.check = SettingsCheck(lab)
 
-    def judge(self) -> tuple[str, list[str]]:
+    def judge(self, excuse: str = "") -> tuple[str, list[str]]:
         """Return the verdict, and the names of the omissions that keep it from passing."""
-        self.check.require_kept()
+        self.check.require_kept(excuse)
         return judge(Ending(), self.requirements, []).verdict, weighing.list_open(self.requirements)
 
 
@@ -352,6 +352,38 @@ def test_a_data_directory_that_is_pointed_back_is_lost() -> None:
     assert upgrade.judge() == ("failed", [])
     assert upgrade.requirements[0].measured == "lost: etcd volume /var/lib/etcd on control-plane-1"
     assert upgrade.notes == []
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_an_excuse_leaves_a_loss_undecided_and_what_was_kept_met(*, is_lost: bool) -> None:
+    upgrade = Upgrade(ClusterSpec(), lambda api: api.add_flag([FIRST], API_SERVER, INFLIGHT))
+    if is_lost:
+        upgrade.api.container(FIRST, API_SERVER)["command"].pop()
+    verdict, _ = upgrade.judge("the runbook broke off")
+    (kept,) = upgrade.requirements
+    assert verdict == ("inconclusive" if is_lost else "passed")
+    assert kept.excuse == ("the runbook broke off" if is_lost else "")
+    assert kept.proven is False
+
+
+def test_a_pass_says_how_many_settings_were_compared() -> None:
+    plain = Upgrade(ClusterSpec())
+    plain.judge()
+    count = plain.requirements[0].found["compared"]
+    edited = Upgrade(ClusterSpec(), lambda api: api.add_flag([FIRST], API_SERVER, INFLIGHT))
+    assert edited.check.lost == {}
+    edited.judge()
+    assert edited.requirements[0].measured == f"all {count + 1} are as before"
+
+
+def test_a_declared_edit_of_a_removed_node_needs_no_patch(
+    source: SourceCluster, tmp_path: Path
+) -> None:
+    source.kubelets["w"]["maxPods"] = 50
+    spec = declare_survival(source.save(tmp_path), "value: 50")
+    upgrade = Upgrade(spec.model_copy(update={"workers": 0}))
+    upgrade.check.ignore_own_patches()
+    assert upgrade.judge() == ("passed", [])
 
 
 def test_what_kubeadm_and_our_patches_change_is_no_loss() -> None:
