@@ -124,6 +124,11 @@ def check(argv: Sequence[str]) -> None:
     """Raise AssertionError if a node has no such program,
     or the program does not know its arguments.
     """
+    _check_once(tuple(argv))
+
+
+@functools.cache  # splitting a script takes milliseconds, and a wait runs it again and again
+def _check_once(argv: tuple[str, ...]) -> None:
     for command in commands(argv):
         if problem := _problem(command):
             advice = f"if a node has it (see its --help), add it to {Path(__file__).name}"

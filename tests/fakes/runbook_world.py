@@ -6,14 +6,16 @@ then finds out through the same files, commands and requests as on a real cluste
 
 from __future__ import annotations
 
+import contextlib
 import json
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
-from unittest.mock import MagicMock, Mock
 
 import kubeadm_manifests
 import pytest
@@ -25,9 +27,13 @@ from lab_world import Clock, snapshot_nodes
 from run_world import OK, World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, Runbook
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.errors import NotFound
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.kube.snapshots import ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
-from kubedrill.providers.base import NodeSpec
+from kubedrill.providers.base import File, NodeSpec
+from kubedrill.results import live
 from kubedrill.results.run import Run
 from kubedrill.runbooks import ansible_image, jump_host, manifests, preparation
 from kubedrill.runbooks.preparation import HOME
@@ -36,29 +42,113 @@ from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario import runner
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks import baseline, runbook_session
+from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.system import live_line
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
 
 OLD = "1.33.4"
 NEW = "1.34.3"
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # Seconds of the run. The runbook begins soon after 0.
 RUNBOOK_ENDS_AT = 100
+# The start of the run on the nodes' clock.
+RUN_START = 1000
 _FAR_FUTURE = 1e10
+_LONG_WAIT = 100
 Answer = Callable[[FakeNode, Call], Result | None]
+Say = Callable[[str], None]
+_ANSIBLE_IMAGE = "an image with Ansible"
+_UPGRADE = SimpleNamespace(
+    old=OLD,
+    new=NEW,
+    old_store=SimpleNamespace(kubernetes=OLD, volume="old-store"),
+    new_store=SimpleNamespace(kubernetes=NEW, volume="new-store"),
+)
+
+
+class FakeDocker:
+    """Its only container is the jump host."""
+
+    def __init__(self) -> None:
+        self.has_jump_host = False
+        self.binds: list[str] = []
+
+    def create_container(self, _name: str, image: str, host: dict[str, Any], **_: Any) -> None:
+        assert image == _ANSIBLE_IMAGE
+        self.has_jump_host = True
+        self.binds = host["binds"]
+
+    def containers(self, _label: str) -> list[dict[str, Any]]:
+        return [{"Names": ["/lab-jump-host"], "Id": "1"}] if self.has_jump_host else []
+
+    def remove_container(self, _id: str) -> None:
+        self.has_jump_host = False
+
+    def act(self, *_: str) -> None:
+        """The container runs at once."""
+
+    def put_archive(self, *_: object) -> None:
+        """No test reads the runbook's files."""
+
+
+class FakeDownloads:
+    """Stands for all that builds or downloads. Each step says its name, or adds it to `done`."""
+
+    def __init__(self, world: RunbookWorld, archive: Path) -> None:
+        self._world = world
+        self._archive = archive
+        self.done: set[str] = set()
+        self.unchanged_components: list[str] = []
+
+    def ensure_image(self, docker: FakeDocker, say: Say) -> str:
+        assert docker is self._world.docker
+        say("building Ansible's image")
+        return _ANSIBLE_IMAGE
+
+    def fetch_programs(self, node: FakeNode, say: Say) -> Path:
+        say(f"fetching sshd for {node.name}")
+        self._archive.touch()
+        return self._archive
+
+    def get_platform(self, console: Console) -> str:
+        assert isinstance(console, Console)
+        return "this platform"
+
+    def find_upgrade(self, platform: str, cluster: Cluster, version: str, say: Say) -> object:
+        say(f"finding {version} for {cluster.spec.name} on {platform}")
+        return _UPGRADE
+
+    def fetch_images(self, cluster: Cluster, upgrade: Any) -> None:
+        self.done.add(f"{cluster.spec.name} has the images of {upgrade.new}")
+
+    def offer_images(self, cluster: Cluster, host: FakeNode, upgrade: Any) -> list[str]:
+        self.done.add(f"{host.name} offers {upgrade.new} to {cluster.spec.name}")
+        return self.unchanged_components
+
+    def serve_packages(self, host: FakeNode, nodes: Sequence[FakeNode], upgrade: Any) -> None:
+        self.done.add(f"{host.name} serves {upgrade.new} to {len(nodes)} nodes")
 
 
 class FakeJumpHost(FakeNode):
     """Unlike a node, it takes any command: its image has other programs."""
 
-    def __init__(self, answer: Answer) -> None:
+    def __init__(self, docker: FakeDocker, answer: Answer) -> None:
         spec = NodeSpec("lab-jump-host", "worker", "172.28.0.4", "an image")
-        super().__init__(Mock(), "lab", spec)
+        super().__init__(FakeProvider(), "lab", spec)
+        self._docker = docker
         self._answer = answer
 
     def run(self, argv: Sequence[str], **_: Any) -> Result:
+        if not self._docker.has_jump_host:
+            raise NotFound("there is no jump host")
         self.calls.append(Call(tuple(argv)))
         return self._answer(self, self.calls[-1]) or OK
+
+    def write(self, files: Sequence[File]) -> None:
+        for file in files:
+            FakeKubernetes.put(self, file.path, file.content)
 
 
 class RunbookWorld:
@@ -72,6 +162,9 @@ class RunbookWorld:
         down: the nodes whose API server and etcd do not respond.
         unready: the nodes that are not Ready.
         pods: the pods outside kube-system.
+        heartbeats: by node, its last heartbeat, if that is not new.
+        shown_waits: what the live line has shown.
+        said: the event log of `create_lab`.
     """
 
     def __init__(self, world: World, monkeypatch: pytest.MonkeyPatch, directory: Path) -> None:
@@ -85,27 +178,42 @@ class RunbookWorld:
         self.down: set[str] = set()
         self.unready: set[str] = set()
         self.pods: list[PodSnapshot] = []
+        self.heartbeats: dict[str, float] = {}
         self.kubelet_settings: dict[str, dict[str, object]] = {}
         self.accepted: Sequence[str] = ()
         self._directory = directory
         self._effects: Callable[[], object] = lambda: None
         self._agenda: list[tuple[float, Callable[[], object]]] = []
         self._last_pid = 100
+        self.docker = FakeDocker()
+        self.downloads = FakeDownloads(self, directory / "programs.tar")
+        self.shown_waits: list[str] = []
+        self.said: list[str] = []
         self.build()
         self._replace_docker(monkeypatch)
         for module in (lab_module, baseline):
             monkeypatch.setattr(module, "Kube", partial(FakeApi, self))
-        monkeypatch.setattr(lab_module, "until", partial(until, clock=self))
+        monkeypatch.setattr(lab_module, "until", self._wait)
+        # No dashboard reads the progress, which is written anew for each line.
+        monkeypatch.setattr(live, "publish_progress", lambda *_: contextlib.nullcontext(tuple))
+        monkeypatch.setattr(live_line, "showing", self._show_wait)
 
-    def build(self, planes: int = 3, workers: int = 1, etcd: int = 0, **settings: object) -> None:
+    def build(
+        self,
+        planes: int = 3,
+        workers: int = 1,
+        etcd: int = 0,
+        balancer: bool = False,
+        **settings: object,
+    ) -> None:
         """Replace the cluster by a healthy one of this shape. `settings` are fields of its spec."""
         world = self.world
         world.provider = FakeProvider(script=self._answer)
-        cluster = world.provider.lab(planes, workers, etcd=etcd)
+        cluster = world.provider.lab(planes, workers, etcd=etcd, balancer=balancer)
         if etcd:
             settings["etcd"] = "external"
         world.cluster = replace(cluster, spec=cluster.spec.model_copy(update=settings))
-        self.jump_host = FakeJumpHost(self._answer)
+        self.jump_host = FakeJumpHost(self.docker, self._answer)
         for name in ("key", "key.pub", "tasks", "package-tasks"):
             self.append("jump-host", f"{HOME}/{name}", "")
         self.append("control-plane-1", "/etc/kubernetes/admin.conf", ADMIN)
@@ -121,20 +229,17 @@ class RunbookWorld:
                 self.start(name, program, 0)
 
     def _replace_docker(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        archive = self._directory / "programs.tar"
-        archive.touch()
-        upgrade = Mock(old=OLD, new=NEW)
-        monkeypatch.setattr(runbook_session, "Docker", Mock())
-        monkeypatch.setattr(runbook_session.clusters, "local_platform", Mock())
-        monkeypatch.setattr(jump_host, "Docker", MagicMock())
+        monkeypatch.setattr(runbook_session, "Docker", lambda: self.docker)
+        monkeypatch.setattr(runbook_session.clusters, "local_platform", self.downloads.get_platform)
+        monkeypatch.setattr(jump_host, "Docker", lambda: self.docker)
         monkeypatch.setattr(jump_host, "DockerNode", lambda *_: self.jump_host)
-        monkeypatch.setattr(jump_host, "stores_of", lambda *_: {OLD: "a volume"})
-        monkeypatch.setattr(ansible_image, "ensure", lambda *_: "an image")
-        monkeypatch.setattr(preparation, "fetch_programs", lambda *_: archive)
-        monkeypatch.setattr(offer, "find", lambda *_: upgrade)
-        monkeypatch.setattr(images, "fetch", lambda *_: None)
-        monkeypatch.setattr(images, "offer_to_kubeadm", lambda *_: [])
-        monkeypatch.setattr(repository, "serve", lambda *_: None)
+        monkeypatch.setattr(jump_host, "stores_of", lambda *_: {OLD: "old-store"})
+        monkeypatch.setattr(ansible_image, "ensure", self.downloads.ensure_image)
+        monkeypatch.setattr(preparation, "fetch_programs", self.downloads.fetch_programs)
+        monkeypatch.setattr(offer, "find", self.downloads.find_upgrade)
+        monkeypatch.setattr(images, "fetch", self.downloads.fetch_images)
+        monkeypatch.setattr(images, "offer_to_kubeadm", self.downloads.offer_images)
+        monkeypatch.setattr(repository, "serve", self.downloads.serve_packages)
         monkeypatch.setattr(Caretaker, "keep_logs", lambda *_: None)
         # The fake monitor has one probe, and no history of writes.
         monkeypatch.setattr(Lab, "figures", lambda *_: run_world.FIGURES)
@@ -162,11 +267,33 @@ class RunbookWorld:
 
         return self.world.run(body)[0]
 
+    def create_lab(self, effects: Callable[[], object] = lambda: None) -> Lab:
+        """Return a lab for a test that needs no verdict, which is much faster than `play`."""
+        self._effects = effects
+        cluster = self.world.cluster
+        now = self.monotonic
+        monitor = run_world.monitor_of(self.world)(
+            cluster, "a-drill-1", now, 0, self._directory, None, None
+        )
+        narrator = Narrator(now, self.said.append, lambda: None)
+        return Lab(cluster, monitor, Journal.of("lab"), narrator, now, slow=False)
+
+    def _show_wait(self, words: str) -> contextlib.AbstractContextManager[None]:
+        self.shown_waits.append(words)
+        return contextlib.nullcontext()
+
     def monotonic(self) -> float:
         return self.clock.time
 
+    def _wait(self, *steps: Any, within: float, every: float, **options: Any) -> Any:
+        """Poll seldom, since polls make tests slow: only `later` changes the cluster."""
+        pause = within if within >= _LONG_WAIT else max(every, 1)
+        return until(*steps, within=within, every=pause, clock=self, **options)
+
     def sleep(self, seconds: float) -> None:
-        self.clock.sleep(seconds)
+        """Let time pass, but only until the next effect of `later`."""
+        next_effect_at = self._agenda[0][0] if self._agenda else math.inf
+        self.clock.sleep(max(0, min(seconds, next_effect_at - self.clock.time)))
         while self._agenda and self._agenda[0][0] <= self.clock.time:
             _, effect = self._agenda.pop(0)
             effect()
@@ -211,11 +338,12 @@ class RunbookWorld:
 
     def log(self, name: str, time: float, line: str) -> None:
         """Add a line to a node's log of the witness."""
-        self.append(name, f"{HOME}/witness.log", f"{time:.3f} {line}\n")
+        self.append(name, f"{HOME}/witness.log", f"{RUN_START + time:.3f} {line}\n")
 
     def task(self, time: float, subject: str, kind: str = "task", detail: str = "") -> None:
         """Add a line to the task log."""
-        self.append("jump-host", f"{HOME}/tasks", f"{time:.3f}\t{kind}\t{subject}\t{detail}\n")
+        line = f"{RUN_START + time:.3f}\t{kind}\t{subject}\t{detail}\n"
+        self.append("jump-host", f"{HOME}/tasks", line)
 
     def start(self, name: str, program: str, time: float, version: str = OLD) -> None:
         """Give a program a new process."""
@@ -247,9 +375,10 @@ class RunbookWorld:
             self.start(name, program, end + 3)
 
     def cordon(self, name: str, time: float) -> None:
-        added = datetime.fromtimestamp(time, UTC).isoformat()
+        added = datetime.fromtimestamp(RUN_START + time, UTC).isoformat()
         taint = {"key": "node.kubernetes.io/unschedulable", "timeAdded": added}
-        node = {"metadata": {"name": f"lab-{name}"}, "spec": {"taints": [taint]}}
+        spec = {"unschedulable": True, "taints": [taint]}
+        node = {"metadata": {"name": f"lab-{name}"}, "spec": spec}
         self.objects.setdefault("/api/v1/nodes", []).append(node)
 
     def run_command(self, name: str, command: str) -> None:
@@ -284,7 +413,7 @@ class RunbookWorld:
             case ("cat", path) if path in node.disk:
                 return node.text(path)
             case ("date", _):
-                return str(self.clock.time)
+                return str(RUN_START + self.clock.time)
             case ("tail", _, _):
                 return self.output
             case ("sh", "-c", line) if line.startswith("setsid"):
@@ -292,8 +421,6 @@ class RunbookWorld:
                 self.clock.time = RUNBOOK_ENDS_AT
                 return ""
             case ("sh", "-c", line) if "cat status" in line:
-                if self.status is None:
-                    self.sleep(600)
                 return "\n" if self.status is None else f"{self.status}\n{self.output}"
             case ("sh", "-c", line) if "endpoint health" in line:
                 return json.dumps([self._describe_member(name) for name in self.list_nodes()])
@@ -342,7 +469,8 @@ class FakeApi:
         """Show no agents of a network plugin."""
 
     def heartbeats(self) -> dict[str, float]:
-        return {node.name: _FAR_FUTURE for node in self.nodes()}
+        old = {f"lab-{name}": time for name, time in self._world.heartbeats.items()}
+        return {node.name: _FAR_FUTURE for node in self.nodes()} | old
 
     def leaders(self) -> dict[str, float]:
         return dict.fromkeys(("kube-controller-manager", "kube-scheduler"), _FAR_FUTURE)
@@ -363,9 +491,12 @@ class FakeApi:
                     pods.append(replace(pod, owner=f"Node/lab-{name}"))
         return pods
 
-    def items(self, path: str, **_: object) -> list[dict[str, Any]]:
+    def items(self, path: str, **query: str) -> list[dict[str, Any]]:
         self.readyz()
-        return self._world.objects.get(path, [])
+        items = self._world.objects.get(path, [])
+        if query.get("fieldSelector") == "spec.unschedulable=true":
+            return [item for item in items if item["spec"].get("unschedulable")]
+        return items
 
     def read(self, path: str) -> dict[str, Any]:
         """Return the settings of a kubelet."""

@@ -10,15 +10,19 @@ from typing import Any
 import pytest
 import run_world
 import runbook_world as runbook_worlds
+import yaml
 from fake_node import Call, FakeNode
-from runbook_world import FakeApi, RunbookWorld, build_pod
+from runbook_world import RUN_START, FakeApi, RunbookWorld, build_pod
 
 from kubedrill.api import Lab, RestoreCheck
-from kubedrill.errors import NotFound
+from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.judge.findings.flaws import FLAWS_KIND
+from kubedrill.kube.client import ApiUnavailable
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Run
+from kubedrill.runbooks.preparation import HOME
+from kubedrill.runbooks.restores import members
 from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT
 from kubedrill.runbooks.restores.programs import ETCD_FILES_SCRIPT
 from kubedrill.scenario import workload
@@ -31,6 +35,8 @@ FIRST = "control-plane-1"
 LOCALHOST = "http://localhost:2380"
 DAEMON_SET = "after-the-restore"
 SNAPSHOT = "/var/lib/kubedrill-runbook/backups/snapshot.db"
+ACTS_ON_WRITES = "a new write reaches all API servers, and controllers and kubelets act on it"
+PROGRAMS_RUN = "every program that ran before the runbook runs again"
 # What a node prints of its etcd.
 AS_CONFIGURED = "has-configured-data sees-own-data running"
 MOVED = "sees-own-data has-old-manifest running"
@@ -56,6 +62,8 @@ class Restore:
         self._is_before_runbook = True
         self.is_revision_bumped = True
         self.accepts_writes = True
+        self.daemon_set = ""
+        self.awaited_probes: list[tuple[str, list[str], float]] = []
         # By (node, kind of object): what the cache of its API server has, if that is not etcd's.
         self.caches: dict[tuple[str, str], list[str]] = {}
         self.build(planes=3)
@@ -70,11 +78,15 @@ class Restore:
             if SNAPSHOT not in cluster.node(name).disk:
                 cluster.append(name, SNAPSHOT, "a snapshot")
         nodes = [*cluster.list_nodes("control-plane"), "worker-1"]
-        cluster.pods = [build_pod(workload.NAMESPACE, name, name, app=DAEMON_SET) for name in nodes]
+        cluster.pods = [
+            build_pod("elsewhere", "a-namesake", FIRST, app=DAEMON_SET),
+            build_pod(workload.NAMESPACE, "another", "worker-1", app="another"),
+            *(build_pod(workload.NAMESPACE, name, name, app=DAEMON_SET) for name in nodes),
+        ]
 
     def restore_into(self, directory: str, name: str = FIRST) -> None:
         self.cluster.run_command(
-            name, f"etcdutl snapshot restore at 50 into {directory}/member/snap"
+            name, f"etcdutl snapshot restore at {RUN_START + 50} into {directory}/member/snap"
         )
 
     def play(self, effects: Callable[[], object] = lambda: None) -> Run:
@@ -89,12 +101,21 @@ class Restore:
                 check.take_snapshot()
                 self._is_before_runbook = False
                 check.run_runbook()
-                lab.patience = 5  # a poll every 10 s, since each one parses manifests
                 check.require_working_cluster()
             lab.verify()
             check.sum_up()
 
         return self.cluster.play(drill, run_runbook)
+
+    def run_runbook(self, **options: Any) -> tuple[Lab, RestoreCheck]:
+        """Take the steps up to the runbook's end, 30 s into a run that gets no verdict."""
+        lab = self.cluster.create_lab()
+        self.cluster.sleep(30)
+        with RestoreCheck(lab, self.cluster.script(**options)) as check:
+            check.take_snapshot()
+            self._is_before_runbook = False
+            check.run_runbook()
+        return lab, check
 
     def list_objects(self, server: str, path: str, query: dict[str, str]) -> list[dict[str, Any]]:
         kind = path.rpartition(f"/namespaces/{workload.NAMESPACE}/")[2]
@@ -105,6 +126,9 @@ class Restore:
 
     def _answer(self, node: FakeNode, call: Call) -> Result | None:
         if call.argv[0] == "kubectl" and DAEMON_SET in (call.stdin or ""):
+            assert call.argv[1:] == ("apply", "--filename=-")
+            assert call.timeout == 20  # a write to an etcd without quorum hangs
+            self.daemon_set = call.stdin or ""
             return Result(0 if self.accepts_writes else 1, "", "")
         member = self.members.get(node.name.removeprefix("lab-"))
         if member is None:
@@ -142,9 +166,13 @@ def restore(runbook_world: RunbookWorld, monkeypatch: pytest.MonkeyPatch) -> Res
         api.readyz()
         return made.list_objects(api.server, path, query)
 
+    def await_answer(lab: Lab, what: str, probes: list[str], *, within: float) -> None:
+        lab.say(what)
+        made.awaited_probes.append((what, probes, within))
+
     monkeypatch.setattr(FakeApi, "items", list_items)
     # The fake monitor has no probe that writes.
-    monkeypatch.setattr(recovery, "await_answer", lambda *_, **__: None)
+    monkeypatch.setattr(recovery, "await_answer", await_answer)
     return made
 
 
@@ -161,6 +189,11 @@ def read_headline(run: Run) -> str:
 
 def list_rows(run: Run, state: str) -> list[str]:
     return [item.text for item in run.requirements if item.state == state]
+
+
+def read_cure(run: Run) -> str:
+    (missed,) = (item for item in run.requirements if not item.ok)
+    return str(missed.found["cures"][0])
 
 
 def require_certain_failure(restore: Restore, run: Run) -> None:
@@ -183,8 +216,137 @@ def test_a_sound_restore_passes_at_once(restore: Restore, planes: int, etcd: int
         "mine.sh restored the snapshot, and the cluster worked again after 100 s; "
         "writes were down for 0 s"
     )
-    assert len(list_rows(run, "met")) == 5
+    assert [(item.text, item.measured) for item in run.requirements] == [
+        ("etcd has the data of the snapshot", "the data are back"),
+        (
+            "etcd is one cluster, and each member votes at its node's address",
+            "1 member" if planes + etcd == 1 else "3 members",
+        ),
+        ("all API servers show the snapshot", "they do"),
+        (ACTS_ON_WRITES, "each node runs a new pod"),
+        (PROGRAMS_RUN, "they do"),
+    ]
+    assert run.facts["from the start of the runbook until the cluster worked again"] == "100 s"
+    assert restore.awaited_probes == [("writes succeed", ["api-write"], 120)]
+    assert {"waiting for the restored etcd", "waiting for a working cluster"} <= set(
+        restore.cluster.shown_waits
+    )
     assert restore.cluster.waited <= 10
+
+
+def test_the_time_of_a_restore_counts_from_the_start_of_the_runbook(alone: Restore) -> None:
+    alone.cluster.sleep(30)
+    assert "the cluster worked again after 70 s" in alone.play().summary
+
+
+def test_the_runbook_finds_the_snapshot_on_all_control_planes_and_etcd_nodes(
+    restore: Restore,
+) -> None:
+    restore.build(planes=1, etcd=2)
+    restore.run_runbook(arguments=("{snapshot}",))
+    cluster = restore.cluster
+    (saving,) = (call for call in cluster.node("etcd-1").calls if "snapshot save" in call.line)
+    assert SNAPSHOT in saving.argv
+    assert [call.argv[-2:] for call in cluster.jump_host.calls if call.argv[0] == "rsync"] == [
+        (f"lab-etcd-1:{SNAPSHOT}", SNAPSHOT),
+        (SNAPSHOT, f"lab-{FIRST}:{SNAPSHOT}"),
+        (SNAPSHOT, f"lab-etcd-2:{SNAPSHOT}"),
+    ]
+    assert f"./mine.sh {SNAPSHOT}" in cluster.jump_host.text(f"{HOME}/run.sh")
+    assert f"$ etcdctl snapshot save {SNAPSHOT}     (on lab-etcd-1)" in str(cluster.said)
+    assert f"only the snapshot has the ConfigMap {IN_SNAPSHOT}" in str(cluster.said)
+
+
+def test_the_markers_are_config_maps_in_the_drills_namespace(alone: Restore) -> None:
+    alone.run_runbook()
+    calls = alone.cluster.node(FIRST).calls
+    creation, deletion, _ = (call for call in calls if call.argv[0] == "kubectl")
+    assert list(yaml.safe_load_all(creation.stdin or ""))[-1] == {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": IN_SNAPSHOT, "namespace": workload.NAMESPACE},
+    }
+    # The command is repeated if its response is lost.
+    assert deletion.line == (
+        f"kubectl delete configmap {IN_SNAPSHOT} "
+        f"--namespace {workload.NAMESPACE} --ignore-not-found"
+    )
+
+
+def test_the_new_pods_fit_every_node(alone: Restore) -> None:
+    alone.play()
+    daemon_set = list(yaml.safe_load_all(alone.daemon_set))[-1]
+    pod = daemon_set["spec"]["template"]["spec"]
+    assert (daemon_set["kind"], daemon_set["metadata"]["name"]) == ("DaemonSet", DAEMON_SET)
+    assert pod["tolerations"] == [{"operator": "Exists"}]
+    assert "nodeSelector" not in pod
+
+
+def test_a_restore_that_also_upgrades_does_not_pass(alone: Restore) -> None:
+    alone.restore_into("/var/lib/etcd")
+    alone.cluster.run_command(FIRST, "kubeadm upgrade apply v1.34.3")
+    lab, _ = alone.run_runbook()
+    (unchecked,) = lab.requirements
+    assert unchecked.state == "undecided"
+    assert unchecked.measured.startswith("it calls kubeadm upgrade")
+
+
+def test_a_runbook_that_breaks_off_is_told_why_and_what_it_lacked(alone: Restore) -> None:
+    alone.cluster.status = 7
+    alone.cluster.block(FIRST, "backups.example")
+    lab, _ = alone.run_runbook()
+    (ending,) = lab.requirements
+    assert (ending.text, ending.state) == ("the runbook runs to its end", "undecided")
+    assert ending.measured == (
+        "it ended with status 7; its output tells why; the firewall kept it from backups.example"
+    )
+
+
+def test_an_etcd_that_could_never_be_examined_is_no_pass(
+    alone: Restore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object) -> None:
+        raise ApiUnavailable("connection refused")
+
+    lab, check = alone.run_runbook()
+    monkeypatch.setattr(members, "read", refuse)
+    with pytest.raises(TimedOut, match="the restored etcd: not within 180 s"):
+        check.require_working_cluster()
+    assert lab.requirements == []
+
+
+def test_a_restore_is_judged_although_a_node_cannot_show_its_commands(alone: Restore) -> None:
+    answer = alone.cluster.answers
+
+    def refuse(node: FakeNode, call: Call) -> Result | None:
+        if node.name == f"lab-{FIRST}" and "cat calls" in call.line:
+            raise KubedrillError("the node does not run")
+        return answer(node, call)
+
+    alone.cluster.answers = refuse
+    assert alone.play().verdict == "passed"
+
+
+def test_a_restore_counts_on_whichever_node_it_ran(restore: Restore) -> None:
+    for member in restore.members.values():
+        member.keys = [AFTER_SNAPSHOT]
+    run = restore.play(lambda: restore.restore_into("/srv/new", "control-plane-2"))
+    assert "/srv/new on control-plane-2 was written" in read_headline(run)
+
+
+@pytest.mark.parametrize(("is_certain", "verdict"), [(True, "failed"), (False, "inconclusive")])
+def test_a_busy_host_excuses_only_what_a_longer_wait_might_have_cured(
+    alone: Restore, is_certain: bool, verdict: str
+) -> None:
+    alone.cluster.world.waited = [(0, 0), (100, 0), (1000, 900)]
+    alone.members[FIRST].keys = [] if is_certain else None
+    assert alone.play().verdict == verdict
+
+
+def test_a_host_that_was_busy_only_before_the_wait_excuses_nothing(alone: Restore) -> None:
+    alone.cluster.world.waited = [(0, 0), (90, 900), (1000, 900)]
+    alone.members[FIRST].keys = None
+    assert alone.play().verdict == "failed"
 
 
 def test_the_markers_are_swapped_after_the_snapshot(alone: Restore) -> None:
@@ -321,26 +483,28 @@ def test_a_node_that_cannot_be_read_is_awaited(alone: Restore) -> None:
         return answer(node, call)
 
     alone.cluster.answers = refuse_for_a_while
+    alone.cluster.later(30, lambda: None)
     alone.members[FIRST].keys = [AFTER_SNAPSHOT]
     assert alone.play().verdict == "failed"
     assert 30 <= alone.cluster.waited <= 40
 
 
 @pytest.mark.parametrize(
-    ("member", "headline"),
+    ("member", "headline", "row"),
     [
-        (Member(None), "etcd does not respond on control-plane-1"),
-        (Member([AFTER_SNAPSHOT], files=RESTART_PENDING), "nothing was restored"),
-        (Member(peers=[LOCALHOST], files=RESTART_PENDING), "etcd knows a member at"),
+        (Member(None), "etcd does not respond on control-plane-1", PROGRAMS_RUN),
+        (Member([AFTER_SNAPSHOT], files=RESTART_PENDING), "nothing was restored", "etcd has the"),
+        (Member(peers=[LOCALHOST], files=RESTART_PENDING), "etcd knows a member", "etcd is one"),
     ],
 )
 def test_a_restore_that_never_comes_up_fails_after_its_wait(
-    alone: Restore, member: Member, headline: str
+    alone: Restore, member: Member, headline: str, row: str
 ) -> None:
     alone.members[FIRST] = member
     run = alone.play()
     assert run.verdict == "failed"
     assert read_headline(run).startswith(headline)
+    assert list_rows(run, "not met")[0].startswith(row)
     assert not any(item.proven for item in run.requirements)  # a busy host could excuse it
     assert 180 <= alone.cluster.waited <= 190
 
@@ -351,6 +515,7 @@ def test_a_restore_that_our_nodes_prevented_has_no_verdict(alone: Restore) -> No
     run = alone.play()
     assert run.verdict == "inconclusive"
     assert "nothing was restored, but a command is missing here" in read_headline(run)
+    assert list_rows(run, "undecided") == ["etcd has the data of the snapshot"]
     assert alone.cluster.waited <= 10
 
 
@@ -373,7 +538,7 @@ def test_a_runbook_that_we_blocked_is_not_failed_for_what_it_left(restore: Resto
     run = restore.play(lambda: restore.restore_into("/var/lib/etcd"))
     assert run.verdict == "inconclusive"
     assert "only 2 of 3 members were restored" in run.reason
-    assert "the firewall kept it from 10.20.0.13:22" in run.reason
+    assert run.requirements[0].excuse == "the firewall kept it from 10.20.0.13:22"
     assert restore.cluster.waited < 10
 
 
@@ -391,6 +556,7 @@ def test_a_runbook_that_breaks_off_with_etcd_stopped_ends_at_once(alone: Restore
     assert 'the task "Restore" failed on control-plane-1' in read_headline(run)
     _, left = run.requirements
     assert (left.kind, left.state, left.proven) == (FLAWS_KIND, "undecided", False)
+    assert (left.text, left.excuse) == (PROGRAMS_RUN, "")
     assert left.measured.startswith("etcd no longer runs on lab-control-plane-1")
     assert alone.cluster.waited <= 20
 
@@ -421,6 +587,7 @@ def test_a_scheduler_with_its_manifest_is_awaited(
     run = restore.play(lambda: cluster.stop(FIRST, "kube-scheduler", 20))
     assert run.verdict == verdict
     assert ("kube-scheduler no longer runs" in run.reason) == (verdict == "failed")
+    assert list_rows(run, "not met") == ([PROGRAMS_RUN] if verdict == "failed" else [])
 
 
 @pytest.mark.parametrize(
@@ -462,13 +629,18 @@ def test_an_api_server_that_stays_down_fails(restore: Restore) -> None:
 
 def test_a_cache_that_misses_a_new_write_fails(restore: Restore) -> None:
     restore.caches["control-plane-2", "daemonsets"] = []
-    headline = read_headline(restore.play())
-    assert headline.startswith("the API server on control-plane-2 does not show a new write")
+    run = restore.play()
+    assert read_headline(run).startswith("the API server on control-plane-2 does not show a new")
+    assert read_cure(run).startswith("restart all API servers, or add --bump-revision")
 
 
 def test_an_api_that_accepts_no_write_fails(alone: Restore) -> None:
     alone.accepts_writes = False
-    assert read_headline(alone.play()) == "the API accepts no write; the data are back"
+    run = alone.play()
+    assert read_headline(run) == "the API accepts no write; the data are back"
+    assert read_cure(run) == "see the logs of etcd and the API servers in the report"
+    assert list_rows(run, "not met") == [ACTS_ON_WRITES]
+    assert not run.summary
 
 
 @pytest.mark.parametrize(
@@ -488,4 +660,5 @@ def test_a_missing_pod_is_blamed_on_its_component(
     run = alone.play()
     assert run.verdict == "failed"
     assert read_headline(run) == f"{headline}; the data are back"
+    assert read_cure(run).startswith("restart the controller managers, schedulers and kubelets")
     assert 120 <= alone.cluster.waited <= 130

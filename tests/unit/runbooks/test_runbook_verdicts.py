@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 import run_world
 import runbook_world as worlds
-from runbook_world import CONTROL_PLANE, NEW, OLD, RunbookWorld, build_pod
+from runbook_world import CONTROL_PLANE, NEW, OLD, RUN_START, RunbookWorld, build_pod
 
 from kubedrill.api import Lab, RunbookCheck
 from kubedrill.endpoints.running import ApiEndpoint
@@ -559,7 +559,8 @@ def test_only_the_firewall_excuses_a_kubelet_that_was_not_restarted(
     cluster.output = "yq: command not found\n"
     if is_blocked:
         cluster.block("jump-host", ADDRESS)
-    set_packages(cluster, "worker-1", f"package kubelet hold {NEW}\nwritten 7 /usr/bin/kubelet")
+    written = f"written {RUN_START + 7} /usr/bin/kubelet"
+    set_packages(cluster, "worker-1", f"package kubelet hold {NEW}\n{written}")
     run = play(upgrades(cluster, "kubelet", "kube-proxy"), upgrade_to="1.34")
     assert run.verdict == verdict
     assert 'it was installed during the task "Drain", and not restarted' in run.reason
@@ -591,7 +592,7 @@ def test_a_lost_setting_fails_unless_the_runbook_was_stopped(
     cluster.status = int(cause == "exit")
     if cause == "blocked":
         cluster.block("worker-1", ADDRESS)
-    set_packages(cluster, "worker-1", "written 7 /var/lib/kubelet/config.yaml")
+    set_packages(cluster, "worker-1", f"written {RUN_START + 7} /var/lib/kubelet/config.yaml")
     run = play(upgrades(cluster), cluster.kubelet_settings.clear, upgrade_to="1.34")
     assert run.verdict == verdict
     assert ("lost: kubelet maxPods=50" in run.reason) == (cause != "exit")

@@ -1,0 +1,355 @@
+"""How a cluster is prepared for a runbook, and what is recorded of the runbook's run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+import run_world
+import runbook_world as worlds
+from fake_node import Call, FakeNode
+from runbook_world import NEW, OLD, RunbookWorld
+
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.results.run import FaultSpan, Phase
+from kubedrill.runbooks import loading
+from kubedrill.runbooks.inventory import InventoryNode
+from kubedrill.runbooks.preparation import HOME
+from kubedrill.runbooks.upgrades import repository
+from kubedrill.runbooks.work import Work
+from kubedrill.scenario.checks.runbook_session import RunbookSession, join_first_items
+from kubedrill.system.shell import Result
+
+world = run_world.world  # a fixture
+runbook_world = worlds.runbook_world  # a fixture
+PLANE = "control-plane-1"
+WORKER = "worker-1"
+
+
+class Bench:
+    """A session on one control plane and one worker, in a run that gets no verdict."""
+
+    def __init__(self, cluster: RunbookWorld) -> None:
+        cluster.build(planes=1)
+        self.cluster = cluster
+        self.checked_work: list[Work] = []
+
+    def begin(self, effects: Callable[[], object] = lambda: None, **options: Any) -> RunbookSession:
+        self.lab = self.cluster.create_lab(effects)
+        session = RunbookSession(self.lab, self.cluster.script(**options), self.checked_work)
+        session.begin()
+        return session
+
+    def run(self, effects: Callable[[], object] = lambda: None, **options: Any) -> RunbookSession:
+        session = self.begin(effects, **options)
+        session.run()
+        return session
+
+    def refuse(self, name: str, command: str = "") -> None:
+        """Let a node fail each command that contains this text."""
+
+        def answer(node: FakeNode, call: Call) -> Result | None:
+            if node.name == f"lab-{name}" and command in call.line:
+                raise KubedrillError("no response")
+            return None
+
+        self.cluster.answers = answer
+
+    def has_said(self, text: str) -> bool:
+        return any(line.endswith(text) for line in self.cluster.said)
+
+
+@pytest.fixture
+def cluster(runbook_world: RunbookWorld) -> RunbookWorld:
+    return runbook_world
+
+
+@pytest.fixture
+def bench(cluster: RunbookWorld) -> Bench:
+    return Bench(cluster)
+
+
+def change_loaded(monkeypatch: pytest.MonkeyPatch, **fields: Any) -> None:
+    """Give the loaded runbook what only Ansible could find in a playbook."""
+    load = loading.load
+    monkeypatch.setattr(loading, "load", lambda *given: replace(load(*given), **fields))
+
+
+# Preparation
+
+
+@pytest.mark.parametrize(
+    ("balancer", "floats", "endpoint"),
+    [(False, False, "172.28.0.11"), (True, False, "172.28.0.2"), (True, True, "floating")],
+)
+def test_placeholders_become_addresses(
+    cluster: RunbookWorld,
+    monkeypatch: pytest.MonkeyPatch,
+    balancer: bool,
+    floats: bool,
+    endpoint: str,
+) -> None:
+    cluster.build(planes=1, balancer=balancer)
+    lab = cluster.create_lab()
+    if floats:
+        monkeypatch.setattr(lab.endpoint, "swapped", SimpleNamespace(floating=["10.0.0.1"]))
+        endpoint = lab.endpoint.addresses.floating
+    runbook = cluster.script(arguments=("{worker-1}", "{endpoint}", "{own}"))
+    session = RunbookSession(lab, runbook, (), {"own": "a value"})
+    assert session.runbook.arguments == ("172.28.0.101", endpoint, "a value")
+
+
+def test_a_session_knows_of_nothing_before_its_runbook_runs(cluster: RunbookWorld) -> None:
+    session = RunbookSession(cluster.create_lab(), cluster.script(), ())
+    assert (session.offer, session.problem, session.output) == (None, "", "")
+    assert (session.start_timestamp, session.ended_at) == (0, 0)
+    assert session.find_failure() is None
+    assert session.list_unchecked_work() == []
+    assert session.list_lost_programs() == []
+    with pytest.raises(AssertionError, match="call `begin` first"):
+        session.run()
+
+
+def test_the_runbook_is_loaded_for_the_nodes_and_the_checked_work(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    load = loading.load
+
+    def check(runbook: Any, files: Any, nodes: Any, checked_work: Any, say: Any) -> Any:
+        assert nodes == [
+            InventoryNode("lab-control-plane-1", PLANE, "control-plane", "172.28.0.11"),
+            InventoryNode("lab-worker-1", WORKER, "worker", "172.28.0.101"),
+        ]
+        assert checked_work == [Work.RESTORE]
+        say("loading")
+        return load(runbook, files, nodes, checked_work, say)
+
+    monkeypatch.setattr(loading, "load", check)
+    bench.checked_work = [Work.RESTORE]
+    bench.begin()
+    assert bench.has_said("loading")
+
+
+def test_a_runbook_that_is_refused_changes_no_node(bench: Bench, cluster: RunbookWorld) -> None:
+    with pytest.raises(InvalidSpec, match="no node worker-7"):
+        bench.begin(arguments=("{worker-7}",))
+    assert cluster.node(WORKER).calls == []
+    assert not cluster.docker.has_jump_host
+
+
+def test_a_preparation_that_fails_leaves_no_jump_host(bench: Bench, cluster: RunbookWorld) -> None:
+    bench.refuse(WORKER, "prepare.sh")
+    with pytest.raises(KubedrillError, match="no response"):
+        bench.begin()
+    assert not cluster.docker.has_jump_host
+
+
+def test_each_step_is_announced(bench: Bench, cluster: RunbookWorld) -> None:
+    def answer(node: FakeNode, call: Call) -> None:
+        if node.role == "worker" and "prepare.sh" in call.line:
+            cluster.sleep(3)
+
+    cluster.answers = answer
+    cluster.sleep(10)
+    session = bench.run()
+    session.await_background_jobs()
+    session.end()
+    assert bench.has_said(f"fetching sshd for lab-{PLANE}")
+    assert bench.has_said("reach only each other from now on (after 3.0 s)")
+    assert bench.has_said("running mine.sh")
+    assert bench.has_said("the runbook has ended")
+    assert cluster.shown_waits == [
+        "waiting for the nodes to be prepared",
+        "waiting for the runbook",
+        "waiting for the runbook's background jobs to end",
+        "waiting for the runbook to end in all nodes",
+    ]
+    assert not cluster.docker.has_jump_host
+
+
+def test_what_was_left_out_or_replaced_is_noted(
+    bench: Bench, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.script().file.with_name("production").write_text("current-context: production\n")
+    change_loaded(monkeypatch, notes=["replaced:\x1bansible_host"])
+    bench.begin()
+    assert bench.lab.notes == [
+        "left out of the runbook's directory: production (a kubeconfig)",
+        "replaced: ansible_host",
+    ]
+
+
+def test_an_upgrade_gets_the_packages_and_images_of_its_version(
+    bench: Bench, cluster: RunbookWorld
+) -> None:
+    cluster.downloads.unchanged_components = ["etcd", "CoreDNS"]
+    bench.begin(upgrade_to="1.34")
+    assert bench.has_said("finding 1.34 for lab on this platform")
+    assert cluster.downloads.done == {
+        f"lab has the images of {NEW}",
+        f"lab-jump-host offers {NEW} to lab",
+        f"lab-jump-host serves {NEW} to 2 nodes",
+    }
+    assert [bind.split(":")[0] for bind in cluster.docker.binds] == ["old-store", "new-store"]
+    for name in (WORKER, "jump-host"):
+        assert f"172.28.0.4 {repository.HOST}\n" in cluster.node(name).text(f"{HOME}/hosts")
+    assert bench.has_said(f"that of {OLD}, and {repository.url_for_version(NEW)} has {NEW}")
+    assert bench.lab.notes == [
+        "etcd and CoreDNS kept the same binaries: these nodes lack the official images"
+    ]
+
+
+# The run
+
+
+def test_a_runbook_is_ended_after_an_hour(bench: Bench, cluster: RunbookWorld) -> None:
+    cluster.status = None
+    session = bench.run()
+    assert cluster.waited == 3600
+    assert not cluster.docker.has_jump_host
+    assert bench.has_said("the runbook has ended: it did not end within 60 minutes")
+    assert session.find_hindrance() == "the runbook broke off"
+
+
+def test_the_timeline_lacks_the_shortest_tasks(bench: Bench, cluster: RunbookWorld) -> None:
+    for time, task in ((10, "Blink"), (10.04, "Drain"), (50, "Reboot")):
+        cluster.task(time, task)
+    bench.run()
+    assert [task.name for task in bench.lab.tasks] == ["Drain", "Reboot"]
+    assert bench.lab.tasks[-1] == Phase("Reboot", 50, 100)
+
+
+def test_output_is_shown_without_colors_and_empty_lines(
+    bench: Bench, cluster: RunbookWorld, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cluster.status = 2
+    cluster.output = "\x1b[31mone\x1b[0m\n\ntwo\x07three\n"
+    cluster.task(10, "Drain")
+    cluster.task(11, WORKER, "failed", "a secret")
+    session = bench.run()
+    assert [line.strip() for line in capsys.readouterr().out.splitlines()] == [
+        "| one",
+        "| two three",
+        '| the task "Drain" failed on worker-1: a secret',
+    ]
+    assert session.problem == 'the task "Drain" failed on worker-1; its error is above'
+
+
+@pytest.mark.parametrize(
+    ("tasks", "place"), [([], ""), (["One", "Two", "Three"], ' in the task "Three"')]
+)
+def test_a_script_that_fails_is_told_its_last_task(
+    bench: Bench, cluster: RunbookWorld, tasks: list[str], place: str
+) -> None:
+    cluster.status = 1
+    for task in tasks:
+        cluster.task(10, task)
+    assert bench.run().problem == f"it ended with status 1{place}; its output tells why"
+
+
+def test_a_playbook_breaks_off_at_its_last_failure_that_was_not_ignored(
+    bench: Bench, cluster: RunbookWorld
+) -> None:
+    cluster.status = 2
+    for task, kind in (("One", "failed"), ("Two", "failed"), ("Three", "ignored")):
+        cluster.task(10, task)
+        cluster.task(10, WORKER, kind)
+    assert bench.run().problem.startswith('the task "Two" failed')
+
+
+def test_a_runbook_ends_with_its_last_job(bench: Bench, cluster: RunbookWorld) -> None:
+    cluster.later(30, partial(cluster.leave_job, WORKER, ""))
+    cluster.later(30, partial(cluster.block, WORKER, "a.example"))
+    session = bench.run(partial(cluster.leave_job, WORKER, "sleep"))
+    session.await_background_jobs()
+    assert (session.problem, session.ended_at) == ("", 130)
+    assert session.describe_block() == "the firewall kept it from a.example"
+
+
+@pytest.mark.parametrize("is_running", [False, True])
+def test_a_silent_node_may_have_jobs_unless_it_is_off(
+    bench: Bench, cluster: RunbookWorld, is_running: bool
+) -> None:
+    session = bench.run()
+    bench.refuse(WORKER)
+    if not is_running:
+        cluster.node(WORKER).stop()
+    session.await_background_jobs()
+    pending = "it left jobs that could not be listed on lab-worker-1, still pending after 180 s"
+    assert session.problem == (pending if is_running else "")
+
+
+# What the runbook did
+
+
+def test_a_node_that_is_down_hides_nothing_of_the_others(
+    bench: Bench, cluster: RunbookWorld
+) -> None:
+    session = bench.run()
+    cluster.node(PLANE).stop()
+    cluster.run_command(WORKER, "kubeadm upgrade node")
+    cluster.block(WORKER, "a.example")
+    cluster.write_manifest(WORKER, "new.yaml", "kind: Pod")
+    session.record_histories()
+    assert session.list_unchecked_work() == [Work.UPGRADE]
+    assert [item.name for item in bench.lab.omissions] == ["a.example"]
+    assert bench.lab.notes == ["changed manifests on lab-worker-1: new.yaml (added)"]
+
+
+def test_the_commands_of_nodes_stay_on_their_own_lines(bench: Bench, cluster: RunbookWorld) -> None:
+    cluster.outputs[PLANE, "cat calls"] = "one"
+    cluster.outputs[WORKER, "cat calls"] = "two"
+    assert bench.run().read_commands() == "one\ntwo"
+
+
+def test_only_unchecked_work_is_flagged(bench: Bench, cluster: RunbookWorld) -> None:
+    bench.checked_work = [Work.UPGRADE]
+    cluster.run_command(WORKER, "kubeadm upgrade node")
+    cluster.run_command(PLANE, "etcdutl snapshot restore a.db")
+    session = bench.run()
+    session.flag_unchecked_work(session.list_unchecked_work())
+    (flag,) = bench.lab.requirements
+    assert flag.text == "all of the runbook's work is checked"
+    assert flag.measured == f"it restores etcd; {Work.RESTORE.advice}"
+    assert (flag.state, flag.excuse) == ("undecided", "")
+
+
+def test_a_group_that_the_playbook_makes_is_known(
+    bench: Bench, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change_loaded(monkeypatch, made_groups=["os_*"])
+    cluster.task(10, "Patch", "play", "os_debian:planes")
+    bench.run().flag_unknown_groups()
+    (flag,) = bench.lab.requirements
+    assert flag.measured.startswith("no node is in planes; add --group planes=")
+
+
+def test_reboots_and_stops_of_etcd_are_faults_in_their_order(
+    bench: Bench, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.stop(PLANE, "etcd", 30)
+    cluster.reboot(WORKER, 10, 20)
+    session = bench.run()
+    hit: list[str] = []
+    monkeypatch.setattr(bench.lab.services.watched, "mark_nodes_hit", hit.extend)
+    session.record_histories()
+    assert bench.lab.spans == [
+        FaultSpan("reboot", "lab-worker-1", "", 10, 20),
+        FaultSpan("stop etcd on", "lab-control-plane-1", "", 30, None),
+    ]
+    assert hit == ["lab-worker-1"]
+
+
+def test_all_traffic_of_the_jump_host_is_the_runbooks(bench: Bench, cluster: RunbookWorld) -> None:
+    cluster.block("jump-host", "a.example", "-")
+    cluster.block(WORKER, "b.example", "-")
+    assert bench.run().describe_block() == "the firewall kept it from a.example"
+
+
+def test_a_long_list_is_cut_after_ten_items() -> None:
+    assert join_first_items("abcdefghij") == "a, b, c, d, e, f, g, h, i, j"
+    assert join_first_items("abcdefghijk") == "a, b, c, d, e, f, g, h, i, j and 1 more"
