@@ -180,7 +180,8 @@ def _add_old_failure(ending: Ending, requirements: Sequence[Requirement]) -> Seq
 
 
 def _build_failure(missed: Sequence[Requirement], run_flaws: Sequence[str]) -> Judged:
-    """Return the verdict of a run that has missed these requirements."""
+    """Return the verdict of a run that has missed these requirements. Proven ones come first."""
+    missed = sorted(missed, key=lambda item: not is_proven_failure(item))
     misses = _join_reasons(*map(_describe_miss, missed))
     if missed[0].kind != EXPECTATION:
         misses = f"not met: {misses}"

@@ -220,7 +220,7 @@ OmissionKind = Literal["edit", "unread", "connection", "setting", "node-traffic"
 
 
 @dataclass(frozen=True)
-class Omission:
+class RunOmission:
     """Something that a run has left out or blocked.
 
     Args:
@@ -578,7 +578,7 @@ class Run:
     cluster_flags: tuple[str, ...] = ()
     previous: str = ""
     plugin: str = ""
-    omissions: tuple[Omission, ...] = ()
+    omissions: tuple[RunOmission, ...] = ()
     is_cluster_temporary: bool = False
 
     @property

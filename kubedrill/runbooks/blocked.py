@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from kubedrill.endpoints import guard
 from kubedrill.providers.base import Node
-from kubedrill.results.run import Omission
+from kubedrill.results.run import RunOmission
 from kubedrill.runbooks.preparation import HOME
 
 # How messages name the jump host.
@@ -52,7 +52,7 @@ def parse(output: str, *, is_jump_host: bool) -> BlockedTargets:
     return BlockedTargets(of_runbook, refused - of_runbook)
 
 
-def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[Omission]:
+def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[RunOmission]:
     """Return one omission for each target of the runbook. A source is a node, or JUMP_HOST."""
     connections = []
     for target in sorted(set().union(*targets_by_source.values())):
@@ -60,7 +60,7 @@ def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[O
         nodes = [source for source in sources if source != JUMP_HOST]
         place = f" on {', '.join(nodes)}" if nodes else ""
         text = f"the firewall kept the runbook{place} from {target}"
-        connections.append(Omission("connection", target, text))
+        connections.append(RunOmission("connection", target, text))
     return connections
 
 

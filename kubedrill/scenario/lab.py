@@ -43,11 +43,11 @@ from kubedrill.providers.base import names as names
 from kubedrill.results.run import (
     DrillFigure,
     FaultSpan,
-    Omission,
     Phase,
     ProbeFigures,
     Requirement,
     Restored,
+    RunOmission,
 )
 from kubedrill.scenario import awaited_pods, timeouts, workload
 from kubedrill.scenario.checks import baseline, trust
@@ -136,7 +136,7 @@ class Lab:
         self.requirements: list[Requirement] = []
         self.spans: list[FaultSpan] = []
         self.tasks: list[Phase] = []
-        self.omissions: list[Omission] = []
+        self.omissions: list[RunOmission] = []
         self.accepted_omissions: Sequence[str] = ()
         self.doubts: list[str] = []
         self.excuses: list[str] = []

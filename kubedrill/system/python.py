@@ -1,7 +1,7 @@
 """Start Python modules in other processes, which import nothing from the working directory.
 
-A plain `python -m` puts that directory first on sys.path, where a user's secrets.py hides the
-standard library's. This file also runs as a script, so it imports only the standard library.
+A plain `python -m` puts that directory first on sys.path, where a user's module `secrets` hides
+the standard library's. This file also runs as a script, so it imports only the standard library.
 """
 
 from __future__ import annotations

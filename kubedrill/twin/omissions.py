@@ -7,7 +7,7 @@ import re
 from kubedrill.config import edits
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.results.run import Omission
+from kubedrill.results.run import RunOmission
 
 # The parts of a source that can hold hand edits, or tell them from settings: {name: how its line
 # begins}. Saved twins store only the lines, so their beginnings must not change.
@@ -19,14 +19,14 @@ _PARTS_WITH_EDITS = {
 }
 
 
-def list_all(spec: ClusterSpec) -> list[Omission]:
+def list_all(spec: ClusterSpec) -> list[RunOmission]:
     imported = spec.imported
     omissions = [*list_edits(find_untested_edits(spec), spec), *list_unread(spec)]
     for line in edits.describe_all(_find_lacking(spec, survives=True), spec.node_keys()):
-        omissions.append(Omission("setting", "", f"left out {line}, which survives an upgrade"))
+        omissions.append(RunOmission("setting", "", f"left out {line}, which survives an upgrade"))
     for change in imported.changes:
         if not change.startswith((edits.LEFT_OUT, edits.NOT_READ)):  # these are listed above
-            omissions.append(Omission("setting", "", change))
+            omissions.append(RunOmission("setting", "", change))
     return omissions
 
 
@@ -35,7 +35,7 @@ def find_untested_edits(spec: ClusterSpec) -> dict[str, list[Edit]]:
     return _find_lacking(spec, survives=False)
 
 
-def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[Omission]:
+def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[RunOmission]:
     """Return one omission for each setting, whatever its nodes and values."""
     by_name: dict[str, dict[str, list[Edit]]] = {}
     for node, node_edits in edits_by_node.items():
@@ -45,20 +45,20 @@ def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[
     for name, same_setting in by_name.items():
         described = " and ".join(edits.describe_all(same_setting, spec.node_keys()))
         text = f"an upgrade drops your hand edit {described}, which the twin lacks"
-        omissions.append(Omission("edit", name, text))
+        omissions.append(RunOmission("edit", name, text))
     return omissions
 
 
-def list_unread(spec: ClusterSpec) -> list[Omission]:
+def list_unread(spec: ClusterSpec) -> list[RunOmission]:
     return [_describe_unread(part) for part in spec.imported.unread]
 
 
-def _describe_unread(part: str) -> Omission:
+def _describe_unread(part: str) -> RunOmission:
     text = f"{edits.NOT_READ}{part}"
     for name, beginning in _PARTS_WITH_EDITS.items():
         if re.match(beginning, part):
-            return Omission("unread", f"unread:{name}", text)
-    return Omission("setting", "", text)
+            return RunOmission("unread", f"unread:{name}", text)
+    return RunOmission("setting", "", text)
 
 
 def _find_lacking(spec: ClusterSpec, *, survives: bool) -> dict[str, list[Edit]]:

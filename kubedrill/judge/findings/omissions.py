@@ -7,7 +7,7 @@ from dataclasses import replace
 from enum import Enum
 
 from kubedrill.judge.requirements import mark_undecided
-from kubedrill.results.run import Omission, OmissionKind, Requirement
+from kubedrill.results.run import OmissionKind, Requirement, RunOmission
 
 # The `kind` of the requirement that an omission becomes.
 OMISSION_KIND = "omission"
@@ -29,7 +29,7 @@ _REFUTES: dict[tuple[DrillClaim, OmissionKind], bool] = {
 }
 
 
-def list_requirements(claim: DrillClaim, omissions: Iterable[Omission]) -> list[Requirement]:
+def list_requirements(claim: DrillClaim, omissions: Iterable[RunOmission]) -> list[Requirement]:
     """Return a missed or undecided requirement for each omission on which a claim rests."""
     requirements = []
     for omission in omissions:

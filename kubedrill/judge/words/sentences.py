@@ -171,16 +171,16 @@ def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
 
 
 def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
-    """Return a sort key that prefers what decides the verdict, then causes, then user Services.
+    """Return a sort key that prefers what decides the verdict, proofs, causes, user Services.
 
     Otherwise the order stays that in which the drill saw things go wrong. A lost quorum is judged
     at the end, but precedes all that is found afterwards.
     """
     is_built_in_probe = not words.is_user_probe(run, item.rule.get("lane", ""))
     if run.verdict == "failed":
-        is_cause = item.proven or (run.has_stopped_early and not item.is_on_probe)
+        is_cause = run.has_stopped_early and not item.is_on_probe and not item.proven
         is_later = item.kind != quorum.LOSS_KIND
-        return item.state != "not met", is_later, not is_cause, is_built_in_probe
+        return item.state != "not met", is_later, not item.proven, not is_cause, is_built_in_probe
     is_run_flaw = item.kind in (AWAKE, ANSWERED)
     is_obstacle = _is_obstacle(run, item)
     return item.state != "undecided", not is_run_flaw, not is_obstacle, is_built_in_probe

@@ -18,7 +18,7 @@ from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.results.run import FaultSpan, Omission, Requirement
+from kubedrill.results.run import FaultSpan, Requirement, RunOmission
 from kubedrill.runbooks import (
     ansible_image,
     blocked,
@@ -449,7 +449,7 @@ class RunbookSession:
                 sources_by_targets.setdefault(join_first_items(targets), []).append(source)
         for named_targets, sources in sources_by_targets.items():
             text = f"the guard kept {', '.join(sources)} from: {named_targets}"
-            self._lab.omissions.append(Omission("node-traffic", "", text))
+            self._lab.omissions.append(RunOmission("node-traffic", "", text))
             self._lab.note(text)
 
     def _note_changed_manifests(self) -> None:
@@ -459,6 +459,8 @@ class RunbookSession:
         after = self._read_manifests()
         for line in manifests.describe_changes(self._manifests_before, after, expected):
             self._lab.note(printable(line))
+            if self.offer:  # each new kubeadm writes dozens of fields differently
+                self._lab.background.append(printable(line))
 
     def _show_output_line(self, line: str) -> None:
         """Print a line of the runbook's output. It enters the report only if the user allows it."""

@@ -15,16 +15,16 @@ from kubedrill.judge.verdict import Ending, judge
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import run as run_files
-from kubedrill.results.run import Omission, Requirement, Run
+from kubedrill.results.run import Requirement, Run, RunOmission
 
-OIDC = Omission("edit", "kube-apiserver:oidc-issuer-url", "an upgrade drops --oidc-issuer-url")
-KUBELETS = Omission("unread", "unread:kubelets", "the kubelets' settings were not read")
-SSH = Omission("connection", "10.20.0.11:22", "the firewall blocked 10.20.0.11:22")
-IPVS = Omission("setting", "", "left out KubeProxyConfiguration.mode")
-NTP = Omission("node-traffic", "", "the firewall blocked a node's 10.0.0.1:123")
+OIDC = RunOmission("edit", "kube-apiserver:oidc-issuer-url", "an upgrade drops --oidc-issuer-url")
+KUBELETS = RunOmission("unread", "unread:kubelets", "the kubelets' settings were not read")
+SSH = RunOmission("connection", "10.20.0.11:22", "the firewall blocked 10.20.0.11:22")
+IPVS = RunOmission("setting", "", "left out KubeProxyConfiguration.mode")
+NTP = RunOmission("node-traffic", "", "the firewall blocked a node's 10.0.0.1:123")
 
 
-def judged(claim: DrillClaim, items: Sequence[Omission], accepted: Sequence[str] = ()) -> Run:
+def judged(claim: DrillClaim, items: Sequence[RunOmission], accepted: Sequence[str] = ()) -> Run:
     weighed = omissions.list_requirements(claim, items)
     requirements = [Requirement("the cluster is whole", "it is", True)]
     requirements += [omissions.accept(item, accepted) for item in weighed]
@@ -53,7 +53,7 @@ def judged(claim: DrillClaim, items: Sequence[Omission], accepted: Sequence[str]
         (DrillClaim.RUNBOOK_HAS_WORKED, OIDC, "passed"),
     ],
 )
-def test_the_claim_decides(claim: DrillClaim, omission: Omission, verdict: str) -> None:
+def test_the_claim_decides(claim: DrillClaim, omission: RunOmission, verdict: str) -> None:
     assert judged(claim, [omission]).verdict == verdict
 
 

@@ -99,7 +99,8 @@ def test_a_worse_outcome_never_gets_a_milder_verdict(seed: int) -> None:
     ):
         assert WORST_FIRST.index(after.verdict) <= min(1, WORST_FIRST.index(before.verdict))
         if before.verdict == "failed":
-            assert after.reason.startswith(before.reason)
+            earlier_misses = before.reason.removeprefix("not met: ").split("; ")
+            assert all(miss in after.reason for miss in earlier_misses)
 
 
 @pytest.mark.parametrize(

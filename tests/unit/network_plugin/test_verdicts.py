@@ -14,6 +14,7 @@ from rehearsed import requests
 from kubedrill.errors import TimedOut
 from kubedrill.judge import outages
 from kubedrill.judge.findings import lost_agents
+from kubedrill.judge.requirements import missed_expectation
 from kubedrill.judge.verdict import Ending, Unmet, judge
 from kubedrill.judge.words import sentences
 from kubedrill.kube.plugins import Plugin, PluginWorkload
@@ -108,6 +109,8 @@ def make_run(*required: Requirement, ended: str = "", down: range = range(200, 4
         ProbeInfo("pod-service", "", 0.1, "service", "new"): requests(down),
         ProbeInfo("cp-2", "", 0.1, "read", "new"): requests(range(100, 500)),
     }
+    if ended:
+        required = (*required, missed_expectation(ended))
     judged = judge(Ending(ended), required, [])
     run = Run("ha-failover", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ended)
     figures = tuple(

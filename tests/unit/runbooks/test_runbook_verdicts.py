@@ -19,7 +19,7 @@ from kubedrill.judge.findings import flaws
 from kubedrill.judge.requirements import CLUSTER_INTACT
 from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.probes import manifest
-from kubedrill.results.run import Omission, Run
+from kubedrill.results.run import Run, RunOmission
 from kubedrill.runbooks.upgrades import repository
 
 world = run_world.world  # a fixture
@@ -421,7 +421,7 @@ def test_a_blocked_connection_prevents_a_pass(
     assert run.verdict == "inconclusive"
     assert text in run.reason
     assert "nothing was rebooted" not in run.reason
-    assert run.omissions == (Omission("connection", target, text),)
+    assert run.omissions == (RunOmission("connection", target, text),)
 
 
 @pytest.mark.parametrize(
@@ -457,7 +457,7 @@ def test_the_nodes_own_traffic_is_a_note(play: Drill, cluster: RunbookWorld) -> 
     text = "the guard kept lab-control-plane-1, lab-worker-1 from: dl.k8s.io, registry.example"
     assert run.verdict == "passed"
     assert text in run.notes
-    assert run.omissions == (Omission("node-traffic", "", text),)
+    assert run.omissions == (RunOmission("node-traffic", "", text),)
 
 
 @pytest.mark.parametrize("damage", ["cordon", "manifest"])

@@ -17,7 +17,7 @@ from kubedrill.config.spec_loader import load
 from kubedrill.judge.findings import omissions as weighing
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.kube.client import HOLLOW
-from kubedrill.results.run import Omission, Requirement
+from kubedrill.results.run import Requirement, RunOmission
 from kubedrill.scenario import settings
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks.settings_check import SettingsCheck
@@ -80,7 +80,7 @@ def test_an_edit_that_the_twin_cannot_have_fails(source: SourceCluster, tmp_path
     assert upgrade.judge() == ("failed", [OIDC_NAME])
     assert "survives: true" in upgrade.notes[0]
     assert [item for item in omissions.list_all(spec) if "oidc" in item.text] == [
-        Omission(
+        RunOmission(
             "edit",
             OIDC_NAME,
             "an upgrade drops your hand edit kube-apiserver --oidc-issuer-url "
