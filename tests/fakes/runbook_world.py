@@ -242,7 +242,8 @@ class RunbookWorld:
         monkeypatch.setattr(repository, "serve", self.downloads.serve_packages)
         monkeypatch.setattr(Caretaker, "keep_logs", lambda *_: None)
         # The fake monitor has one probe, and no history of writes.
-        monkeypatch.setattr(Lab, "figures", lambda *_: run_world.FIGURES)
+        figures = dict.fromkeys(("api-read", "api-write"), run_world.FIGURES)
+        monkeypatch.setattr(Lab, "figures", lambda _, probe: figures[probe])
         monkeypatch.setattr(Lab, "require_writes", lambda *_: None)
         monkeypatch.setattr(Lab, "await_watched", lambda *_: None)
         monkeypatch.setattr(runner.Monitor, "end", lambda *_: None, raising=False)

@@ -27,6 +27,7 @@ from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT
 from kubedrill.runbooks.restores.programs import ETCD_FILES_SCRIPT
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
+from kubedrill.system import live_line
 from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
@@ -461,6 +462,27 @@ def test_a_slow_restore_is_awaited(alone: Restore, at_first: Member, directory: 
     run = alone.play(lambda: alone.restore_into(directory))
     assert run.verdict == "passed"
     assert 170 <= alone.cluster.waited <= 175
+
+
+def test_a_wait_says_all_that_is_still_wrong(
+    restore: Restore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _, check = restore.run_runbook()
+    restore.caches["control-plane-2", "configmaps"] = [AFTER_SNAPSHOT]
+    restore.cluster.down.add("control-plane-3")
+    shown: list[str] = []
+    monkeypatch.setattr(live_line, "show_observed_state", shown.append)
+    check.require_working_cluster()
+    assert shown == [
+        "the API server on lab-control-plane-2 still shows data of after the snapshot; "
+        "the API server does not respond on lab-control-plane-3"
+    ]
+
+
+def test_each_node_without_a_new_pod_is_named(alone: Restore) -> None:
+    alone.cluster.pods = [replace(pod, ready=False) for pod in alone.cluster.pods]
+    headline = read_headline(alone.play())
+    assert headline.startswith("the kubelet on control-plane-1, worker-1 does not start a new pod")
 
 
 def test_a_restore_by_an_init_container_is_awaited(alone: Restore) -> None:

@@ -15,7 +15,7 @@ from fake_node import Call, FakeNode
 from runbook_world import NEW, OLD, RunbookWorld
 
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.results.run import FaultSpan, Phase
+from kubedrill.results.run import FaultSpan, Phase, RunOmission
 from kubedrill.runbooks import loading
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.preparation import HOME
@@ -342,6 +342,15 @@ def test_reboots_and_stops_of_etcd_are_faults_in_their_order(
         FaultSpan("stop etcd on", "lab-control-plane-1", "", 30, None),
     ]
     assert hit == ["lab-worker-1"]
+
+
+def test_a_blocked_connection_joins_what_the_twin_has_left_out(
+    bench: Bench, cluster: RunbookWorld
+) -> None:
+    session = bench.run(partial(cluster.block, WORKER, "a.example"))
+    bench.lab.omissions.append(RunOmission("edit", "kubelet:maxPods", "the twin lacks it"))
+    session.record_histories()
+    assert [item.name for item in bench.lab.omissions] == ["kubelet:maxPods", "a.example"]
 
 
 def test_all_traffic_of_the_jump_host_is_the_runbooks(bench: Bench, cluster: RunbookWorld) -> None:
