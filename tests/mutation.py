@@ -162,7 +162,8 @@ def run_mutmut(area: Area, work: Path, processes: int) -> None:
     }
     log = work / "mutmut.log"
     print(f"{area.name} (progress: {log})", flush=True)
-    command = [str(Path(sys.executable).with_name("mutmut")), "run", f"--max-children={processes}"]
+    mutmut = [sys.executable, "-P", str(CHECKOUT / "tests/confined_mutmut.py")]
+    command = [*mutmut, "run", f"--max-children={processes}"]
     result = shell.run(command, cwd=work, env=env, log=log, check=False)
     if result.status != 0:
         sys.exit("\n".join([*result.stdout.splitlines()[-40:], f"mutmut failed; see {log}"]))
