@@ -37,6 +37,11 @@ class SettingsCheck:
         # Those of them that `require_kept` finds missing afterwards.
         self.lost: dict[str, list[Edit]] = {}
 
+        spec = lab.cluster.spec
+        if lacking := omissions.list_edits(omissions.find_untested_edits(spec), spec):
+            names = ", ".join(edit.name for edit in lacking)
+            lab.say(f"the verdict also rests on hand edits that the twin lacks: {names}")
+
     def ignore_own_patches(self) -> None:
         """Exclude the edits that the user has declared to survive an upgrade in production.
 

@@ -47,6 +47,7 @@ class Upgrade:
         self.requirements: list[Requirement] = []
         self.notes: list[str] = []
         lab = Mock(api=self.api, add_requirement=self.requirements.append, note=self.notes.append)
+        self.say = lab.say
         lab.cluster.spec = spec
         lab.read.side_effect = lambda read, within: read()
         self.check = SettingsCheck(lab)
@@ -71,6 +72,14 @@ def test_a_sound_twin_passes(source: SourceCluster, tmp_path: Path) -> None:
     upgrade = Upgrade(source.twin(tmp_path))
     assert upgrade.judge() == ("passed", [])
     assert upgrade.notes == []
+    upgrade.say.assert_not_called()
+
+
+def test_lacking_edits_are_named_before_the_upgrade(source: SourceCluster, tmp_path: Path) -> None:
+    source.add_flag("abc", API_SERVER, OIDC)
+    Upgrade(source.twin(tmp_path)).say.assert_called_once_with(
+        f"the verdict also rests on hand edits that the twin lacks: {OIDC_NAME}"
+    )
 
 
 def test_an_edit_that_the_twin_cannot_have_fails(source: SourceCluster, tmp_path: Path) -> None:
