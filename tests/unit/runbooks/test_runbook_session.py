@@ -300,6 +300,17 @@ def test_a_node_that_is_down_hides_nothing_of_the_others(
     assert bench.lab.notes == ["changed manifests on lab-worker-1: new.yaml (added)"]
 
 
+@pytest.mark.parametrize("upgrade_to", ["", "1.34"])
+def test_changed_manifests_are_background_only_in_an_upgrade(
+    bench: Bench, cluster: RunbookWorld, upgrade_to: str
+) -> None:
+    add_manifest = partial(cluster.write_manifest, WORKER, "new.yaml", "kind: Pod")
+    bench.run(add_manifest, upgrade_to=upgrade_to).record_histories()
+    change = "changed manifests on lab-worker-1: new.yaml (added)"
+    assert bench.lab.notes == [change]
+    assert bench.lab.background == ([change] if upgrade_to else [])
+
+
 def test_the_commands_of_nodes_stay_on_their_own_lines(bench: Bench, cluster: RunbookWorld) -> None:
     cluster.outputs[PLANE, "cat calls"] = "one"
     cluster.outputs[WORKER, "cat calls"] = "two"
