@@ -210,12 +210,12 @@ def alone(wheel: Path) -> Iterator[Path]:
 
 @pytest.mark.slow  # it takes a core 20 s
 def test_with_its_dependencies_alone_it_works(alone: Path) -> None:
-    """As README has it; what only the tests need is not there."""
+    """Each module imports, but for the assets, which run in nodes and containers."""
     assert "ha-failover" in run(alone, "scenario", "--list")
     modules = (
         "import importlib, pkgutil, kubedrill\n"
         "for one in pkgutil.walk_packages(kubedrill.__path__, 'kubedrill.'):\n"
-        "    if '.shipped' not in one.name and not one.name.endswith('__main__'):\n"
+        "    if not {'shipped', 'assets', '__main__'} & set(one.name.split('.')):\n"
         "        importlib.import_module(one.name)\n"
         "        print(one.name)\n"
     )
