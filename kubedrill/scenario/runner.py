@@ -524,10 +524,9 @@ def _check_user_flags(
     Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
     """
     lab.services.add_final_notes()
-    accepted_names = omissions.list_accepted(lab.requirements)
-    for name in watching.accepted:
-        if has_finished and name not in accepted_names:
-            lab.note(f"--accept {name} was not needed: the verdict rests on nothing of that name")
+    if has_finished:
+        for note in omissions.describe_unused(watching.accepted, lab.requirements):
+            lab.note(note)
     doubts = []
     if watching.target and has_finished and not lab.services.watched.was_asked_for_target:
         doubts.append(

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from enum import Enum
 
+from kubedrill.config.value_types import did_you_mean
 from kubedrill.judge.requirements import mark_undecided
 from kubedrill.results.run import OmissionKind, Requirement, RunOmission
 
@@ -46,7 +47,19 @@ def accept(requirement: Requirement, names: Collection[str]) -> Requirement:
     """Return a requirement as met if it stands for an omission with one of these names."""
     if requirement.kind != OMISSION_KIND or requirement.rule["name"] not in names:
         return requirement
-    return replace(requirement, ok=True, undecided="", proven=False)
+    measured = f"accepted: {requirement.measured}"
+    return replace(requirement, measured=measured, ok=True, undecided="", proven=False)
+
+
+def describe_unused(names: Iterable[str], requirements: Collection[Requirement]) -> list[str]:
+    """Return a note for each name of `--accept` that has accepted nothing."""
+    accepted_names, open_names = list_accepted(requirements), list_open(requirements)
+    return [
+        f"--accept {name} had no effect: the verdict rests on nothing of that name"
+        + (did_you_mean(name, open_names) if open_names else "")
+        for name in names
+        if name not in accepted_names
+    ]
 
 
 def list_accepted(requirements: Iterable[Requirement]) -> list[str]:

@@ -71,6 +71,23 @@ def test_a_name_accepts_only_its_own_omission() -> None:
     assert omissions.list_open(run.requirements) == [KUBELETS.name]
 
 
+def test_an_accepted_omission_says_so() -> None:
+    run = judged(DrillClaim.RUNBOOK_HAS_WORKED, [SSH], [SSH.name])
+    assert run.requirements[-1].measured == f"accepted: {SSH.text}"
+
+
+@pytest.mark.parametrize(
+    ("items", "hint"),
+    [([KUBELETS], ""), ([KUBELETS, OIDC], f"; did you mean '{OIDC.name}'?")],
+)
+def test_a_name_that_accepts_nothing_gets_a_note(items: list[RunOmission], hint: str) -> None:
+    names = [KUBELETS.name, "kube-apiserver:oidc-url"]
+    run = judged(DrillClaim.KEEPS_SETTINGS, items, names)
+    assert omissions.describe_unused(names, run.requirements) == [
+        f"--accept {names[1]} had no effect: the verdict rests on nothing of that name{hint}"
+    ]
+
+
 def test_no_other_requirement_can_be_accepted() -> None:
     missed = Requirement("etcd keeps its quorum", "no", False, {"kind": "quorum", "name": "x"})
     assert omissions.accept(missed, ["x"]) == missed
