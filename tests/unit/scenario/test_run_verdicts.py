@@ -445,7 +445,7 @@ class TestVerdict:
         lost = Requirement("no write is lost", "2 lost", False, proven=True)
         assert verdict(BROKE, [MET, lost], [], [DOUBT]) == (
             "failed",
-            f"{BROKE.error}; no write is lost: 2 lost",
+            f"not met: no write is lost: 2 lost; {BROKE.error}",
         )
         assert verdict(WENT_WELL, [lost], ["it could not be read back"], [DOUBT])[0] == "failed"
         assert verdict(WORTHLESS, [lost], [], [DOUBT])[0] == "failed"
