@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -25,6 +26,7 @@ from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, runner, workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.other_clusters import remote_lab
+from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
@@ -55,6 +57,11 @@ BROKEN: dict[str, tuple[int, dict[str, Any], dict[str, Any] | None, bool]] = {
     "no-readiness": (2, {**CONTAINER, **LATE}, BUDGET, False),
     "abrupt-end": (2, {**CONTAINER, **READY}, BUDGET, False),
 }
+# Shorter than the preStop hook that the patch adds.
+PAUSE_KUBE_PROXY = (
+    "pkill -STOP -x kube-proxy && "
+    "{ setsid sh -c 'sleep 2; pkill -CONT -x kube-proxy' >/dev/null 2>&1 </dev/null & }"
+)
 
 
 @pytest.fixture
@@ -105,11 +112,26 @@ def examined(there: ForeignCluster) -> tuple[list[Finding], list[Workload]]:
     return rules.examine(found, sum(map(placement.takes_pods, nodes))), found
 
 
-def proved(there: ForeignCluster, console: Console) -> Run:
-    run, _ = runner.run(
-        proof.proof("shop/cart", examined(there)[0]), there, console, parts=remote_lab.PARTS
-    )
-    return run
+def proved(cluster: Cluster, there: ForeignCluster, console: Console) -> Run:
+    """Run the proof while kube-proxy learns late of an eviction, as in a large cluster.
+
+    In a small and idle one, it may withdraw a pod before even an abrupt end costs a request.
+    """
+    drill = proof.proof("shop/cart", examined(there)[0])
+
+    def body(lab: Lab) -> None:
+        run_kubectl = lab.kubectl
+
+        def kubectl_with_late_proxy(*arguments: str, **options: Any) -> Result:
+            if any(argument.endswith("/eviction") for argument in arguments):
+                for node in cluster.nodes:
+                    node.run(["sh", "-c", PAUSE_KUBE_PROXY])
+            return run_kubectl(*arguments, **options)
+
+        lab.kubectl = kubectl_with_late_proxy
+        drill.body(lab)
+
+    return runner.run(replace(drill, body=body), there, console, parts=remote_lab.PARTS)[0]
 
 
 def updated(there: ForeignCluster, console: Console) -> Run:
@@ -178,7 +200,7 @@ def test_a_rule(lab: Cluster, there: ForeignCluster, console: Console, rule: str
         kubectl(lab, "uncordon", other)
     findings, found = examined(there)
     assert {one.rule for one in findings} == ({"no-budget", "one-node"} if together else {rule})
-    failed = proved(there, console)
+    failed = proved(lab, there, console)
     # On busy cores a failed request may have other reasons. That is "inconclusive", but certainly
     # not "passed".
     assert failed.verdict != "passed"
@@ -188,7 +210,7 @@ def test_a_rule(lab: Cluster, there: ForeignCluster, console: Console, rule: str
     kubectl(lab, "apply", "--filename=-", stdin=rules.changed(mended, found))
     settled(lab, 2)
     assert rule not in {one.rule for one in examined(there)[0]}
-    passed = proved(there, console)
+    passed = proved(lab, there, console)
     assert passed.verdict == "passed", passed.reason
 
 
