@@ -70,6 +70,8 @@ class FakeNode:
         self.disk: dict[str, Stored] = {}
         self.lines: list[str] = []
         self.calls: list[Call] = []
+        # A command that contains one of these texts gets no response.
+        self.refused: list[str] = []
         self._state: State = "running"
         self._boots = 0
         self._boot()
@@ -135,6 +137,8 @@ class FakeNode:
         self._running("run a command")
         call = Call(tuple(argv), stdin, timeout)
         self.calls.append(call)
+        if any(text in call.line for text in self.refused):
+            raise KubedrillError("no response")
         self.provider.note("run", self.name, call.line)
         try:
             result = self._read_files(call) or self.provider.script(self, call)

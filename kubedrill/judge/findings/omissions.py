@@ -27,6 +27,7 @@ _REFUTES: dict[tuple[DrillClaim, OmissionKind], bool] = {
     (DrillClaim.KEEPS_SETTINGS, "edit"): True,
     (DrillClaim.KEEPS_SETTINGS, "unread"): False,
     (DrillClaim.RUNBOOK_HAS_WORKED, "connection"): False,
+    (DrillClaim.RUNBOOK_HAS_WORKED, "record"): False,
 }
 
 

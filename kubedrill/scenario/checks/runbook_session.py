@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 import math
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar
 
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.health import logs
@@ -47,6 +48,8 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
+
+T = TypeVar("T")
 
 # The longest time for which a runbook may run.
 MAX_MINUTES = 60
@@ -102,6 +105,8 @@ class RunbookSession:
         self._blocked: dict[str, list[str]] = {}
         # By node: the targets of all other traffic that the guard has blocked.
         self._node_traffic: dict[str, list[str]] = {}
+        # By node and kind of record: the last read failed, though the node was running.
+        self._unread: set[tuple[str, str]] = set()
         self.problem = ""
         self.start_timestamp = 0.0
         self.ended_at = 0.0
@@ -253,15 +258,36 @@ class RunbookSession:
 
     def _read_blocked(self) -> None:
         """Add to what is known: a runbook that flushes a firewall also empties its record."""
-        sources = {node.name: node for node in self.servers}
-        if not self._is_ended:
-            sources[blocked.JUMP_HOST] = self.jump_host.node
-        for source, node in sources.items():
-            with contextlib.suppress(KubedrillError):  # the node is down
-                targets = blocked.read(node, is_jump_host=source == blocked.JUMP_HOST)
-                known = self._blocked.get(source, ())
-                self._blocked[source] = sorted({*known, *targets.of_runbook})
-                self._node_traffic[source] = sorted(targets.of_node)
+        jump_host_node = self.jump_host.node
+        nodes = self.servers if self._is_ended else [*self.servers, jump_host_node]
+        targets_by_node = self._read_each(
+            nodes,
+            "blocked connections",
+            lambda node: blocked.read(node, is_jump_host=node is jump_host_node),
+        )
+        for name, targets in targets_by_node.items():
+            source = blocked.JUMP_HOST if name == jump_host_node.name else name
+            known = self._blocked.get(source, ())
+            self._blocked[source] = sorted({*known, *targets.of_runbook})
+            self._node_traffic[source] = sorted(targets.of_node)
+
+    def _read_each(
+        self, nodes: Sequence[Node], records: str, read: Callable[[Node], T]
+    ) -> dict[str, T]:
+        """Return `read` of each node that responds, and remember the running ones that do not.
+
+        Args:
+            records: what is read, in words.
+        """
+        results = {}
+        for node in nodes:
+            self._unread.discard((node.name, records))
+            try:
+                results[node.name] = read(node)
+            except KubedrillError:
+                if not _is_down(node):  # a node that stays down fails the run
+                    self._unread.add((node.name, records))
+        return results
 
     def await_background_jobs(self) -> None:
         """Wait for all that the runbook has started.
@@ -317,11 +343,7 @@ class RunbookSession:
         return lost_programs.find(self.histories, self._manifests_before, self._read_manifests())
 
     def _read_manifests(self) -> dict[str, Manifests]:
-        manifests_by_node = {}
-        for node in self.servers:
-            with contextlib.suppress(KubedrillError):  # the node is down
-                manifests_by_node[node.name] = manifests.read(node)
-        return manifests_by_node
+        return self._read_each(self.servers, "manifests", manifests.read)
 
     def describe_block(self) -> str:
         """Say from what the guard has kept the runbook; '' if the user has accepted all that."""
@@ -344,11 +366,8 @@ class RunbookSession:
 
     def read_commands(self) -> str:
         """Return the nodes' logs of kubeadm, apt and etcd commands. They may hold secrets."""
-        commands = []
-        for node in self.servers:
-            with contextlib.suppress(KubedrillError):  # a node that stays down fails the run
-                commands.append(preparation.read_commands(node))
-        return "\n".join(commands)
+        commands = self._read_each(self.servers, "commands", preparation.read_commands)
+        return "\n".join(commands.values())
 
     def list_unchecked_work(self) -> list[Work]:
         """Return the kinds of work that the runbook did or tried, but the drill does not check."""
@@ -382,7 +401,8 @@ class RunbookSession:
     def record_histories(self) -> None:
         """Add to the run what the nodes have logged. Each reboot or stop of etcd is a fault.
 
-        A connection of the runbook that the guard has blocked keeps the run from passing.
+        The run cannot pass if the guard has blocked a connection of the runbook, or if a record
+        that could show this or other harm was not read.
         """
         lab = self._lab
         self.read_histories()
@@ -395,9 +415,10 @@ class RunbookSession:
                 lab.spans.append(FaultSpan(name, node, "", start, end if has_ended else None))
         lab.spans.sort(key=lambda span: span.injected)
         self._read_blocked()
-        self._require_no_blocked_connection()
+        self._add_omissions(blocked.list_connections(self._blocked))
         self._note_node_traffic()
         self._note_changed_manifests()
+        self._add_omissions(self._list_unread_records())
 
     def add_undecided(self, wanted: str, seen: str) -> None:
         """Add an undecided requirement, which keeps the run from passing, unless `seen` is ''.
@@ -435,11 +456,20 @@ class RunbookSession:
                 f'the task "{failure.task}" failed on {failure.node}, and the runbook went on'
             )
 
-    def _require_no_blocked_connection(self) -> None:
-        connections = blocked.list_connections(self._blocked)
-        self._lab.omissions += connections
-        for requirement in omissions.list_requirements(DrillClaim.RUNBOOK_HAS_WORKED, connections):
+    def _add_omissions(self, items: Sequence[RunOmission]) -> None:
+        self._lab.omissions += items
+        for requirement in omissions.list_requirements(DrillClaim.RUNBOOK_HAS_WORKED, items):
             self._lab.add_requirement(requirement)
+
+    def _list_unread_records(self) -> list[RunOmission]:
+        return [
+            RunOmission(
+                "record",
+                f"unread:{self._shorten_node_name(node)}",
+                f"the {records} of {node} could not be read",
+            )
+            for node, records in sorted(self._unread)
+        ]
 
     def _note_node_traffic(self) -> None:
         """Add one note for all sources that were kept from the same targets."""
@@ -488,7 +518,15 @@ def _list_jobs(node: Node) -> list[str]:
         return preparation.list_leftovers(node)
     except KubedrillError:
         # A node between two boots has no jobs. A slow one may have any.
-        return ["jobs that could not be listed"] if node.state() == "running" else []
+        return [] if _is_down(node) else ["jobs that could not be listed"]
+
+
+def _is_down(node: Node) -> bool:
+    """Return whether a node is known not to run."""
+    try:
+        return node.state() != "running"
+    except KubedrillError:
+        return False
 
 
 def join_first_items(items: Sequence[str]) -> str:

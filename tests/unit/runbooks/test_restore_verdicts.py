@@ -15,7 +15,7 @@ from fake_node import Call, FakeNode
 from runbook_world import RUN_START, FakeApi, RunbookWorld, build_pod
 
 from kubedrill.api import Lab, RestoreCheck
-from kubedrill.errors import KubedrillError, NotFound, TimedOut
+from kubedrill.errors import NotFound, TimedOut
 from kubedrill.judge.findings.flaws import FLAWS_KIND
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.report.summary import compose
@@ -316,16 +316,11 @@ def test_an_etcd_that_could_never_be_examined_is_no_pass(
     assert lab.requirements == []
 
 
-def test_a_restore_is_judged_although_a_node_cannot_show_its_commands(alone: Restore) -> None:
-    answer = alone.cluster.answers
-
-    def refuse(node: FakeNode, call: Call) -> Result | None:
-        if node.name == f"lab-{FIRST}" and "cat calls" in call.line:
-            raise KubedrillError("the node does not run")
-        return answer(node, call)
-
-    alone.cluster.answers = refuse
-    assert alone.play().verdict == "passed"
+def test_a_restore_cannot_pass_if_a_node_does_not_show_its_commands(alone: Restore) -> None:
+    alone.cluster.node(FIRST).refused = ["cat calls"]
+    run = alone.play()
+    assert run.verdict == "inconclusive"
+    assert f"the commands of lab-{FIRST} could not be read" in run.reason
 
 
 def test_a_restore_counts_on_whichever_node_it_ran(restore: Restore) -> None:

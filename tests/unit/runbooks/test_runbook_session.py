@@ -16,13 +16,12 @@ from runbook_world import NEW, OLD, RunbookWorld
 
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.results.run import FaultSpan, Phase, RunOmission
-from kubedrill.runbooks import loading
+from kubedrill.runbooks import loading, manifests
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.upgrades import repository
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario.checks.runbook_session import RunbookSession, join_first_items
-from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
 runbook_world = worlds.runbook_world  # a fixture
@@ -52,12 +51,7 @@ class Bench:
     def refuse(self, name: str, command: str = "") -> None:
         """Let a node fail each command that contains this text."""
 
-        def answer(node: FakeNode, call: Call) -> Result | None:
-            if node.name == f"lab-{name}" and command in call.line:
-                raise KubedrillError("no response")
-            return None
-
-        self.cluster.answers = answer
+        self.cluster.node(name).refused = [command]
 
     def has_said(self, text: str) -> bool:
         return any(line.endswith(text) for line in self.cluster.said)
@@ -298,6 +292,33 @@ def test_a_node_that_is_down_hides_nothing_of_the_others(
     assert session.list_unchecked_work() == [Work.UPGRADE]
     assert [item.name for item in bench.lab.omissions] == ["a.example"]
     assert bench.lab.notes == ["changed manifests on lab-worker-1: new.yaml (added)"]
+
+
+@pytest.mark.parametrize(
+    ("command", "records"),
+    [
+        ("lookout.log", "blocked connections"),
+        (manifests.DIRECTORY, "manifests"),
+        ("cat calls", "commands"),
+    ],
+)
+def test_a_running_node_that_cannot_be_read_prevents_a_pass(
+    bench: Bench, command: str, records: str
+) -> None:
+    session = bench.run()
+    bench.refuse(WORKER, command)
+    session.list_unchecked_work()
+    session.record_histories()
+    (requirement,) = bench.lab.requirements
+    assert requirement.measured == f"the {records} of lab-worker-1 could not be read"
+    assert (requirement.state, requirement.rule["name"]) == ("undecided", "unread:worker-1")
+
+
+def test_a_later_read_makes_up_for_one_that_failed(bench: Bench, cluster: RunbookWorld) -> None:
+    session = bench.run(lambda: bench.refuse(WORKER, "lookout.log"))
+    cluster.node(WORKER).refused = []
+    session.record_histories()
+    assert bench.lab.requirements == []
 
 
 @pytest.mark.parametrize("upgrade_to", ["", "1.34"])
