@@ -108,6 +108,6 @@ def _build_variants(
         if key == ENDPOINT:
             variants.append(Variant(name, tuple(settings), value))
         else:
-            cluster_settings.parse([*settings, f"{key}={value}"])  # raises if it is invalid
+            cluster_settings.read_pairs([f"{key}={value}"])  # raises for an unknown key
             variants.append(Variant(name, (*settings, f"{key}={value}"), endpoint))
     return variants

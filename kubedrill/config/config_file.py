@@ -133,8 +133,19 @@ class ConfigFile:
         file.is_from_twin = self.is_from_twin
         return file
 
+    def without_origin(self, name: str) -> ConfigFile:
+        """Return the same content under another name, and without lines to which to point."""
+        return ConfigFile(name, self.content, None, is_kubeadms=self.is_kubeadms)
+
+    def at_line(self, path: Sequence[object], text: str) -> str:
+        """Return a message about a key, prefixed with its line if it has one."""
+        line = self.line(path)
+        return f"line {line}: {text}" if line else text
+
     def locate(self, path: Sequence[object]) -> str:
         """Return 'FILE, line N' for a key. The directory is omitted, since reports keep this."""
+        if self._root is None:
+            return self.name
         return f"{Path(self.name).name}, line {self.line(path) or 1}"
 
     def format_remark(self, path: Sequence[object], text: str) -> str:

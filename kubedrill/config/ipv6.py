@@ -6,7 +6,9 @@ A node's IPv6 address is computed from its IPv4 address, so it need not be store
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
+from typing import Any
 
 # Default subnets for pods and Services. They are the same as in kind, for manifests that rely on
 # it.
@@ -33,6 +35,19 @@ def address(ipv4: str) -> str:
     # Parse the last octet as hexadecimal, so that both addresses end in the same digits.
     host = int(ipv4.rpartition(".")[2], 16)
     return str(IPv6Address(network | _FIRST_NODE_ADDRESS | host))
+
+
+def split_subnets_by_family(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Give each family its own key, where one has 'IPV4_SUBNET,IPV6_SUBNET' as in kubeadm."""
+    settings = dict(given)
+    for key in ("podSubnet", "serviceSubnet"):
+        subnets = settings.get(key)
+        if isinstance(subnets, str) and ":" in subnets:
+            del settings[key]
+            for text in subnets.split(","):
+                key_of_family = f"{key}V6" if ":" in text else key
+                settings[key_of_family] = text.strip()
+    return settings
 
 
 def valid_subnet(text: str, shortest: int, longest: int, example: str) -> str:

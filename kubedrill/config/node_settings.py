@@ -65,6 +65,11 @@ def _check_taint(text: str) -> str:
     return text
 
 
+def repels_pods(taint: str) -> bool:
+    """Return whether a taint keeps away all pods that do not tolerate it."""
+    return not taint.endswith(":PreferNoSchedule")
+
+
 def unique_taints(taints: Iterable[str]) -> tuple[str, ...]:
     """Keep only the last taint for each key and effect, since Kubernetes refuses duplicates.
 

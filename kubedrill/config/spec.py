@@ -67,6 +67,7 @@ MAX_REBOOT_SECONDS = 900
 # Default subnets for pods: flannel's own, and a larger one for more than 100 hollow nodes.
 DEFAULT_POD_SUBNET = "10.244.0.0/16"
 LARGE_POD_SUBNET = "10.240.0.0/12"
+DEFAULT_SERVICE_SUBNET = "10.96.0.0/16"
 CONTROL_PLANE_COUNTS = (1, 3, 5)
 ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys
@@ -215,7 +216,7 @@ class ClusterSpec(Frozen):
         default=DEFAULT_POD_SUBNET, alias="podSubnet"
     )
     service_subnet: Annotated[str, AfterValidator(_check_service_subnet)] = Field(
-        default="10.96.0.0/16", alias="serviceSubnet"
+        default=DEFAULT_SERVICE_SUBNET, alias="serviceSubnet"
     )
     proxy_mode: Annotated[Literal["iptables", "nftables", "none"], Word] = Field(
         default="iptables", alias="proxyMode"
@@ -249,18 +250,7 @@ class ClusterSpec(Frozen):
     @model_validator(mode="before")
     @classmethod
     def _split_subnets_by_family(cls, given: Any) -> Any:
-        """Accept 'IPV4_SUBNET,IPV6_SUBNET' in one key, as kubeadm and kind do."""
-        if not isinstance(given, Mapping):
-            return given
-        settings = dict(given)
-        for key in ("podSubnet", "serviceSubnet"):
-            subnets = settings.get(key)
-            if isinstance(subnets, str) and ":" in subnets:
-                del settings[key]
-                for subnet in subnets.split(","):
-                    key_of_family = f"{key}V6" if ":" in subnet else key
-                    settings[key_of_family] = subnet.strip()
-        return settings
+        return ipv6.split_subnets_by_family(given) if isinstance(given, Mapping) else given
 
     # Rules that involve several fields are field validators, too: a model validator would run only
     # if all fields were valid, so the user would not see all mistakes together. `info.data` has the

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -25,6 +26,31 @@ def load(
         say: shows a message to the user, such as a setting that was left out.
     """
     from_flags = {key_of(key): value for key, value in flags.items() if value is not None}
+    try:
+        return _load(config, from_flags, say)
+    except InvalidSpec as error:
+        if config is None:
+            raise
+        from kubedrill.config.twins import twin_directory
+
+        if not twin_directory.is_temporary(config):
+            raise
+        raise _blame_twin(error, twin_directory.read(config).source) from None
+
+
+def _blame_twin(error: InvalidSpec, context: str) -> InvalidSpec:
+    """Replace the advice to correct a file that the user has never seen."""
+    save = f"invoke up --like {shlex.quote(context)} --save DIRECTORY"
+    todo = [
+        "check your flags; if none causes this, the fault is kubedrill's, and not your cluster's",
+        f"to change what was read, save it: {save}",
+    ]
+    return InvalidSpec(error.what, evidence=error.evidence, todo=todo)
+
+
+def _load(
+    config: Path | None, from_flags: dict[str, Any], say: Callable[[str], None]
+) -> ClusterSpec:
     file = None if config is None else _read(config, from_flags, say)
     from_file = {key_of(key): value for key, value in file.content.items()} if file else {}
     if "kubernetes" in from_flags and file and file.is_kubeadms:
@@ -38,8 +64,13 @@ def load(
         # A value that came from a flag has no line in the file.
         return file.line(path) if file and path[0] not in from_flags else None
 
-    source = _name_sources(config, file, has_flags=bool(from_flags))
-    spec = load_mapping(_merge(from_file, from_flags), source=source, line=find_line)
+    settings = merge(from_file, from_flags)
+    if file and file.is_kubeadms:
+        from kubedrill.config.adapting import subnets
+
+        settings = subnets.replace_unusable(settings, from_flags)
+    source = _name_sources(file, has_flags=bool(from_flags))
+    spec = load_mapping(settings, source=source, line=find_line)
     if isinstance(spec.network, NetworkPlugin):
         spec = spec.model_copy(update={"network": network_plugin.with_digest(spec.network)})
     if _has_component_settings(spec):
@@ -66,21 +97,20 @@ def _anchor_plugin_paths(settings: dict[str, Any], directory: Path) -> None:
         settings["network"] = network_plugin.make_paths_absolute(settings["network"], directory)
 
 
-def _merge(from_file: Mapping[str, Any], from_flags: Mapping[str, Any]) -> dict[str, Any]:
-    """Let flags override a file. Below `hostCluster` and `network`, they override single keys."""
-    settings = {**from_file, **from_flags}
-    for key in ("hostCluster", "network"):
-        if isinstance(from_file.get(key), Mapping) and isinstance(from_flags.get(key), Mapping):
-            settings[key] = {**from_file[key], **from_flags[key]}
-    return settings
+def merge(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge two sets of settings recursively. If both have a value, the second wins."""
+    merged = {**first, **second}
+    for key in first.keys() & second.keys():
+        if isinstance(first[key], Mapping) and isinstance(second[key], Mapping):
+            merged[key] = merge(first[key], second[key])
+    return merged
 
 
-def _name_sources(config: Path | None, file: ConfigFile | None, *, has_flags: bool) -> str:
+def _name_sources(file: ConfigFile | None, *, has_flags: bool) -> str:
     """Say where the settings come from: 'cluster.yaml and the flags'."""
     if file is None:
         return "the flags"
-    name = str(config) if file.is_from_twin else file.name
-    return f"{name} and the flags" if has_flags else name
+    return f"{file.name} and the flags" if has_flags else file.name
 
 
 def _adapt_component_settings(

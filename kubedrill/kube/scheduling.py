@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from kubedrill.config.node_settings import repels_pods
 from kubedrill.kube.snapshots import NodeSnapshot
 
 # Taints that go away by themselves once the node is healthy. All others, such as `unschedulable` of
@@ -35,7 +36,7 @@ def explain_no_pods(node: NodeSnapshot, tolerated: Collection[str] = ()) -> str:
         return "is cordoned"
     taints = []
     for taint in node.taints:
-        is_harmless = taint.endswith(":PreferNoSchedule") or taint.startswith(TEMPORARY_TAINTS)
-        if not is_harmless and taint not in tolerated:
+        is_lasting = not taint.startswith(TEMPORARY_TAINTS)
+        if repels_pods(taint) and is_lasting and taint not in tolerated:
             taints.append(taint)
     return f"has the taint {' and '.join(taints)}" if taints else ""

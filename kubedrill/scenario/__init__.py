@@ -13,12 +13,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.spec_loader import load
-from kubedrill.scenario.settings import merge
+from kubedrill.scenario.settings import merge, parse, read_file, read_pairs
 
 if TYPE_CHECKING:
     from kubedrill.kube.snapshots import NodeSnapshot
@@ -83,6 +84,20 @@ class Scenario:
         needs = {key: value for key, value in self.needs.items() if key not in self.prefers}
         pod_nodes = 0 if "workers" in self.prefers else self.pod_nodes
         return replace(self, needs=needs, pod_nodes=pod_nodes)
+
+    def read_settings(
+        self, config: Path | None, pairs: Sequence[str], say: Callable[[str], None] = lambda _: None
+    ) -> dict[str, Any]:
+        """Return the user's settings for this drill: those of `--config`, and `--setting` on top.
+
+        Args:
+            say: prints remarks about the file.
+        """
+        if config is None:
+            return parse(pairs)
+        needs = self.without_preferred_settings().needs
+        pod_nodes = self.pod_nodes if self.any_role else None
+        return read_file(config, needs, say, read_pairs(pairs), pod_nodes=pod_nodes)
 
     def spec(self, name: str) -> ClusterSpec:
         """Return the configuration of a new cluster for this drill."""

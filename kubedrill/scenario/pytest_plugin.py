@@ -183,17 +183,14 @@ class DrillItem(pytest.Item):
             DrillInconclusive: these settings conflict with the drill's needs.
         """
         from kubedrill.scenario import runbook_drills
-        from kubedrill.scenario import settings as cluster_settings
 
         request = self.request
         drill = self.drill
-        settings = cluster_settings.parse(self.settings)
+        settings = drill.read_settings(request.config, self.settings)
         if request.config:
             # The cluster must mirror the user's configuration, so drop the settings that the drill
             # only prefers, such as shorter timers.
             drill = drill.without_preferred_settings()
-            file_settings = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
-            settings = cluster_settings.merge(file_settings, settings)
         drill = runbook_drills.choose_cluster(
             drill,
             request.runbook,

@@ -13,6 +13,7 @@ from kubedrill.config import config_file, foreign
 from kubedrill.config.adapting import twin_edits
 from kubedrill.config.spec import ClusterSpec, did_you_mean, key_of
 from kubedrill.config.spec_loader import load
+from kubedrill.config.spec_loader import merge as merge
 from kubedrill.config.twins import twin_directory, twin_settings
 from kubedrill.errors import InvalidSpec
 
@@ -21,10 +22,25 @@ _LIST_SETTINGS = (("network", "values"), ("network", "manifests"))
 
 
 def parse(pairs: Sequence[str]) -> dict[str, Any]:
-    """Parse words such as 'controlPlanes=3' into keys and values of a cluster configuration.
+    """Return the settings in words such as 'controlPlanes=3', if they are valid without a file."""
+    settings = read_pairs(pairs)
+    # proxyMode=none needs a network plugin that replaces kube-proxy, so use a placeholder.
+    placeholder = {}
+    if str(settings.get("proxyMode")).lower() == "none":
+        placeholder = {"network": "none"}
+    loaded = load(None, placeholder | settings).model_dump(by_alias=True)
+    normalized = dict(settings)
+    for key in settings:
+        if not isinstance(loaded[key], Mapping):
+            normalized[key] = loaded[key]
+    return normalized
 
-    Keys may be written like the flags of `invoke up`, and values in any case. The result has their
-    usual form. Dots lead to a key below another: 'extraArgs.etcd.election-timeout=5000'.
+
+def read_pairs(pairs: Sequence[str]) -> dict[str, Any]:
+    """Return the keys in words such as 'controlPlanes=3', with values that are not yet validated.
+
+    Keys may be written like the flags of `invoke up`. Dots lead to a key below another:
+    'extraArgs.etcd.election-timeout=5000'.
     """
     known_keys = _list_known_keys()
     settings: dict[str, Any] = {}
@@ -45,7 +61,7 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
             evidence=problems,
             todo=["docs/configuration.md lists the keys"],
         )
-    return _normalize(settings)
+    return settings
 
 
 def _list_known_keys() -> list[str]:
@@ -56,21 +72,6 @@ def _list_known_keys() -> list[str]:
         for name, field in ClusterSpec.model_fields.items()
         if name not in only_in_files
     ]
-
-
-def _normalize(settings: dict[str, Any]) -> dict[str, Any]:
-    """Validate settings by loading them as a configuration, and convert their values' types."""
-    # proxyMode=none needs a network plugin that replaces kube-proxy. That plugin may be in the file
-    # of --config, which is not read here, so use a placeholder.
-    placeholder = {}
-    if str(settings.get("proxyMode")).lower() == "none":
-        placeholder = {"network": "none"}
-    loaded = load(None, placeholder | settings).model_dump(by_alias=True)
-    normalized = dict(settings)
-    for key in settings:
-        if not isinstance(loaded[key], Mapping):
-            normalized[key] = loaded[key]
-    return normalized
 
 
 def _add_setting(
@@ -93,36 +94,45 @@ def read_file(
     needs: Mapping[str, Any],
     say: Callable[[str], None] = lambda _: None,
     chosen: Mapping[str, Any] | None = None,
+    *,
+    pod_nodes: int | None = None,
 ) -> dict[str, Any]:
-    """Return the settings in a configuration file or a saved twin, without the cluster's name.
+    """Return the settings of a file or a twin, with `chosen` on top, and without a name.
 
-    A file's node counts are ignored, since the drill decides them. A twin keeps its node counts,
-    raised to what the drill needs.
+    A file's node counts are ignored, since the drill decides them. A twin keeps its own.
 
     Args:
         needs: the settings that the drill requires.
         say: prints remarks about the file.
-        chosen: the settings of `--setting`, which win over those of the file.
+        chosen: the settings of `--setting`.
+        pod_nodes: as for the decorator `scenario`.
     """
-    chosen = chosen or {}
+    chosen = dict(chosen or {})
     counts = {key: needs[key] for key in ("controlPlanes", "workers")}
-    is_twin = file.is_dir()
-    if is_twin:
-        counts = _count_nodes_of_twin(file, counts, chosen)
-    elif not config_file.read(file, foreign.expand_k3d_variables).content:
+    left_out = {"name"}
+    if file.is_dir():
+        counts = twin_settings.enlarge(
+            twin_directory.read(file),
+            chosen,
+            counts["controlPlanes"],
+            counts["workers"] if pod_nodes is None else pod_nodes,
+            any_role=pod_nodes is not None,
+        )
+    elif config_file.read(file, foreign.expand_k3d_variables).content:
+        left_out |= counts.keys() - chosen.keys()
+    else:
         raise InvalidSpec(
             f"{file} is empty", todo=["to test the default settings, leave out --config"]
         )
-    overrides = {"name": "drill", **counts}
-    # Apply these settings while loading, since the loader's remarks depend on them.
-    for key in chosen.keys() & {"kubernetes", "network", "proxyMode"}:
-        overrides[key] = chosen[key]
-    spec = load(file, overrides, say)
+    # These come last: the loader leaves out the flags of production that are unsafe, and would
+    # take the user's for such.
+    extra_args = {"extraArgs": chosen.pop("extraArgs")} if "extraArgs" in chosen else {}
+    load(None, extra_args)  # raises if they are invalid
+    spec = load(file, {"name": "drill", **counts, **chosen}, say)
     if spec.imported.edits:
-        extra_args = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
-        spec = _drop_overridden_edits(spec, extra_args, say)
-    left_out = ["name"] if is_twin else ["name", *counts]
-    return {key: value for key, value in spec.as_settings().items() if key not in left_out}
+        spec = _drop_overridden_edits(spec, merge(needs, extra_args).get("extraArgs", {}), say)
+    settings = merge(spec.as_settings(), extra_args)
+    return {key: value for key, value in settings.items() if key not in left_out}
 
 
 def _drop_overridden_edits(
@@ -137,18 +147,6 @@ def _drop_overridden_edits(
     return spec.model_copy(update={"imported": imported})
 
 
-def _count_nodes_of_twin(
-    directory: Path, needed: Mapping[str, int], chosen: Mapping[str, Any]
-) -> dict[str, int]:
-    """Return the node counts: the user's, or else the twin's, raised to the drill's minimum."""
-    twin = twin_directory.read(directory)
-    counts = twin_settings.count_nodes(twin)
-    # A drill's pods cannot run on workers with taints.
-    tainted_workers = sum(bool(worker.taints) for worker in twin.workers)
-    minimums = {**needed, "workers": needed["workers"] + tainted_workers}
-    return {key: chosen.get(key, max(count, minimums[key])) for key, count in counts.items()}
-
-
 def split_key(pair: str) -> list[str]:
     """Split the KEY of KEY=VALUE at its dots, into at most four parts.
 
@@ -156,15 +154,6 @@ def split_key(pair: str) -> list[str]:
     """
     key, *below = pair.partition("=")[0].strip().split(".", 3)
     return [key_of(key), *below]
-
-
-def merge(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge two sets of settings recursively. If both have a value, the second wins."""
-    merged = {**first, **second}
-    for key in first.keys() & second.keys():
-        if isinstance(first[key], Mapping) and isinstance(second[key], Mapping):
-            merged[key] = merge(first[key], second[key])
-    return merged
 
 
 def words(settings: Mapping[str, Any]) -> list[str]:

@@ -1,7 +1,7 @@
 """Design the twin of a cluster: choose its nodes, and find the settings that each must have.
 
 The twin is smaller than its source: workers with the same zone, taints and settings form one
-"kind", which becomes one node.
+"kind", which becomes one node. Only if a single kind takes pods does it become two.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from kubedrill.kube import plugins
 from kubedrill.kube.settings import comparison, computed, static_pods
 from kubedrill.kube.settings.static_pods import Settings
 from kubedrill.terminal.console import several
+from kubedrill.twin import source_nodes
 from kubedrill.twin.source_nodes import SourceNode
 from kubedrill.twin.survey import SourceSurvey
 
@@ -61,7 +62,7 @@ def design_twin(survey: SourceSurvey, context: str, changes: Sequence[str] = ())
     control_planes = [node for node in nodes if _is_control_plane(node, survey)]
     workers = [node for node in nodes if node not in control_planes and node.has_linux_kubelet]
     kinds = _group_workers(workers, survey)
-    chosen_kinds = kinds[:MOST_WORKER_KINDS]
+    chosen_kinds = _with_second_general_worker(kinds[:MOST_WORKER_KINDS])
     further_nodes = [kind.twin_node for kind in kinds[MOST_WORKER_KINDS:]]
     for node in control_planes[twin_directory.MOST_CONTROL_PLANES :]:
         further_nodes.append(_as_twin_node(node, survey))
@@ -84,6 +85,7 @@ def design_twin(survey: SourceSurvey, context: str, changes: Sequence[str] = ())
             "changes": [*_describe_differences(survey, nodes, kinds[MOST_WORKER_KINDS:]), *changes],
             "controlPlanes": twin_control_planes or [usual_control_plane],
             "workers": twin_workers,
+            "sourceWorkers": None if survey.nodes is None else len(workers),
             "furtherEdits": list(further_edits.values()),
         }
     )
@@ -107,10 +109,8 @@ def _list_nodes(survey: SourceSurvey) -> Sequence[SourceNode]:
     """Return the source's nodes. If they cannot be listed, infer the control plane nodes."""
     if survey.nodes is not None:
         return survey.nodes
-    names = sorted(survey.mirror_pods or ())
-    return [
-        SourceNode(name, is_control_plane=True, taints=(CONTROL_PLANE_TAINT,)) for name in names
-    ]
+    mirror_pods = survey.mirror_pods or {}
+    return [source_nodes.from_mirror_pods(name, mirror_pods[name]) for name in sorted(mirror_pods)]
 
 
 def _is_control_plane(node: SourceNode, survey: SourceSurvey) -> bool:
@@ -119,7 +119,7 @@ def _is_control_plane(node: SourceNode, survey: SourceSurvey) -> bool:
 
 
 def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[_WorkerKind]:
-    """Return the kinds of workers: those without taints first, then the most common.
+    """Return the kinds of workers: those that take pods first, then the most common.
 
     A worker whose kubelet was not read joins the first kind with the same zone and taints.
     """
@@ -136,9 +136,20 @@ def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[
         kind.names.append(node.name)
 
     def rank(kind: _WorkerKind) -> tuple[bool, int, list[str]]:
-        return bool(kind.twin_node.taints), -len(kind.names), kind.names
+        return not kind.twin_node.takes_pods, -len(kind.names), kind.names
 
     return sorted(kinds.values(), key=rank)
+
+
+def _with_second_general_worker(kinds: Sequence[_WorkerKind]) -> list[_WorkerKind]:
+    """Split the only kind that takes pods in two, so that its pods have somewhere to go."""
+    general_kinds = [kind for kind in kinds if kind.twin_node.takes_pods]
+    if len(general_kinds) != 1 or len(kinds[0].names) == 1:
+        return list(kinds)
+    general, *dedicated = kinds
+    middle = len(general.names) // 2
+    halves = (general.names[:middle], general.names[middle:])
+    return [*(_WorkerKind(general.twin_node, names) for names in halves), *dedicated]
 
 
 def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
@@ -198,9 +209,8 @@ def _list_addresses(survey: SourceSurvey, control_planes: Sequence[SourceNode]) 
     pod_subnets = _read_section(survey, "networking").get("podSubnet") or ""
     for subnet in filter(None, pod_subnets.split(",")):
         addresses[subnet] = "POD_SUBNET"
-    # Skip the endpoint if the nodes are unknown: it might be the address of a control plane node.
     host = _read_endpoint_host(survey)
-    if survey.nodes is not None and host:
+    if host:
         addresses[host] = "API_ENDPOINT"
     for number, node in enumerate(control_planes, 1):
         addresses |= dict.fromkeys((node.name, *node.addresses), f"CONTROL_PLANE_{number}")
@@ -251,11 +261,9 @@ def _describe_differences(
     hollow_count = sum(node.is_hollow for node in nodes)
     if hollow_count:
         yield f"left out {several(hollow_count, 'hollow node')}"
-    versions = collections.Counter(
-        node.version for node in nodes if node.name in survey.live_kubelet_settings
-    )
+    versions = collections.Counter(node.version for node in nodes if node.has_linux_kubelet)
     for version, count in sorted(versions.items()):
-        if version != survey.version:
+        if version and version != survey.version:
             yield f"all kubelets of the twin have one version; yours: {count} with {version}"
     yield from dict.fromkeys(_describe_uncopied_pod_parts(survey))
 

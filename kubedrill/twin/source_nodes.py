@@ -56,6 +56,17 @@ def from_items(items: Iterable[Mapping[str, Any]]) -> list[SourceNode]:
     return sorted(nodes, key=lambda node: (not node.is_control_plane, node.name))
 
 
+def from_mirror_pods(name: str, pods: Mapping[str, Mapping[str, Any]]) -> SourceNode:
+    """Infer a control plane from its mirror pods. It is assumed to have kubeadm's taint."""
+    addresses = [(pod.get("status") or {}).get("hostIP") for pod in pods.values()]
+    return SourceNode(
+        name,
+        is_control_plane=True,
+        taints=(CONTROL_PLANE_TAINT,),
+        addresses=tuple(dict.fromkeys(filter(None, addresses))),
+    )
+
+
 def _convert_node(item: Mapping[str, Any]) -> SourceNode:
     labels = item["metadata"].get("labels") or {}
     annotations = item["metadata"].get("annotations") or {}

@@ -141,11 +141,21 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
     directory = Path(target).expanduser()
     twin_directory.require_unused(directory)
     with saving.save_temporarily(like, console.say) as temporary_twin:
-        # Called for its output: loading prints how the twin would differ from the original.
-        spec_loader.load(temporary_twin, {}, console.say)
+        if dry_run.is_on():
+            spec_loader.load(temporary_twin, {}, console.say)
         dry_run.stop_before_change(f"save the twin of {like} in {target}")
         files = [file for file in temporary_twin.iterdir() if file.name in twin_directory.FILES]
         twin_directory.write(directory, {file.name: file.read_text() for file in files})
+    # Load the twin only now, so that the user has files to correct. This prints its differences.
+    try:
+        spec_loader.load(directory, {}, console.say)
+    except InvalidSpec as error:
+        check = f"invoke up --config {shlex.quote(target)} --dry"
+        raise InvalidSpec(
+            f"saved the twin in {target}, but by a fault of kubedrill it cannot start as it is",
+            evidence=[error.what, *error.evidence],
+            todo=[f"correct that, and check it: {check}"],
+        ) from None
     console.say(
         f"saved the twin in {target}; "
         "add the files that the API cannot give, such as an audit policy"

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from pathlib import Path
 
-from kubedrill.config import spec_loader
 from kubedrill.endpoints import causes, directory, install, layout, passwords
 from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario, endpoint_swap
-from kubedrill.scenario import settings as cluster_settings
 from kubedrill.terminal.terminal_text import printable
 
 # The only drill that accepts `--fault`.
@@ -18,7 +17,11 @@ _DRILL_WITH_FAULT_FLAG = "endpoint-failover"
 
 
 def check(
-    name: str, drills: Sequence[Scenario], all_drills: Sequence[Scenario], settings: Sequence[str]
+    name: str,
+    drills: Sequence[Scenario],
+    all_drills: Sequence[Scenario],
+    settings: Sequence[str],
+    config: Path | None = None,
 ) -> None:
     """Raise if a set-up is invalid, or incompatible with the drills or the cluster's settings.
 
@@ -30,8 +33,9 @@ def check(
     endpoint_swap.require_endpoint_support(drills, all_drills)
     layout.arrange(directory.read(name))  # raises if the set-up cannot be mapped to a cluster
     if name != directory.DEFAULT:
-        cluster_spec = spec_loader.load(None, cluster_settings.parse(settings))
-        install.require_supported_cluster(cluster_spec)
+        for drill in drills:
+            chosen = drill.read_settings(config, settings)
+            install.require_supported_cluster(drill.within(chosen).spec("drill"))
 
 
 def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> None:

@@ -23,7 +23,6 @@ from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import offer
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario import Scenario, runbook_drills
-from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console, several
@@ -119,13 +118,7 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
         # If the cluster cannot be read, go on: the drill will report that later.
         with contextlib.suppress(KubedrillError):
             return clusters.attach(clusters.local_platform(console).provider, request.cluster).spec
-    flag_settings = cluster_settings.parse(request.settings)
-    file_settings = {}
-    if request.config:
-        file_settings = cluster_settings.read_file(
-            request.config, drill.needs, chosen=flag_settings
-        )
-    settings = cluster_settings.merge(file_settings, flag_settings)
+    settings = drill.read_settings(request.config, request.settings)
     drill = runbook_drills.choose_cluster(
         drill, request.runbook, settings, is_new=True, has_endpoint=bool(request.endpoint)
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
+from pathlib import Path
 from typing import Any
 
 from kubedrill.cli.commands import endpoint as endpoints
@@ -138,11 +139,12 @@ def _check_cluster_flags(
     drills: Sequence[Scenario],
 ) -> None:
     """Raise if the flags that select or describe a cluster conflict with each other."""
-    flag_settings = cluster_settings.parse(request.settings)
-    file_settings = _check_config(console, request, drills[0]) if request.config else {}
+    if request.config:
+        _check_config(request, request.config)
+    settings = drills[0].read_settings(request.config, request.settings, console.say)
     creates_cluster = not request.cluster and not request.elsewhere
     if creates_cluster:
-        _check_plugin(drills[0], cluster_settings.merge(file_settings, flag_settings))
+        _check_plugin(drills[0], settings)
     if request.elsewhere:
         _check_context_flags(request, request.elsewhere, drills)
     if request.cluster and request.fresh and not request.checkpoint:
@@ -179,21 +181,14 @@ def _names_existing_cluster(request: DrillRequest) -> bool:
     return bool(request.cluster or request.checkpoint or request.elsewhere)
 
 
-def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> dict[str, Any]:
-    """Return the settings in the file of `--config`, and print which of its keys are ignored."""
-    assert request.config
+def _check_config(request: DrillRequest, path: Path) -> None:
     if _names_existing_cluster(request):
         todo = ["leave out --name and --context"]
         raise InvalidSpec("--config is for a cluster that the drill creates", todo=todo)
-    path = request.config
     is_stream = path.exists() and not (path.is_file() or path.is_dir())
     if path.name == "-" or is_stream:
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
-    flag_settings = cluster_settings.parse(request.settings)
-    # The file may override the settings that the drill only prefers.
-    required_settings = drill.without_preferred_settings().needs
-    return cluster_settings.read_file(path, required_settings, console.say, flag_settings)
 
 
 def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
@@ -215,7 +210,9 @@ def _check_drill_flags(
     """Raise if the values of --endpoint, --fault, --from-checkpoint or --url cannot be used."""
     named_drills = [drill for drill in all_drills if drill.name in request.names]
     if request.endpoint:
-        endpoints.check(request.endpoint, named_drills, all_drills, request.settings)
+        endpoints.check(
+            request.endpoint, named_drills, all_drills, request.settings, request.config
+        )
     if request.fault:
         planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
         setups = [variant.endpoint for variant in planned.variants]
@@ -237,7 +234,7 @@ def _plan_series(
         "--keep": request.keep,
         "--service": request.watches_services,
     }
-    series_flags.check(planned, drills, all_drills, cluster_flags)
+    series_flags.check(planned, drills, all_drills, cluster_flags, request.config)
     series_flags.require_unchanged_clusters(planned, drills[0], request)
     return planned
 

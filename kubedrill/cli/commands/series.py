@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from kubedrill.cli.commands import endpoint
 from kubedrill.comparison.series import RunSeries
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario
-from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.request import DrillRequest
 
 
@@ -60,6 +60,7 @@ def check(
     drills: Sequence[Scenario],
     all_drills: Sequence[Scenario],
     cluster_flags: Mapping[str, object],
+    config: Path | None = None,
 ) -> None:
     """Raise InvalidSpec unless every variant can run.
 
@@ -76,10 +77,12 @@ def check(
         )
     for variant in series.variants:
         if variant.endpoint:
-            endpoint.check(variant.endpoint, drills, all_drills, variant.settings)
+            endpoint.check(variant.endpoint, drills, all_drills, variant.settings, config)
     drill = series.widen(drills[0])
+    if config:
+        drill = drill.without_preferred_settings()
     for variant in series.variants:
-        settings = cluster_settings.parse(variant.settings)
+        settings = drill.read_settings(config, variant.settings)
         reasons = drill.conflicts(settings)
         if reasons:
             problem = f"{drill.name} cannot run with {' '.join(variant.settings)}"

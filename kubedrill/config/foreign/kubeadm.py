@@ -144,7 +144,7 @@ def _require_version(translation: Translation, document: Part) -> None:
         raise InvalidSpec(
             f"{translation.file.name} is a file of kubeadm, "
             "but kubedrill reads only v1beta3 and v1beta4",
-            evidence=[f"line {translation.file.line(origin)}: apiVersion: {version}"],
+            evidence=[translation.file.at_line(origin, f"apiVersion: {version}")],
             todo=["convert it: kubeadm config migrate", file_kinds.LIKE_FLAG_ADVICE],
         )
     valid_kinds = _KINDS_BY_GROUP.get(version.partition("/")[0])
@@ -327,12 +327,10 @@ def _report_remaining_fields(translation: Translation, *parts: Part) -> None:
 
 def _unknown_field_error(translation: Translation, part: Part, field: str) -> InvalidSpec:
     origin = (*part.path, field)
+    problem = f"kubeadm has no field {format_key_path(origin)}{_suggest_field(field)}"
     return InvalidSpec(
         f"invalid cluster configuration ({translation.file.name})",
-        evidence=[
-            f"line {translation.file.line(origin)}: "
-            f"kubeadm has no field {format_key_path(origin)}{_suggest_field(field)}"
-        ],
+        evidence=[translation.file.at_line(origin, problem)],
         todo=["nothing was created; correct the file and run the command again"],
     )
 

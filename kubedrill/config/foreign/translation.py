@@ -108,7 +108,7 @@ class Part:
     def _make_error(self, path: Keys, reason: str) -> InvalidSpec:
         return InvalidSpec(
             f"invalid cluster configuration ({self._file.name})",
-            evidence=[f"line {self._file.line(path)}: {format_key_path(path)}: {reason}"],
+            evidence=[self._file.at_line(path, f"{format_key_path(path)}: {reason}")],
             todo=["nothing was created; correct the file and run the command again"],
         )
 

@@ -12,7 +12,7 @@ from pydantic import Field, ValidationError
 
 from kubedrill.config import config_file
 from kubedrill.config.edits import Edits
-from kubedrill.config.node_settings import Frozen
+from kubedrill.config.node_settings import Frozen, repels_pods
 from kubedrill.config.value_types import Text
 from kubedrill.errors import InvalidSpec, KubedrillError
 
@@ -37,11 +37,15 @@ _Texts = Annotated[tuple[str, ...], Field(strict=False)]
 
 
 class TwinNode(Frozen):
-    """A control plane, or one kind of worker."""
+    """A control plane, or a worker that stands for others of its kind."""
 
     zone: Text = ""
     taints: _Texts = ()
     edits: Edits = ()
+
+    @property
+    def takes_pods(self) -> bool:
+        return not any(map(repels_pods, self.taints))
 
 
 _Nodes = Annotated[tuple[TwinNode, ...], Field(strict=False)]
@@ -58,6 +62,7 @@ class Twin(Frozen):
             control plane; '' if that is not known.
         unread: the parts that could not be read, each with the reason.
         changes: what was left out while reading, each with the reason.
+        source_workers: how many workers that cluster has; None if that is not known.
         further_edits: the hand edits of the nodes that did not fit into the twin.
     """
 
@@ -73,6 +78,7 @@ class Twin(Frozen):
         alias="controlPlanes", min_length=1, max_length=MOST_CONTROL_PLANES
     )
     workers: _Nodes = Field(default=(), max_length=4 * MOST_WORKER_KINDS)
+    source_workers: int | None = Field(default=None, alias="sourceWorkers", ge=0)
     further_edits: Edits = Field(default=(), alias="furtherEdits")
 
 
@@ -112,9 +118,14 @@ def read_corefile(directory: Path) -> str:
     return _read_text(directory / COREFILE) if (directory / COREFILE).exists() else ""
 
 
+def is_temporary(directory: Path) -> bool:
+    """Return whether `--like` has written a twin for one command, unseen by the user."""
+    return (directory / ADDRESSES_FILE).is_file()
+
+
 def read_addresses(directory: Path) -> dict[str, str]:
     """Return the placeholder for each address of the source cluster. A saved twin has none."""
-    if not (directory / ADDRESSES_FILE).is_file():
+    if not is_temporary(directory):
         return {}
     try:
         return dict(json.loads(_read_text(directory / ADDRESSES_FILE)))

@@ -30,6 +30,8 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     file = config_file.read(directory / twin_directory.KUBEADM_FILE)
     if not file.is_kubeadms:
         raise InvalidSpec(f"{file.name} is no file of kubeadm", todo=["save the twin again"])
+    if twin_directory.is_temporary(directory):
+        file = file.without_origin(f"the twin of {twin.source}")
     file.is_from_twin = True
     file = foreign.translate_file(file, say=lambda _: None)
     file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
@@ -45,11 +47,34 @@ def count_nodes(twin: Twin) -> dict[str, int]:
     return {"controlPlanes": odd_count, "workers": len(twin.workers)}
 
 
+def enlarge(
+    twin: Twin, flags: Mapping[str, Any], control_planes: int, pod_nodes: int, *, any_role: bool
+) -> dict[str, int]:
+    """Return the twin's numbers of nodes, with only those added that a drill cannot run without.
+
+    Args:
+        flags: the user's settings, whose numbers win.
+        control_planes: how many the twin must have at least.
+        pod_nodes: how many nodes must take pods.
+        any_role: whether control planes count among these.
+    """
+    counts = count_nodes(twin)
+    counts["controlPlanes"] = max(counts["controlPlanes"], control_planes)
+    counts |= _read_chosen_counts(flags)
+    candidates = list(twin.workers)
+    if any_role:
+        planes = _assign_nodes("control-plane", twin.control_planes, counts["controlPlanes"])
+        candidates += planes.values()
+    if "workers" not in flags:
+        counts["workers"] += max(0, pod_nodes - sum(node.takes_pods for node in candidates))
+    return counts
+
+
 def _combine(
     kubeadm_settings: Mapping[str, Any], twin: Twin, corefile_text: str, flags: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the settings that the ConfigMaps gave, with the twin's nodes, edits and Corefile."""
-    counts = _choose_node_counts(twin, flags)
+    counts = count_nodes(twin) | _read_chosen_counts(flags)
     nodes = {
         **_assign_nodes("control-plane", twin.control_planes, counts["controlPlanes"]),
         **_assign_nodes("worker", twin.workers, counts["workers"]),
@@ -105,11 +130,10 @@ def _list_edits_of_other_nodes(
     }
 
 
-def _choose_node_counts(twin: Twin, flags: Mapping[str, Any]) -> dict[str, int]:
-    """Return the numbers of control planes and workers: the user's, or else the twin's defaults."""
-    counts = count_nodes(twin)
-    for key in counts.keys() & flags.keys():
-        count = as_number(flags[key])
+def _read_chosen_counts(flags: Mapping[str, Any]) -> dict[str, int]:
+    counts = {}
+    for key in ("controlPlanes", "workers"):
+        count = as_number(flags.get(key))
         # An invalid number is ignored here. The validation of the settings reports it later.
         if isinstance(count, int) and 0 <= count <= MAX_WORKERS:
             counts[key] = count
@@ -129,8 +153,7 @@ def _add_placements(settings: Mapping[str, Any], nodes: Mapping[str, TwinNode]) 
 def _assign_nodes(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str, TwinNode]:
     """Return `count` nodes of a role by key, such as 'worker-1': one per kind, then extra ones."""
     nodes = list(kinds[:count])
-    # Extra workers are modeled on untainted ones only, so that they can run ordinary pods.
-    models = [kind for kind in kinds if role == "control-plane" or not kind.taints]
+    models = [kind for kind in kinds if role == "control-plane" or kind.takes_pods]
     while len(nodes) < count:
         nodes.append(_make_added_node(models, len(nodes)))
     return {f"{role}-{number}": node for number, node in enumerate(nodes, 1)}
@@ -216,9 +239,19 @@ def _describe_counts(twin: Twin, counts: Mapping[str, int]) -> list[str]:
         lines.append(
             f"control planes: the twin has {counts['controlPlanes']} instead of {source_count}"
         )
-    if counts["workers"] and not twin.workers:
-        lines.append(f"workers: the twin adds {counts['workers']}, and your cluster has none")
-    if counts["workers"] < len(twin.workers):
-        missing = [f"worker-{number + 1}" for number in range(counts["workers"], len(twin.workers))]
-        lines.append(f"workers: the twin lacks {', '.join(missing)}, since you asked for fewer")
+    workers = counts["workers"]
+    if twin.source_workers is not None and workers != twin.source_workers:
+        lines.append(f"workers: the twin has {workers} instead of {twin.source_workers}")
+    if workers > len(twin.workers):
+        added = _name_workers(len(twin.workers), workers)
+        lines.append(f"workers: the twin adds {added}, since the drill or you asked for more")
+    if workers < len(twin.workers):
+        missing = _name_workers(workers, len(twin.workers))
+        lines.append(f"workers: the twin lacks {missing}, since you asked for fewer")
+    if not workers and any(CONTROL_PLANE_TAINT in node.taints for node in twin.control_planes):
+        lines.append("control planes: those of the twin take pods, since it has no workers")
     return lines
+
+
+def _name_workers(after: int, last: int) -> str:
+    return ", ".join(f"worker-{number + 1}" for number in range(after, last))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from unittest.mock import MagicMock, Mock
 
@@ -11,7 +12,9 @@ from source_cluster import SourceCluster
 
 from kubedrill.cli.commands import clusters
 from kubedrill.clusters import hand_edits
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.spec_loader import load
+from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console
 from kubedrill.twin import saving
 
@@ -19,14 +22,57 @@ KUBELET_FILE = "/var/lib/kubelet/config.yaml"
 
 
 def test_save_writes_a_directory_that_config_takes(
-    source: SourceCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    production: SourceCluster, tmp_path: Path
 ) -> None:
-    source.kubelets["w"]["maxPods"] = 50
-    monkeypatch.setattr(saving, "Login", Mock())
-    monkeypatch.setattr(saving, "Kube", Mock(return_value=source))
+    production.kubelets["w"]["maxPods"] = 50
     clusters.save_twin(Console(), "production", str(tmp_path / "twin"), has_other_flags=False)
     (edit,) = load(tmp_path / "twin", {}).imported.edits["worker-1"]
     assert edit.describe() == "kubelet maxPods=50"
+
+
+@pytest.fixture
+def production(source: SourceCluster, monkeypatch: pytest.MonkeyPatch) -> SourceCluster:
+    """The source, behind the context 'production'."""
+    monkeypatch.setattr(saving, "Login", Mock())
+    monkeypatch.setattr(saving, "Kube", Mock(return_value=source))
+    return source
+
+
+def load_temporary_twin(**flags: object) -> ClusterSpec:
+    with saving.save_temporarily("production", lambda _: None) as directory:
+        return load(directory, flags)
+
+
+@pytest.mark.parametrize("flags", [{}, {"workers": -1}])
+def test_no_error_points_into_a_temporary_twin(
+    production: SourceCluster, flags: dict[str, object]
+) -> None:
+    with production.config_map("kubeadm-config") as config:
+        config["apiServer"]["extraVolumes"] = [{"name": "a", "hostPath": "a", "mountPath": "/a"}]
+    with pytest.raises(InvalidSpec) as raised:
+        load_temporary_twin(**flags)
+    assert "the twin of production" in raised.value.what
+    assert not re.search(r"kubedrill-twin-|\bline \d|correct the", str(raised.value))
+    assert raised.value.todo[-1].endswith("invoke up --like production --save DIRECTORY")
+
+
+def test_a_field_of_a_temporary_twin_has_no_line(production: SourceCluster) -> None:
+    with production.config_map("kubelet-config") as config:
+        config["maxPods"] = 50
+    assert load_temporary_twin().imported.lines["maxPods"] == "the twin of production"
+
+
+def test_a_twin_that_cannot_start_is_saved_for_correction(
+    production: SourceCluster, tmp_path: Path
+) -> None:
+    with production.config_map("kubeadm-config") as config:
+        config["apiServer"]["extraVolumes"] = [{"name": "a", "hostPath": "a", "mountPath": "/a"}]
+    with pytest.raises(InvalidSpec, match="by a fault of kubedrill") as raised:
+        clusters.save_twin(Console(), "production", str(tmp_path), has_other_flags=False)
+    file = tmp_path / "kubeadm.yaml"
+    assert str(file) in raised.value.evidence[0]
+    file.write_text(file.read_text().replace("hostPath: a", "hostPath: /a"))
+    assert load(tmp_path, {}).imported.like == "production"
 
 
 @pytest.mark.parametrize(

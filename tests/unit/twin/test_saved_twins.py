@@ -13,13 +13,12 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import history
-from kubedrill.scenario import scenario, settings
+from kubedrill.scenario import scenario
 
 
 def for_drill(directory: Path, *pairs: str, **needs: object) -> ClusterSpec:
     drill = scenario(**needs)(test_a_setting_wins)
-    chosen = settings.parse(pairs)
-    wanted = settings.merge(settings.read_file(directory, drill.needs, chosen=chosen), chosen)
+    wanted = drill.read_settings(directory, pairs)
     assert drill.conflicts(wanted) == []
     return drill.within(wanted).spec("drill")
 
@@ -43,16 +42,6 @@ def test_a_drill_adds_workers_with_the_edits_that_all_have(
     spec = for_drill(source.save(tmp_path), workers=3)
     assert (spec.control_planes, spec.workers, spec.settings("worker-4").taints) == (3, 4, ())
     assert [edit.name for edit in spec.imported.edits["worker-4"]] == ["maxPods"]
-
-
-@pytest.mark.parametrize("has_worker", [False, True])
-def test_a_twin_says_if_only_it_has_workers(
-    source: SourceCluster, tmp_path: Path, has_worker: bool
-) -> None:
-    if not has_worker:
-        source.nodes.pop()
-    changes = for_drill(source.save(tmp_path), workers=2).imported.changes
-    assert ("workers: the twin adds 2, and your cluster has none" in changes) != has_worker
 
 
 def test_the_drill_upgrade_begins_at_the_twins_version(

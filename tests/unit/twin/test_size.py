@@ -1,0 +1,133 @@
+"""A twin has one size, however it is made, and says how that differs from its source."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from planned_clusters import create_for, find_drill
+from source_cluster import SourceCluster
+
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.kube import scheduling
+from kubedrill.scenario.fitting.pod_nodes import predict_nodes
+
+MAIN_DRILLS = ("drain", "node-failure", "ha-failover")
+
+
+def shape(source: SourceCluster, *, general: int, tainted: int = 0, is_open: bool = False) -> None:
+    """Give the source so many workers. With `is_open`, its control planes take pods."""
+    source.nodes.pop()
+    if is_open:
+        for node in source.nodes:
+            node["spec"]["taints"] = []
+    for number in range(general):
+        source.add_node(f"general-{number}")
+    for number in range(tainted):
+        source.add_node(f"database-{number}", taint="dedicated")
+
+
+def list_pod_nodes(spec: ClusterSpec) -> list[str]:
+    return [node.name for node in predict_nodes(spec) if scheduling.takes_pods(node)]
+
+
+def list_size_changes(spec: ClusterSpec) -> list[str]:
+    return [line for line in spec.imported.changes if line.startswith(("workers:", "control pl"))]
+
+
+@pytest.mark.parametrize("drill", MAIN_DRILLS)
+@pytest.mark.parametrize(
+    ("general", "tainted", "is_open", "workers"),
+    [(2, 0, False, 2), (30, 0, False, 2), (2, 4, False, 3), (0, 0, True, 0), (1, 1, True, 2)],
+)
+def test_a_drill_creates_the_twin_that_up_keeps(
+    source: SourceCluster,
+    tmp_path: Path,
+    drill: str,
+    general: int,
+    tainted: int,
+    is_open: bool,
+    workers: int,
+) -> None:
+    shape(source, general=general, tainted=tainted, is_open=is_open)
+    kept = source.twin(tmp_path)
+    assert (kept.control_planes, kept.workers) == (3, workers)
+    assert create_for(drill, tmp_path).model_dump() == kept.model_dump()
+    assert find_drill(drill).explain_too_few_nodes(predict_nodes(kept)) == ""
+
+
+def test_two_general_kinds_get_one_worker_each(source: SourceCluster, tmp_path: Path) -> None:
+    shape(source, general=4)
+    source.add_node("large", maxPods=200)
+    assert list_pod_nodes(source.twin(tmp_path)) == ["worker-1", "worker-2"]
+
+
+def test_a_taint_that_only_prefers_leaves_a_worker_general(
+    source: SourceCluster, tmp_path: Path
+) -> None:
+    shape(source, general=0, tainted=3)
+    for node in source.nodes[3:]:
+        node["spec"]["taints"][0]["effect"] = "PreferNoSchedule"
+    assert list_pod_nodes(source.twin(tmp_path)) == ["worker-1", "worker-2"]
+    assert create_for("drain", tmp_path).workers == 2
+
+
+def test_a_smaller_twin_says_so(source: SourceCluster, tmp_path: Path) -> None:
+    shape(source, general=30)
+    assert list_size_changes(source.twin(tmp_path)) == ["workers: the twin has 2 instead of 30"]
+
+
+def test_a_drill_names_the_workers_that_it_adds(source: SourceCluster, tmp_path: Path) -> None:
+    shape(source, general=1, tainted=2)
+    spec = create_for("drain", source.save(tmp_path))
+    assert list_pod_nodes(spec) == ["worker-1", "worker-3"]
+    assert list_size_changes(spec) == [
+        "workers: the twin adds worker-3, since the drill or you asked for more"
+    ]
+
+
+def test_control_planes_that_were_left_out_take_no_pods(
+    source: SourceCluster, tmp_path: Path
+) -> None:
+    shape(source, general=0, is_open=True)
+    spec = create_for("drain", source.save(tmp_path), "controlPlanes=1")
+    assert list_pod_nodes(spec) == ["control-plane-1", "worker-1"]
+
+
+def test_a_drill_of_workers_gets_workers(source: SourceCluster, tmp_path: Path) -> None:
+    shape(source, general=0, is_open=True)
+    assert list_size_changes(create_for("maintenance", source.save(tmp_path))) == [
+        "workers: the twin has 2 instead of 0",
+        "workers: the twin adds worker-1, worker-2, since the drill or you asked for more",
+    ]
+
+
+def test_a_twin_without_workers_says_that_it_loses_the_taint(
+    source: SourceCluster, tmp_path: Path
+) -> None:
+    line = "control planes: those of the twin take pods, since it has no workers"
+    assert line in source.twin(tmp_path, workers=0).imported.changes
+
+
+@pytest.mark.parametrize("obstacle", ["", "forbidden", "silent"])
+def test_another_version_of_a_kubelet_needs_only_the_list_of_nodes(
+    source: SourceCluster, tmp_path: Path, obstacle: str
+) -> None:
+    source.nodes[-1]["status"]["nodeInfo"]["kubeletVersion"] = "v1.33.4"
+    if obstacle == "forbidden":
+        source.forbidden.append("/proxy/configz")
+    if obstacle == "silent":
+        del source.kubelets["w"]
+    line = "all kubelets of the twin have one version; yours: 1 with v1.33.4"
+    assert line in source.twin(tmp_path).imported.changes
+
+
+def test_an_endpoint_at_one_control_plane_needs_only_its_pods(
+    source: SourceCluster, tmp_path: Path
+) -> None:
+    source.forbidden.append("/nodes")
+    source.pod("b", "kube-apiserver")["status"] = {"hostIP": "192.0.2.12"}
+    with source.config_map("kubeadm-config") as config:
+        config["controlPlaneEndpoint"] = "192.0.2.12:6443"
+    line = "load balancer: the twin has one, but your nodes reach the API at one control plane"
+    assert line in source.twin(tmp_path).imported.changes
