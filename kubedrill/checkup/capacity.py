@@ -6,6 +6,8 @@ A patch that adds a replica or a surge pod is harmful if that pod can never star
 from __future__ import annotations
 
 import functools
+import itertools
+from collections.abc import Iterator
 
 from kubedrill.application import pods
 from kubedrill.application.metadata import key_of
@@ -72,35 +74,43 @@ def _demand_per_pod(workload: Workload, resource: str) -> float:
 
 def _find_full_nodes(workload: Workload, inventory: Inventory) -> str:
     """Return which resource the nodes lack for the additional pods; '' if they have room."""
-    nodes = _list_usable_nodes(workload, inventory)
-    if not nodes:
+    if not any(_list_usable_nodes(workload, inventory)):
         return ""
     # A rolling update needs one surge pod. A workload with a single pod also gets a second replica.
     needed = 2 if workload.min_replicas == 1 else 1
+    free_by_node = _list_free_amounts(inventory)
     for resource, amount in _sum_resources(workload.template, "requests").items():
-        slots = sum(_find_free_amount(node, resource, inventory) // amount for node in nodes)
-        if slots < needed:
+        nodes = _list_usable_nodes(workload, inventory)
+        slots = (free_by_node[node].get(resource, 0) // amount for node in nodes)
+        # This ends at the first nodes with room.
+        if not any(total >= needed for total in itertools.accumulate(slots)):
             return f"the nodes have too little {resource} left for further pods of it"
     return ""
 
 
-def _list_usable_nodes(workload: Workload, inventory: Inventory) -> list[Object]:
-    """Return the nodes of known size on which a workload may run."""
+def _list_usable_nodes(workload: Workload, inventory: Inventory) -> Iterator[str]:
+    """Yield the names of the nodes of known size on which a workload may run."""
     in_use = {pod["spec"].get("nodeName") for pod in workload.pods}
-    nodes = []
-    for node in placement.select_nodes(workload, inventory):
-        is_usable = placement.takes_pods(node) or node["metadata"]["name"] in in_use
-        if is_usable and "allocatable" in node["status"]:
-            nodes.append(node)
-    return nodes
+    index = placement.index_nodes(inventory)
+    for node in index.select(workload):
+        name = node["metadata"]["name"]
+        if (name in index.open_names or name in in_use) and "allocatable" in node["status"]:
+            yield name
 
 
-def _find_free_amount(node: Object, resource: str, inventory: Inventory) -> float:
-    """Return how much of a resource a node has left. Only the pods in the inventory count."""
-    free = parse_quantity(node["status"]["allocatable"].get(resource))
-    for pod in inventory.on_node(node["metadata"]["name"]):
-        free -= _sum_resources(pod["spec"], "requests").get(resource, 0)
-    return max(0, free)
+@functools.lru_cache(maxsize=1)
+def _list_free_amounts(inventory: Inventory) -> dict[str, dict[str, float]]:
+    """Return how much of each resource each node has left. Only the inventory's pods count."""
+    free_by_node = {}
+    for node in inventory.nodes:
+        name = node["metadata"]["name"]
+        allocatable = node.get("status", {}).get("allocatable", {})
+        free = {resource: parse_quantity(amount) for resource, amount in allocatable.items()}
+        for pod in inventory.on_node(name):
+            for resource, amount in _sum_resources(pod["spec"], "requests").items():
+                free[resource] = max(0, free.get(resource, 0) - amount)
+        free_by_node[name] = free
+    return free_by_node
 
 
 def _sum_resources(spec: Object, section: str) -> dict[str, float]:

@@ -7,6 +7,7 @@ A "place" is a node or a zone, and `key` is the node label that identifies it: `
 from __future__ import annotations
 
 import copy
+import functools
 from collections.abc import Iterable
 
 from kubedrill.application.metadata import labels_of
@@ -21,6 +22,7 @@ PLACE_NAMES = {HOST_LABEL: "node", ZONE_LABEL: "zone"}
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _HASH_LABEL = "pod-template-hash"
+_NodeSelector = frozenset[tuple[str, str]]
 
 
 def takes_pods(node: Object) -> bool:
@@ -31,15 +33,51 @@ def takes_pods(node: Object) -> bool:
     return has_no_blocking_taint and objects.is_ready(node)
 
 
+class NodeIndex:
+    """The nodes of an inventory. It stores each answer, since thousands of workloads ask alike."""
+
+    def __init__(self, nodes: Iterable[Object]) -> None:
+        self._nodes = list(nodes)
+        self._nodes_by_selector: dict[_NodeSelector, list[Object]] = {}
+        self._places: dict[tuple[_NodeSelector, str], int] = {}
+        # The names of the nodes that take pods.
+        self.open_names = {node["metadata"]["name"] for node in self._nodes if takes_pods(node)}
+        self.zone_by_name = {
+            node["metadata"]["name"]: labels_of(node).get(ZONE_LABEL) for node in self._nodes
+        }
+
+    def select(self, workload: Workload) -> list[Object]:
+        """Return the nodes that a workload's nodeSelector allows."""
+        selector = _read_node_selector(workload)
+        if selector not in self._nodes_by_selector:
+            wanted = dict(selector)
+            self._nodes_by_selector[selector] = [
+                node for node in self._nodes if selectors.match_labels(wanted, labels_of(node))
+            ]
+        return self._nodes_by_selector[selector]
+
+    def count_places(self, key: str, workload: Workload | None = None) -> int:
+        """Return how many places take pods; with a workload, of those that it selects."""
+        selector = _read_node_selector(workload) if workload else frozenset()
+        if (selector, key) not in self._places:
+            nodes = self.select(workload) if workload else self._nodes
+            self._places[selector, key] = len(list_places(nodes, key))
+        return self._places[selector, key]
+
+
+@functools.lru_cache(maxsize=1)
+def index_nodes(inventory: Inventory) -> NodeIndex:
+    return NodeIndex(inventory.nodes)
+
+
+def _read_node_selector(workload: Workload) -> _NodeSelector:
+    wanted = workload.template.get("nodeSelector") or {}
+    return frozenset((key, str(value)) for key, value in wanted.items())
+
+
 def list_places(nodes: Iterable[Object], key: str) -> set[str]:
     """Return the values of a label on the nodes that take pods."""
     return {labels_of(node).get(key, "") for node in nodes if takes_pods(node)} - {""}
-
-
-def select_nodes(workload: Workload, inventory: Inventory) -> list[Object]:
-    """Return the nodes that a workload's nodeSelector allows."""
-    wanted = workload.template.get("nodeSelector") or {}
-    return [node for node in inventory.nodes if selectors.match_labels(wanted, labels_of(node))]
 
 
 def explain_pinning(workload: Workload, inventory: Inventory, key: str) -> str:
@@ -47,8 +85,8 @@ def explain_pinning(workload: Workload, inventory: Inventory, key: str) -> str:
     pod = workload.template
     if pod.get("nodeName"):
         return f"its nodeName keeps it on {pod['nodeName']}"
-    allowed = list_places(select_nodes(workload, inventory), key)
-    is_narrowed = len(allowed) == 1 and len(list_places(inventory.nodes, key)) > 1
+    nodes = index_nodes(inventory)
+    is_narrowed = nodes.count_places(key, workload) == 1 and nodes.count_places(key) > 1
     if is_narrowed or key in (pod.get("nodeSelector") or {}):
         return f"its nodeSelector allows only one {PLACE_NAMES[key]}"
     for kind in ("nodeAffinity", "podAffinity"):
@@ -148,7 +186,7 @@ def build_spread_fields(workload: Workload, inventory: Inventory, key: str) -> O
     keys = [key]
     # The first constraint disables the scheduler's default spread over nodes and zones, so add
     # both.
-    has_zones = len(list_places(inventory.nodes, ZONE_LABEL)) > 1
+    has_zones = index_nodes(inventory).count_places(ZONE_LABEL) > 1
     if has_zones and not list_spread_constraints(workload):
         keys = [HOST_LABEL, ZONE_LABEL]
     return {"topologySpreadConstraints": [_build_constraint(workload, label) for label in keys]}

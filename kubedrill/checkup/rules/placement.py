@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kubedrill.application.metadata import labels_of
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import placement, state
 from kubedrill.checkup.declaration import ALWAYS_SAFE, POD_SPEC_PATH, Problem, rule
@@ -57,19 +56,17 @@ def _check_running_nodes(workload: Workload, inventory: Inventory) -> Iterator[P
     node = _find_common_place(_list_pod_nodes(find_team(workload, inventory)))
     if not node or not represents_team(workload, inventory):
         return
-    if sum(map(placement.takes_pods, inventory.nodes)) > 1:
+    if len(placement.index_nodes(inventory).open_names) > 1:
         yield _report_shared_place(workload, inventory, HOST_LABEL, f"on {node}")
 
 
 def _check_running_zones(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
-    zone_by_node = {
-        node["metadata"]["name"]: labels_of(node).get(ZONE_LABEL) for node in inventory.nodes
-    }
+    zone_by_node = placement.index_nodes(inventory).zone_by_name
     nodes = _list_pod_nodes(find_team(workload, inventory))
     zone = _find_common_place([zone_by_node.get(name) for name in nodes])
     if not zone or not represents_team(workload, inventory):
         return
-    zone_count = len(placement.list_places(inventory.nodes, ZONE_LABEL))
+    zone_count = placement.index_nodes(inventory).count_places(ZONE_LABEL)
     if zone_count > 1:
         where = f"in zone {zone}, although the cluster has {zone_count} zones"
         yield _report_shared_place(workload, inventory, ZONE_LABEL, where)
