@@ -117,6 +117,8 @@ CHANGES: dict[str, tuple[str, ...]] = {
         "test_rehearse.py*a_named_cluster",
         "test_rehearse.py",
     ),
+    "kubedrill/checkup/prediction.py": ("test_prediction.py",),
+    "kubedrill/cli/drill_runs/source_workloads.py": ("test_prediction.py",),
     "kubedrill/checkup/": (
         "test_checkup_charts.py",
         "test_refused_releases.py",

@@ -12,7 +12,7 @@ from kubedrill.cli.commands import operations
 from kubedrill.cli.commands import runbook as runbooks
 from kubedrill.cli.commands import series as series_flags
 from kubedrill.cli.commands.drills import load_drills
-from kubedrill.cli.drill_runs import launch
+from kubedrill.cli.drill_runs import launch, source_workloads
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.comparison import series
 from kubedrill.config import spec
@@ -52,11 +52,15 @@ def run(
         todo = ["leave out --config, --name, --context and --kubeconfig"]
         raise InvalidSpec("--like describes a cluster that the drill creates", todo=todo)
     with saving.save_temporarily(like, console.say) as directory:
-        return _check_and_run(console, replace(request, config=directory), ledger, all_drills)
+        return _check_and_run(console, replace(request, config=directory), ledger, all_drills, like)
 
 
 def _check_and_run(
-    console: Console, request: DrillRequest, ledger: Ledger, all_drills: Sequence[Scenario]
+    console: Console,
+    request: DrillRequest,
+    ledger: Ledger,
+    all_drills: Sequence[Scenario],
+    like: str = "",
 ) -> int:
     """Check the flags against the named drills, run the drills, and return the exit status."""
     named_drills = [drill for drill in all_drills if drill.name in request.names]
@@ -76,13 +80,23 @@ def _check_and_run(
         request = replace(request, fresh=request.fresh or planned.changes_clusters)
         runs = len(planned.list_turns())
     indexes = ledger.expect([drill.name for drill in drills], runs=runs)
+    faults = source_workloads.list_faults(drill.name for drill in drills)
+    source = None
+    if like and faults and not request.is_dry:
+        source = source_workloads.read(like, faults, console)
     launch.run_drills(request, ledger, indexes, console)
 
     if ledger.verdict == outcomes.PLANNED:  # a dry run: the child process only made a plan
         change, details = _describe_plan(ledger.outcomes)
-        dry_run.stop_before_change(change, [*details, *runbook_plan, *_describe_endpoint(request)])
+        details += [*runbook_plan, *_describe_endpoint(request)]
+        if like and faults:
+            details.append("it would also read your workloads, and end with a prediction for them")
+        dry_run.stop_before_change(change, details)
     if all(outcome.verdict == outcomes.SKIPPED for outcome in ledger.outcomes):
         console.line("INCONCLUSIVE: all drills were skipped")
+    last_lines = [] if ledger.is_interrupted else source_workloads.describe(ledger.outcomes, source)
+    if last_lines:
+        console.line("\n".join(["", *last_lines]))
     return outcomes.EXIT_STATUS[ledger.verdict]
 
 
