@@ -259,6 +259,7 @@ class _UpRun:
         )
         with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
             plugin_installer = self._prepare_plugin()
+            self._check_exit()
             remove_remains(platform.provider, self.spec.name, self.existing, self.console)
             if not self._is_repair:
                 self.spec = _fit_to_host(platform, self.spec, self.console)
@@ -291,6 +292,14 @@ class _UpRun:
             imported = self.spec.imported.with_files({}, installer.changes)
             self.spec = self.spec.model_copy(update={"imported": imported})
         return installer
+
+    def _check_exit(self) -> None:
+        if self.spec.imported.addresses:
+            from kubedrill.application import objects
+            from kubedrill.clusters import exit_check
+
+            user_objects = objects.objects(self.user_manifests.manifests)
+            exit_check.require_no_source_address(self.spec, user_objects)
 
     @contextlib.contextmanager
     def _clean_up_on_failure(self) -> Iterator[None]:

@@ -44,6 +44,8 @@ def _describe_plugin(plugin: NetworkPlugin, has_kube_proxy: bool) -> str:
     values_files = plugin.without_directories().values
     if values_files:
         source += f" with {' and '.join(values_files)}"
+    if plugin.chart and plugin.manifests:
+        source = f"its manifests, and then {source}"
     kube_proxy_note = "" if has_kube_proxy else ", and no kube-proxy"
     return f"it would install the network plugin from {source}{kube_proxy_note}"
 

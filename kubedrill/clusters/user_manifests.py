@@ -49,6 +49,7 @@ class UserManifests:
     """
 
     def __init__(self, manifests: Sequence[ManifestFile], console: Reporter) -> None:
+        self.manifests = manifests
         self._console = console
         self._is_applied = not manifests
         self._files = {

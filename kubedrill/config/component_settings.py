@@ -49,7 +49,7 @@ class Imported(Frozen):
         unread: descriptions of the parts of the source that could not be read.
         corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.
         missing_plugin: the source's network plugin, if the twin has flannel instead.
-        addresses: {address in the source: the placeholder that replaces it}.
+        addresses: {address in the source: the placeholder that replaces it, or ''}.
         contents: the text of each copied file, by its path on control planes.
         lines: the file and line of each kubelet and kube-proxy field, for error messages.
     """

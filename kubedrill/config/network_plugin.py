@@ -70,7 +70,7 @@ class NetworkPlugin(Frozen):
         chart: a directory, a .tgz file, an oci:// reference, or a chart name in `repository`.
         values: paths of Helm values files.
         release: the name of the Helm release; '' to use the chart's name.
-        manifests: files or directories to apply instead of a chart.
+        manifests: files or directories to apply, alone or before the chart.
         digest: a hash of the content of these files. `with_digest` sets it.
     """
 
@@ -84,10 +84,10 @@ class NetworkPlugin(Frozen):
     digest: str = ""
 
     @model_validator(mode="after")
-    def _check_one_source(self) -> NetworkPlugin:
-        chart_settings = (self.chart, self.repository, self.version, self.values, self.release)
-        if self.manifests and (any(chart_settings) or self.namespace):
-            raise ValueError("give either manifests, or a chart with its settings")
+    def _check_chart_settings(self) -> NetworkPlugin:
+        chart_settings = (self.repository, self.version, self.values, self.release, self.namespace)
+        if self.manifests and not self.chart and any(chart_settings):
+            raise ValueError("values, version, repository, release and namespace need a chart")
         return self
 
     @model_serializer(mode="wrap")

@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from kubedrill.config.twins import corefile, twin_directory
+from kubedrill.config.twins.source_addresses import SourceAddresses
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.remote.login import Login
 from kubedrill.terminal.terminal_text import printable
-from kubedrill.twin import config_maps, outline, survey
+from kubedrill.twin import config_maps, outline, survey, withholding
 from kubedrill.twin.outline import Outline
 from kubedrill.twin.survey import SourceSurvey
 
@@ -46,10 +47,12 @@ def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]
 
 def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]:
     """Return the texts of a twin's files by name, and the outline that they were made from."""
-    clean_corefile, corefile_changes = _clean_corefile(source)
+    hosts = withholding.recognize_hosts(source)
+    clean_corefile, corefile_changes = _clean_corefile(source, hosts)
     try:
         twin_outline = outline.design_twin(source, context, corefile_changes)
-        kubeadm_file = config_maps.render(source)
+        twin_outline = withholding.clean_outline(twin_outline, source, hosts)
+        kubeadm_file = config_maps.render(withholding.clean_config_maps(source, hosts))
     except (ValueError, LookupError, TypeError, AttributeError):
         # Hide the original error, because its text could quote a secret value.
         raise KubedrillError(
@@ -65,14 +68,16 @@ def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]
     return texts, twin_outline
 
 
-def _clean_corefile(source: SourceSurvey) -> tuple[str, list[str]]:
+def _clean_corefile(source: SourceSurvey, hosts: SourceAddresses) -> tuple[str, list[str]]:
     """Return the twin's Corefile ('' for none), and notes on what was left out of it."""
     if not source.corefile:
         return "", []
     try:
-        return corefile.clean(source.corefile)
+        text, changes = corefile.clean(source.corefile)
     except InvalidSpec as error:
         return "", [f"left out the Corefile: {error.what}"]
+    text, further_changes = withholding.clean_corefile(text, hosts)
+    return text, [*changes, *further_changes]
 
 
 def _read_source(context: str) -> SourceSurvey:

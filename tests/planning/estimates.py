@@ -117,6 +117,8 @@ TESTS: dict[str, float] = {
     "test_manual.py": 25,
     "test_minikube.py": 60,
     "test_network_plugin.py*ha_failover": 300,
+    "test_network_plugin.py*a_card": 30,
+    "test_network_plugin.py*loopback": 60,
     "test_network_plugin.py": 160,
     "test_newer_nftables.py": 40,
     "test_node_ssh.py": 150,

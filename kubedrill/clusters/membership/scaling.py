@@ -6,6 +6,7 @@ Nodes are numbered without gaps, so only the last node of a role can be removed.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -21,6 +22,8 @@ from kubedrill.config import versions
 from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import build
+from kubedrill.kube import plugins
+from kubedrill.kube.client import Kube
 from kubedrill.providers import record
 from kubedrill.providers.base import Provider, ProviderHooks
 from kubedrill.providers.nodes import filter_by_role
@@ -96,6 +99,8 @@ def _add_node(platform: Platform, cluster: Cluster, role: str, console: Reporter
     old_spec = cluster.spec
     new_spec = _add_to_spec(old_spec, role)
     _require_capacity(platform, old_spec, new_spec)
+    if role == "worker" and not old_spec.workers and not old_spec.has_flannel:
+        _require_plugin_for_workers(Kube(cluster.admin_conf(), timeout=cluster.limit(5)))
     new_key = next(key for key in new_spec.node_keys() if key not in old_spec.node_keys())
     if dry_run.is_on():
         _stop_with_plan(platform, old_spec, new_key)
@@ -119,6 +124,30 @@ def _require_capacity(platform: Platform, old_spec: ClusterSpec, new_spec: Clust
     surroundings.require_memory_and_disk(platform.docker, new_spec, built=True, beside=old_spec)
     if isinstance(platform.provider, ProviderHooks):  # only some providers have checks of their own
         platform.provider.check_for(new_spec)
+
+
+def _require_plugin_for_workers(api: Kube) -> None:
+    """Raise if the network plugin expects an API server on each node.
+
+    `up` leaves such a setting alone in a cluster without workers.
+    """
+    from kubedrill.clusters.network_plugin.addresses import list_loopback_settings
+
+    objects = []
+    for agent in filter(plugins.is_agent, api.items("/apis/apps/v1/daemonsets")):
+        objects.append({**agent, "kind": "DaemonSet"})
+        namespace = agent["metadata"]["namespace"]
+        for config_map in api.items(f"/api/v1/namespaces/{namespace}/configmaps"):
+            if f'"{config_map["metadata"]["name"]}"' in json.dumps(agent["spec"]):
+                objects.append({**config_map, "kind": "ConfigMap"})
+    settings = list(dict.fromkeys(list_loopback_settings(objects)))
+    if settings:
+        raise InvalidSpec(
+            "the network plugin expects an API server on each node, and a worker has none; "
+            "nothing was changed",
+            evidence=settings,
+            todo=["create a cluster with workers: `up` then gives the plugin the API's endpoint"],
+        )
 
 
 def _store_spec(provider: Provider, new_spec: ClusterSpec, new_key: str) -> None:

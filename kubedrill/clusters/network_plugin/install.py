@@ -12,11 +12,13 @@ from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.container_images import load, loaded_images
 from kubedrill.clusters.health import host_sysctls
+from kubedrill.clusters.network_plugin import cards
 from kubedrill.clusters.network_plugin.sources import FittedPlugin, PluginSource
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.images.formats import archives
+from kubedrill.kube.objects import Object
 from kubedrill.providers.base import Node
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -36,7 +38,7 @@ class PluginInstaller:
     """Installs the user's network plugin during one run of `up`.
 
     Args:
-        source: the plugin's chart or manifests. None if an earlier `up` has installed the plugin.
+        source: the plugin's chart and manifests. None if an earlier `up` has installed the plugin.
         existing: the nodes that had joined before this run, by name.
         changes: a sentence for each of the user's values that kubedrill replaces.
     """
@@ -60,11 +62,13 @@ class PluginInstaller:
         host_sysctls.require_protected(spec, nodes[0])
         addresses = clusters.addresses(self.platform.provider, spec.name)
         with self.source.fitted(spec, addresses) as plugin:
+            cards.require_cards(plugin.objects, nodes)
             self._load_local_images(plugin, nodes)
+            if plugin.manifests:
+                self._apply(_list_first_objects(plugin), nodes[0])
             if plugin.chart:
+                _await_crds(plugin.manifests, nodes[0])
                 self._run_helm(plugin, nodes[0], kubeconfig)
-            else:
-                self._apply(plugin, nodes[0])
 
     def _load_local_images(self, plugin: FittedPlugin, nodes: Sequence[Node]) -> None:
         """Load the plugin's images that Docker has into the nodes. The nodes pull all others."""
@@ -114,17 +118,17 @@ class PluginInstaller:
                 timeout=_HELM_SECONDS + 30,
             )
 
-    def _apply(self, plugin: FittedPlugin, control_plane: Node) -> None:
+    def _apply(self, objects: Sequence[Object], control_plane: Node) -> None:
         """Apply the plugin's manifests with kubectl, and retry until the API serves their CRDs."""
         # Without --server-side, kubectl copies each object into an annotation, for which CRDs are
         # too large.
         command = ["kubectl", "apply", "--server-side", "--force-conflicts", "--filename=-"]
-        manifest = "\n".join(map(json.dumps, plugin.objects))
+        manifest = "\n".join(map(json.dumps, objects))
 
         def apply() -> Result:
             return control_plane.run(command, stdin=manifest, check=False, show=False, timeout=300)
 
-        count = several(len(plugin.objects), "object")
+        count = several(len(objects), "object")
         with self.console.step(f"applied the network plugin's {count}"):
             result = until(
                 apply,
@@ -161,6 +165,36 @@ def prepare(
     for change in changes:
         console.say(change)
     return PluginInstaller(platform, console, source, existing, changes)
+
+
+def _list_first_objects(plugin: FittedPlugin) -> Sequence[Object]:
+    """Return the manifests' objects, after the chart's namespace if they need and lack it."""
+    is_needed = False
+    for item in plugin.manifests:
+        metadata = item["metadata"]
+        if item["kind"] == "Namespace" and metadata.get("name") == plugin.namespace:
+            return plugin.manifests
+        is_needed |= metadata.get("namespace") == plugin.namespace
+    if not plugin.chart or not is_needed:
+        return plugin.manifests
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": plugin.namespace}}
+    return [namespace, *plugin.manifests]
+
+
+def _await_crds(objects: Sequence[Object], control_plane: Node) -> None:
+    """Wait until the API serves the CRDs among these objects. Helm would not try again."""
+    crds = [item for item in objects if item["kind"] == "CustomResourceDefinition"]
+    if not crds:
+        return
+    names = [f"crd/{crd['metadata']['name']}" for crd in crds]
+    command = ["kubectl", "wait", "--for=condition=Established", "--timeout=0", *names]
+    until(
+        lambda: control_plane.run(command, check=False, show=False),
+        lambda attempt: (attempt.status == 0, attempt.stderr.strip()),
+        within=_CRD_SECONDS,
+        every=1,
+        what="the API to serve the CRDs of the network plugin",
+    )
 
 
 def _forget_release(control_plane: Node, namespace: str, release: str) -> None:

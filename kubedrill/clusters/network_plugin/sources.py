@@ -1,4 +1,4 @@
-"""Read the Helm chart or the manifests of the user's network plugin, and fit them to a cluster.
+"""Read the Helm chart and the manifests of the user's network plugin, and fit them to a cluster.
 
 A plugin is fitted twice: with dummy addresses as a check before anything is created, and with the
 real addresses for the installation.
@@ -20,9 +20,11 @@ from kubedrill.application.releases import charts
 from kubedrill.application.sources import files, parsing, rendering
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.application.sources.rendering import HelmChart
+from kubedrill.clusters import exit_check
 from kubedrill.clusters.network_plugin.addresses import (
     API_ENDPOINT,
     AddressTranslator,
+    list_loopback_settings,
     list_overrides,
 )
 from kubedrill.config import config_file
@@ -56,20 +58,26 @@ class FittedPlugin:
 
     Args:
         chart: the chart with its files of values. None if the plugin consists of manifests.
-        objects: the objects in the manifests, or those that the chart renders.
+        manifests: the objects in the manifests.
+        rendered: the objects that the chart renders.
         changes: a sentence for each of the user's values that was replaced.
         directory: a private temporary directory, which holds the chart's files.
     """
 
     chart: HelmChart | None
     namespace: str
-    objects: Sequence[Object]
+    manifests: Sequence[Object]
+    rendered: Sequence[Object]
     changes: Sequence[str]
     directory: Path
 
+    @property
+    def objects(self) -> list[Object]:
+        return [*self.manifests, *self.rendered]
+
 
 class PluginSource:
-    """The chart or the manifests of the user's plugin, available on this machine.
+    """The chart and the manifests of the user's plugin, available on this machine.
 
     The constructor downloads a chart from a repository or a registry, so that this happens only
     once.
@@ -111,14 +119,16 @@ class PluginSource:
         namespace = self._plugin.namespace or _USUAL_NAMESPACE
         with tempfile.TemporaryDirectory(prefix=_DIRECTORY_PREFIX) as name:
             directory = Path(name)
-            if self._plugin.manifests:
-                chart = None
-                items = self._fit_manifests(translator)
-            else:
-                chart = self._fit_chart(translator, spec, directory)
-                items = _render(chart, namespace, translator)
+            manifests = self._fit_manifests(translator) if self._plugin.manifests else ()
+            chart = None
+            rendered: Sequence[Object] = ()
+            if self._plugin.chart:
+                chart = self._fit_chart(translator, spec, directory, manifests)
+                rendered = _render(chart, namespace, translator, manifests)
             changes = list(dict.fromkeys(translator.changes))
-            yield FittedPlugin(chart, namespace, items, changes, directory)
+            plugin = FittedPlugin(chart, namespace, manifests, rendered, changes, directory)
+            exit_check.require_no_source_address(spec, plugin.objects, translator.own_addresses)
+            yield plugin
 
     def _fit_manifests(self, translator: AddressTranslator) -> Sequence[Object]:
         try:
@@ -135,7 +145,11 @@ class PluginSource:
         return _translate_objects(translator, objects.install(filled, "").objects)
 
     def _fit_chart(
-        self, translator: AddressTranslator, spec: ClusterSpec, directory: Path
+        self,
+        translator: AddressTranslator,
+        spec: ClusterSpec,
+        directory: Path,
+        manifests: Sequence[Object],
     ) -> HelmChart:
         """Return the chart with the user's files of values, and a last one for the addresses."""
 
@@ -147,7 +161,9 @@ class PluginSource:
         # The version may still be a word such as 'default', which Helm would not understand.
         is_version_known = spec.kubernetes[:1].isdigit()
         version = spec.kubernetes if is_version_known else ""
-        (chart,) = charts.build_from_flags(path, kubernetes=version, release=self._plugin.release)
+        (chart,) = charts.build_from_flags(
+            path, installed=manifests, kubernetes=version, release=self._plugin.release
+        )
         chart = rendering.add_chart_metadata(chart)
         _require_version(self._plugin, chart)
 
@@ -197,18 +213,24 @@ def _pull_chart(plugin: NetworkPlugin) -> bytes:
         return next(Path(directory).glob("*.tgz")).read_bytes()
 
 
-def _render(chart: HelmChart, namespace: str, translator: AddressTranslator) -> Sequence[Object]:
-    """Render a chart, and return its objects.
+def _render(
+    chart: HelmChart, namespace: str, translator: AddressTranslator, manifests: Sequence[Object]
+) -> Sequence[Object]:
+    """Render a chart as in a cluster that has the manifests' objects, and return its objects.
 
     Raise if they still name an outside address. Such an address is hard-coded in a template, so no
     value can replace it.
     """
     cluster_info = _make_cluster_info(translator.placeholders[API_ENDPOINT])
-    text = rendering.render_chart(chart, namespace, [cluster_info])
+    stored = [{**item, "metadata": {"namespace": "", **item["metadata"]}} for item in manifests]
+    text = rendering.render_chart(chart, namespace, [cluster_info, *stored])
     rendered = objects.objects(files.split_chart(chart, text))
     # Translate only to check, and discard the result. Without production addresses to replace,
     # every outside address is a problem, and raises.
     strict_translator = replace(translator, production={}, changes=[])
+    if translator.has_workers:
+        for setting in list_loopback_settings(rendered):
+            strict_translator.problems.append(f"{setting}, but workers have no API server")
     _translate_objects(strict_translator, rendered)
     return rendered
 

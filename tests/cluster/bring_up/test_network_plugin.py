@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -21,7 +22,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
 from kubedrill.config import spec_loader
-from kubedrill.errors import Hopeless
+from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError
 from kubedrill.judge.words import sentences
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import runner
@@ -37,6 +38,21 @@ pytestmark = [
 ]
 REPOSITORY, TAG = "flannel.test/flannel", "v1.2.3"
 IMAGE = f"{REPOSITORY}:{TAG}"
+FIRST_OBJECTS = """\
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: pools.net.test}
+spec:
+  group: net.test
+  scope: Cluster
+  names: {kind: Pool, plural: pools}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: api, namespace: kube-flannel}
+data: {KUBERNETES_SERVICE_HOST: localhost, KUBERNETES_SERVICE_PORT: "7445"}
+"""
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -113,13 +129,60 @@ def test_a_chart_gives_a_cluster_that_runs_drills_grows_and_restarts(
 def test_a_plugin_that_crashes_ends_up_with_its_own_error(
     place: Platform, console: Console, tmp_path: Path
 ) -> None:
-    network = write_chart_settings(tmp_path, args=["--kube-subnet-mgr", "--iface=missing0"])
+    network = write_chart_settings(tmp_path, args=["--kube-subnet-mgr", "--no-such-flag"])
     with pytest.raises(Hopeless) as raised, brought_up(place, console, workers=0, network=network):
         pytest.fail("the cluster came up")
     assert re.match(
         r"the plugin's pod kube-flannel-ds-\w+ fails: its container kube-flannel", raised.value.what
     )
-    assert "missing0" in str(raised.value)
+    assert raised.value.evidence
+
+
+def test_a_card_that_nodes_lack_is_refused_with_theirs(
+    place: Platform, console: Console, tmp_path: Path
+) -> None:
+    network = write_chart_settings(tmp_path, args=["--kube-subnet-mgr", "--iface=ens18"])
+    with (
+        pytest.raises(KubedrillError, match=r"(?s)control-plane-1 has eth0.*--iface=ens18"),
+        brought_up(place, console, workers=0, network=network),
+    ):
+        pytest.fail("the cluster came up")
+
+
+def write_chart_like_kubesprays(directory: Path) -> dict[str, Any]:
+    """flannel's chart, changed to need a CRD and to find the API in a ConfigMap, as Calico does."""
+    network = write_chart_settings(directory)
+    chart = directory / "chart"
+    shutil.copytree(network["chart"], chart, copy_function=shutil.copyfile)
+    (chart / "templates").chmod(0o755)
+    (chart / "templates" / "pool.yaml").write_text(
+        "{apiVersion: net.test/v1, kind: Pool, metadata: {name: default}}"
+    )
+    daemon_set = chart / "templates" / "daemonset.yaml"
+    variables = "        envFrom: [{configMapRef: {name: api}}]\n        env:\n"
+    daemon_set.write_text(daemon_set.read_text().replace("        env:\n", variables))
+    (directory / "first.yaml").write_text(FIRST_OBJECTS)
+    return {**network, "chart": str(chart), "manifests": [str(directory / "first.yaml")]}
+
+
+def test_manifests_come_first_and_workers_get_no_loopback_api(
+    place: Platform, console: Console, tmp_path: Path
+) -> None:
+    network = write_chart_like_kubesprays(tmp_path)
+    with brought_up(place, console, workers=1, network=network) as lab:
+        assert "default" in kubectl(lab, "get", "pools.net.test")
+        assert status.cluster_status(lab).healthy
+        assert any("KUBERNETES_SERVICE_HOST" in line for line in lab.spec.imported.changes)
+
+
+def test_no_worker_is_added_to_a_plugin_with_a_loopback_api(
+    place: Platform, console: Console, tmp_path: Path
+) -> None:
+    network = write_chart_like_kubesprays(tmp_path)
+    with brought_up(place, console, workers=0, network=network) as lab:
+        with pytest.raises(InvalidSpec, match="KUBERNETES_SERVICE_HOST is localhost"):
+            scaling.add(place, lab, console)
+        assert len(place.provider.nodes(lab.spec.name)) == 1
 
 
 def test_ha_failover_finds_agents_that_know_only_one_control_plane(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import json
 from typing import Any
 
 import pytest
@@ -20,9 +21,9 @@ PRODUCTION = {
 }
 
 
-def make(production: dict[str, str] | None = None) -> AddressTranslator:
+def make(production: dict[str, str] | None = None, **flags: Any) -> AddressTranslator:
     settings = spec_loader.load(
-        None, {"controlPlanes": 3, "imported": {"addresses": production or {}}}
+        None, {"controlPlanes": 3, "imported": {"addresses": production or {}}, **flags}
     )
     return AddressTranslator.for_cluster(
         settings, Addresses(ipaddress.IPv4Network("172.28.0.0/24"))
@@ -75,9 +76,8 @@ def test_an_address_of_the_source_becomes_its_like_with_a_line(
 ) -> None:
     translator = make(PRODUCTION)
     assert translator.translate(written) == translated
-    (change,) = translator.changes
-    assert line in change
-    assert "192.168" not in change
+    assert line in translator.changes[0]
+    assert "192.168" not in str(translator.changes)
     assert not translator.problems
 
 
@@ -87,6 +87,7 @@ def test_an_address_of_the_source_becomes_its_like_with_a_line(
         {"k8sServiceHost": "192.168.1.99"},
         {"k8sServiceHost": "192.168.1.15"},
         {"k8sServiceHost": "master1"},
+        {"k8sServiceHost": "10.244.1.10"},
         {"k8sServiceHost": "fd00::1"},
         {"k8sServiceHost": "{{ vip }}"},
         {"k8sServiceHost": "${VIP}"},
@@ -122,6 +123,64 @@ def test_what_names_no_server_outside_stays_as_it_is() -> None:
     translator = make()
     assert translator.translate(values) == values
     assert (translator.changes, translator.problems) == ([], [])
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        '{"k8sServiceHost": "HOST"}',
+        '{"ipBlock": {"cidr": "HOST/32"}}',
+        '{"data": {"kubeconfig": "clusters:\\n- cluster:\\n    server: https://HOST:6443\\n"}}',
+        '{"annotations": {"last-applied": "{\\"value\\": \\"HOST\\"}"}}',
+    ],
+)
+def test_a_known_address_is_replaced_also_inside_the_pods_subnet(template: str) -> None:
+    translator = make({"192.168.1.10": "API_ENDPOINT"}, podSubnet="192.168.0.0/16")
+    translated = translator.translate(json.loads(template.replace("HOST", "192.168.1.10")))
+    assert translated == json.loads(template.replace("HOST", BALANCER))
+    assert not translator.problems
+
+
+def test_a_source_with_the_twins_own_addresses_changes_no_placeholder() -> None:
+    translator = make({SECOND: "CONTROL_PLANE_1", "localhost": "API_ENDPOINT"})
+    values = {"k8sServiceHost": translator.fill("${CONTROL_PLANE_2}"), "metrics": "localhost:9962"}
+    assert translator.translate(values) == values
+
+
+@pytest.mark.parametrize(
+    ("path", "written", "with_workers", "without_workers"),
+    [
+        ("k8sServiceHost", "localhost", BALANCER, "localhost"),
+        ("k8sServiceHost", "::1", BALANCER, BALANCER),
+        ("kubernetesServiceEndpoint.host", "127.0.0.1", BALANCER, "127.0.0.1"),
+        (
+            "k8s.apiServerURLs",
+            "https://127.0.0.1:7445 https://[::1]",
+            f"https://{BALANCER}:6443 https://{BALANCER}:6443",
+            f"https://127.0.0.1:6443 https://{BALANCER}:6443",
+        ),
+        (
+            "args",
+            "--kube-api-url=https://localhost:8443",
+            f"--kube-api-url=https://{BALANCER}:6443",
+            "--kube-api-url=https://localhost:6443",
+        ),
+        (
+            "data.kubeconfig",
+            "clusters:\n- cluster: {server: https://127.0.0.1:6443}",
+            f"clusters:\n- cluster: {{server: https://{BALANCER}:6443}}",
+            "clusters:\n- cluster: {server: https://127.0.0.1:6443}",
+        ),
+    ],
+)
+def test_a_loopback_api_stays_only_if_every_node_serves_it(
+    path: str, written: str, with_workers: str, without_workers: str
+) -> None:
+    translator = make()
+    assert translator.translate(written, path) == with_workers
+    assert "not every node has an API server" in translator.changes[0]
+    assert not translator.problems
+    assert make(workers=0).translate(written, path) == without_workers
 
 
 def test_overrides_hold_only_what_has_changed() -> None:

@@ -85,7 +85,7 @@ def test_a_cluster_with_other_values_differs(directory: Path) -> None:
         ),
         ("network: {chart: net, value: x}", "unknown key 'network.value'; did you mean 'values'?"),
         ("network: {chart: net, values: missing.yaml}", "there is no file"),
-        ("network: {chart: net, manifests: values.yaml}", "give either manifests, or a chart"),
+        ("network: {values: values.yaml, manifests: values.yaml}", "need a chart"),
         ("network: {manifests: 'https://example.com/calico.yaml'}", "download it"),
         ("network: {chart: net, repository: 'https://me:hunter2@example.com'}", "write no login"),
         (
@@ -159,6 +159,42 @@ def test_an_address_in_the_charts_own_values_or_templates_is_refused(directory: 
     )
     with pytest.raises(InvalidSpec, match=r"ConfigMap/settings\.data\.pods: 10\.1\.1\.1 is not"):
         render(load(directory, "network: {chart: net, values: values.yaml}"))
+
+
+CRD = """\
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: pools.net.test}
+spec: {group: net.test, names: {kind: Pool}, versions: [{name: v1}]}
+"""
+POOL = """\
+{{ if not (.Capabilities.APIVersions.Has "net.test/v1") }}{{ fail "no CRD" }}{{ end }}
+{{ $crd := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "pools.net.test" }}
+apiVersion: net.test/v1
+kind: Pool
+metadata: {name: {{ if $crd }}found{{ else }}missing{{ end }}}
+"""
+
+
+def test_a_chart_sees_the_crds_of_the_manifests(directory: Path) -> None:
+    (directory / "crd.yaml").write_text(CRD)
+    (directory / "net" / "templates" / "pool.yaml").write_text(POOL)
+    with pytest.raises(InvalidSpec, match="no CRD"):
+        render(load(directory, "network: {chart: net, values: values.yaml}"))
+    wanted = load(directory, "network: {chart: net, values: values.yaml, manifests: crd.yaml}")
+    with PluginSource(wanted.network).fitted(wanted, ADDRESSES) as plugin:
+        names = [item["metadata"]["name"] for item in plugin.objects]
+    assert names == ["pools.net.test", "settings", "found"]
+
+
+def test_a_loopback_api_in_a_template_is_refused_if_there_are_workers(directory: Path) -> None:
+    (directory / "net" / "templates" / "settings.yaml").write_text(
+        TEMPLATE.replace("{host:", "{KUBERNETES_SERVICE_HOST: localhost, host:")
+    )
+    network = "network: {chart: net, values: values.yaml}"
+    assert render(load(directory, f"{network}\nworkers: 0"))
+    with pytest.raises(InvalidSpec, match="HOST is localhost, but workers have no API server"):
+        render(load(directory, network))
 
 
 def test_a_chart_comes_from_a_repository(directory: Path) -> None:
