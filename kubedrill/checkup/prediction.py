@@ -11,12 +11,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from kubedrill.application.metadata import annotations_of
-from kubedrill.application.workloads import Inventory
+from kubedrill.application.workloads import AUTOSCALERS, Inventory
 from kubedrill.checkup.findings import ALLOW_ANNOTATION, Disruption, Finding
 from kubedrill.checkup.rules import RULES
 from kubedrill.terminal.console import several
 
 _MAX_WORKLOADS_SHOWN = 5
+# The other optional kinds bear only on patches, and on rules that explain no fault.
+_RELEVANT_KINDS = ("daemonsets", AUTOSCALERS, "nodes")
 # The faults that can be predicted, in words.
 _FAULT_WORDS = {
     Disruption.DRAIN: "if its nodes are drained",
@@ -55,7 +57,7 @@ class WorkloadPrediction:
     Args:
         harmed: for each fault, the workloads that it would harm, worst first.
         accepted_count: how many findings about these faults the user has silenced.
-        unread: the kinds that the user has no permission to read.
+        unread: the relevant kinds that the user has no permission to read.
     """
 
     harmed: Mapping[Disruption, Sequence[HarmedWorkload]]
@@ -82,7 +84,7 @@ def predict(inventory: Inventory, faults: Sequence[Disruption]) -> WorkloadPredi
     return WorkloadPrediction(
         harmed={fault: _list_harmed(open_findings, fault) for fault in faults},
         accepted_count=len(findings) - len(open_findings),
-        unread=inventory.unread,
+        unread=[kind for kind in inventory.unread if kind in _RELEVANT_KINDS],
     )
 
 

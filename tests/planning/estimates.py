@@ -168,7 +168,7 @@ TESTS: dict[str, float] = {
     "test_tainted_worker.py": 90,
     "test_transcripts.py": 180,
     "test_twin.py": 560,
-    "test_prediction.py": 200,
+    "test_prediction.py": 90,
     "test_upgrade_behind_balancer.py": 900,
     "test_upgrade_drill.py": 180,
     "test_used_cluster.py*a_clash": 25,

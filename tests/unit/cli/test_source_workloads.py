@@ -166,9 +166,10 @@ def test_a_failure_to_read_is_one_line(world: World, before: str, reason: str) -
 
 
 def test_a_kind_that_may_not_be_listed_is_named(world: World) -> None:
-    world.serve(before='case "$*" in *nodes*) echo is forbidden; exit 1; esac')
+    world.serve(before='case "$*" in *nodes*|*ingresses*) echo is forbidden; exit 1; esac')
     _, output = world.run({"node-failure": world.finish()})
     assert "nodes, which you may not list" in output
+    assert "ingresses" not in output
 
 
 def test_a_saved_or_kept_twin_has_no_workloads(world: World) -> None:
