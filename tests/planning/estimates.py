@@ -169,6 +169,7 @@ TESTS: dict[str, float] = {
     "test_transcripts.py": 180,
     "test_twin.py": 560,
     "test_prediction.py": 90,
+    "test_twin_shapes.py": 260,
     "test_upgrade_behind_balancer.py": 900,
     "test_upgrade_drill.py": 180,
     "test_used_cluster.py*a_clash": 25,

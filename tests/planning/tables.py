@@ -137,6 +137,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "images/files/": ("test_reboots.py",),
     "images/": ("test_broken_first_run.py", "test_official_packages.py"),
     "kubedrill/twin/": ("test_twin.py*names_the_lost", "test_twin.py"),
+    "kubedrill/config/twins/": ("test_twin_shapes.py*kept_twin[no-workers]",),
     "kubedrill/clusters/upgrades/": ("test_upgrade_drill.py",),
     "kubedrill/clusters/membership/": ("test_scale_drill.py", "test_lost_members.py"),
     "kubedrill/clusters/add_ons/hollow_": ("test_many_nodes_drill.py",),
