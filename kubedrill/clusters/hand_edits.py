@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from kubedrill.bootstrap.repair import crash_loops
-from kubedrill.bootstrap.steps import host_name
+from kubedrill.bootstrap.steps import host_name, user_settings
 from kubedrill.clusters import edited_files, lifecycle
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.edits import KUBELET, Edit
@@ -54,7 +54,7 @@ def apply(cluster: Cluster, console: Reporter) -> None:
     began_at = time.time()
     with console.step("hand edits applied"):
         restarted_nodes = _edit_all_nodes(cluster, edits_by_node)
-        _await_edits(cluster, edits_by_node)
+        _await_edits(cluster, edits_by_node, console)
     # The controllers may have lost their leases while etcd or the API server restarted.
     lifecycle.wait_until_healthy(
         cluster,
@@ -114,12 +114,18 @@ def _edit_node(node: Node, edits: Sequence[Edit], pods_to_restart: Collection[st
     node.run(["sh", "-c", _RESTART, "sh", *components], timeout=120)
 
 
-def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None:
+def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]], console: Reporter) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
     # The number of restarts after which a container counts as crash-looping.
     is_full_speed = cluster.slowdown == 1
     restart_limit = crash_loops.RESTART_LIMIT if is_full_speed else crash_loops.SLOW_RESTART_LIMIT
     checked_at = time.monotonic()
+    leader = filter_by_role(cluster.nodes, "control-plane")[0]
+    # These kubelets serve nothing, not even their settings, until their certificate is approved.
+    requesters = []
+    for node, node_edits in edits.items():
+        if any(edit.name == "serverTLSBootstrap" for edit in node_edits):
+            requesters.append(node.name)
 
     def read_unless_failing() -> list[str]:
         """Return what is still pending. Fail early if an edit keeps a component from starting."""
@@ -128,6 +134,8 @@ def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None
             checked_at = time.monotonic()
             for node in edits:
                 crash_loops.require_no_crash_loop(node, restart_limit)
+        if requesters:
+            user_settings.approve_serving_certificates(console, api, leader, requesters)
         return _list_pending(api, edits)
 
     try:

@@ -1,7 +1,7 @@
 """Rules for which settings of a production cluster must not be copied into a test cluster.
 
 A setting is left out if it would contact the real servers, holds a secret, or cannot work in a
-container.
+container. `adapting/dependencies.py` then finds the settings that need it.
 """
 
 from __future__ import annotations
@@ -22,28 +22,35 @@ WHY_NO_IMAGES = "nodes run kubedrill's own images"
 WHY_NO_CERTIFICATES = "the cluster gets its own keys and certificates"
 WHY_NO_SECRETS = "it holds a secret"
 WHY_NO_PATHS = "nodes keep kubeadm's usual paths"
+WHY_NO_IPVS = "kubedrill cannot run IPVS, so kube-proxy uses iptables"
 # The placeholder that a saved twin has in place of a value that must not leave the real cluster.
 WITHHELD = "<left out>"
 _SERVER_OR_SECRET = "it names a server outside the cluster, or holds a secret"
 _SHARED_HOST = "nodes share the host's kernel, memory and disk"
+_WHY_NO_WEBHOOKS = "it belongs to a webhook, whose server the new cluster must not contact"
 # {pattern of a flag's or field's name, in lower case and without dashes: reason to leave it out}
 _REASONS_BY_NAME = {
-    "cloud.*|externalcloud.*|providerid|.*credentialprovider.*": "there is no cloud provider",
-    "oidc.*|.*webhook.+|tracing.*|egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri": (
-        WHY_NO_SERVERS
-    ),
+    ".*cloud.*|providerid|.*credentialprovider.*": "there is no cloud provider",
+    "oidc.*": "it belongs to OIDC, whose issuer the new cluster must not contact",
+    ".*webhook.+": _WHY_NO_WEBHOOKS,
+    "tracing.*": "it belongs to tracing, whose collector the new cluster must not contact",
+    "egressselector.*|staticpodurl.*|manifesturl.*|.*jwksuri|.*signingendpoint": WHY_NO_SERVERS,
+    "ipvs": WHY_NO_IPVS,
     ".*address|.*addresses|.*addresstypes|nodeip|(secure|insecure|healthz)?port|.*urls": (
         WHY_NO_ADDRESSES
     ),
     "etcdservers.*|initialcluster.*|discovery.*|name|master|.*hostname.*": WHY_NO_ADDRESSES,
-    "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf|clientconnection": WHY_NO_ADDRESSES,
-    ".*(cert|key|ca|crl)file|certdir|tlssni.*": WHY_NO_CERTIFICATES,
+    "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf": WHY_NO_ADDRESSES,
+    "clientconnection": "kube-proxy keeps kubeadm's connection to the API",
+    ".*(cert|key|ca|crl)file|certdir|tlssni.*|.*certallowedcn": WHY_NO_CERTIFICATES,
     "kubeletclient.*|.*authority|.*kubeconfig": WHY_NO_CERTIFICATES,
     "containerruntime.*|imageserviceendpoint|podinfra.*|networkplugin": "nodes run containerd",
     "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": WHY_NO_PATHS,
+    "etcdprefix": "the new cluster keeps its objects under /registry in etcd",
     "tokenauthfile": WHY_NO_SECRETS,
     ".*cgroup.*|.*reserved.*|enforcenodeallocatable": _SHARED_HOST,
-    "eviction(hard|soft|minimum).*|imagegc.*|.*swap.*|protectkernel.*": _SHARED_HOST,
+    "eviction(hard|soft|minimum).*|mergedefaulteviction.*|kernelmemcg.*": _SHARED_HOST,
+    "imagegc.*|image(minimum|maximum)gcage|.*swap.*|protectkernel.*": _SHARED_HOST,
     "(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _SHARED_HOST,
 }
 # The files that kubeadm creates in each cluster. Those of another cluster are never copied.
@@ -71,13 +78,16 @@ _FLAGS_WITH_HOST_NAMES = (
     "corsallowedorigins",
     "requestheaderallowednames",
 )
-# {API server flag: {item to remove from its comma-separated value: reason}}
+# {(component, flag): {item to remove from its comma-separated value: reason}}
 UNWANTED_ITEMS = {
-    "authorization-mode": {"Webhook": WHY_NO_SERVERS},
-    "enable-admission-plugins": {
-        "ImagePolicyWebhook": WHY_NO_SERVERS,
+    ("apiserver", "authorization-mode"): {"Webhook": _WHY_NO_WEBHOOKS},
+    ("apiserver", "enable-admission-plugins"): {
+        "ImagePolicyWebhook": _WHY_NO_WEBHOOKS,
         "AlwaysPullImages": WHY_NO_IMAGES,
     },
+    ("controllerManager", "controllers"): dict.fromkeys(
+        ("-nodeipam", "-node-ipam-controller"), WHY_NO_ADDRESSES
+    ),
 }
 # A document is invalid if one of these lists loses all its items.
 _NEEDED_LISTS = ("providers", "resources", "authorizers", "clusters", "egressSelections")
@@ -98,11 +108,15 @@ def why_left_out(component: str, name: str, value: str) -> str:
     value = value.strip('"')
     is_listen_address = component != "apiserver" and _LISTEN_ADDRESS_NAME.fullmatch(plain_name)
     listens_locally = is_listen_address and _LOCAL_ADDRESS.fullmatch(value)
-    if listens_locally or is_created_by_kubeadm(value):
+    # The webhook of these components is their own cluster's API server.
+    has_own_webhook = component in ("kubelet", "controllerManager", "scheduler")
+    if listens_locally or (has_own_webhook and "webhookcache" in plain_name):
         return ""
     for pattern, reason in _REASONS_BY_NAME.items():
         if re.fullmatch(pattern, plain_name):
-            return reason
+            # The new cluster has such a file, too. That removes no other reason.
+            has_own_file = reason == WHY_NO_CERTIFICATES and is_created_by_kubeadm(value)
+            return "" if has_own_file else reason
     if WITHHELD in value:
         return _SERVER_OR_SECRET
     if redaction.holds_secret(name, value):

@@ -12,6 +12,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers import text_files
 from kubedrill.providers.base import File, Node
+from kubedrill.terminal.console import Reporter
 
 # Captures the name in kubeadm's message `unknown field "NAME"`, whose quotes may be escaped.
 _UNKNOWN_FIELD = re.compile(r'unknown field \\?"([^"\\]+)')
@@ -110,7 +111,7 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
     unreached_nodes = list(nodes)
 
     def reach_kubelets() -> list[str]:
-        _approve_serving_certificates(context, api, leader, nodes)
+        approve_serving_certificates(context.console, api, leader, nodes)
         # `kubelet_health` raises for an unreachable kubelet. The next poll resumes at that node.
         while unreached_nodes and api.kubelet_health(unreached_nodes[0]):
             del unreached_nodes[0]
@@ -133,13 +134,13 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
         raise TimedOut(error.what, evidence=error.evidence, todo=[hint]) from error
 
 
-def _approve_serving_certificates(
-    context: BringUpContext, api: Kube, leader: Node, nodes: list[str]
+def approve_serving_certificates(
+    console: Reporter, api: Kube, leader: Node, nodes: list[str]
 ) -> None:
     requests = _list_pending(api, nodes)
     if requests:
         leader.run(["kubectl", "certificate", "approve", *requests], check=False)
-        context.console.say(
+        console.say(
             f"approving the serving certificates that kubelets have requested: {' '.join(requests)}"
         )
 

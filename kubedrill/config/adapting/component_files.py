@@ -28,6 +28,8 @@ def load_referenced_files(spec: ClusterSpec, file: ConfigFile, directory: Path) 
     collector = FileCollector(spec, file, directory)
     collector.add_patches()
     _check_flags(collector)
+    if spec.imported.is_kubeadms:
+        collector.drop_orphans()
     imported = twin_edits.select_usable_edits(spec, collector)
     volumes = {}
     for component in spec.extra_volumes:

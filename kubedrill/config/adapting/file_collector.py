@@ -12,7 +12,8 @@ from typing import Any
 import yaml
 
 from kubedrill.config import file_kinds, node_paths, production
-from kubedrill.config.adapting import encryption_keys, patches
+from kubedrill.config.adapting import dependencies, encryption_keys, patches
+from kubedrill.config.adapting.dependencies import SettingName
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.config_file import ConfigFile, decode_text
 from kubedrill.config.node_paths import PATCHES
@@ -33,6 +34,13 @@ _PATCH_NAME = re.compile(
 )
 
 
+def _hides_file_of_kubeadm(volume: ExtraVolume) -> bool:
+    """Return whether a volume puts another path in the place of kubeadm's keys or kubeconfigs."""
+    path = node_paths.normalize(volume.mount_path)
+    is_kubeadms = production.is_created_by_kubeadm(path) or path == "/etc/kubernetes/pki"
+    return is_kubeadms and node_paths.normalize(volume.host_path) != path
+
+
 class FileCollector:
     """Collects the files of one configuration, and adapts its flags and volumes.
 
@@ -42,6 +50,7 @@ class FileCollector:
         flags: {component: {flag: value}}, without the flags that were removed.
         contents: the text of each file, by its path in a node.
         changes: messages for the user about what was removed or changed.
+        expected: settings that the source has, although no flag or edit shows them.
         problems: messages about errors that make the configuration unusable.
     """
 
@@ -57,6 +66,8 @@ class FileCollector:
         self.contents: dict[str, str] = {}
         self.changes: list[str] = []
         self.problems: list[str] = []
+        # A source's kubelets may have certificates that were signed by hand. The API hides these.
+        self.expected = {dependencies.SIGNED_KUBELETS} if file.is_from_twin else set()
         # {local file: the node path for which it was chosen}, to detect one file matching two
         # paths.
         self._node_paths_by_file: dict[Path, str] = {}
@@ -153,8 +164,7 @@ class FileCollector:
             volumes = self._spec.extra_volumes.get(component, ())
             reason = self.copy_flag_file(component, name, texts, volumes)
         if reason:
-            del self.flags[component][name]
-            self.note_change(f"left out {name} of {component}: {reason}")
+            self._drop_setting(SettingName(component, name), reason)
         elif self._is_from_production:
             kept_texts = self.drop_unwanted_items(component, name, texts)
             if kept_texts != texts:
@@ -178,15 +188,45 @@ class FileCollector:
 
     def drop_unwanted_items(self, component: str, name: str, texts: Sequence[str]) -> list[str]:
         """Return a flag's values without unsafe list items, such as the Webhook authorizer."""
-        reasons = production.UNWANTED_ITEMS.get(name, {}) if component == "apiserver" else {}
+        return self.drop_items(name, texts, production.UNWANTED_ITEMS.get((component, name), {}))
+
+    def drop_items(self, name: str, texts: Sequence[str], reasons: Mapping[str, str]) -> list[str]:
+        """Return a flag's values without some items of their lists, given as {item: reason}."""
         all_items = ",".join(texts).split(",")
-        for item in sorted(reasons.keys() & all_items):
+        dropped_items = sorted(reasons.keys() & all_items)
+        if not dropped_items:
+            return list(texts)
+        for item in dropped_items:
             self.note_change(f"left out {item} of {name}: {reasons[item]}")
-        kept_texts = []
-        for text in texts:
-            kept_items = [item for item in text.split(",") if item not in reasons]
-            kept_texts.append(",".join(kept_items))
-        return kept_texts
+        kept_items = [item for item in all_items if item not in reasons]
+        if name == "authorization-mode" and "RBAC" not in kept_items:
+            self.note_change(f"added RBAC to {name}: kubeadm's own users need an authorizer")
+            kept_items.append("RBAC")
+        return [",".join(kept_items)]
+
+    def drop_orphans(self) -> None:
+        """Remove the flags that need a setting that was left out, or that only a hand edit has.
+
+        A twin gets its hand edits after it has started.
+        """
+        original = dependencies.name_flags(self._spec.extra_args) | self.expected
+        for node_edits in self._spec.imported.edits.values():
+            original |= dependencies.name_edits(node_edits)
+        orphans = dependencies.find_orphans(original, dependencies.name_flags(self.flags))
+        for setting, reason in orphans.items():
+            self._drop_setting(setting, reason)
+
+    def _drop_setting(self, setting: SettingName, reason: str) -> None:
+        component, name, item = setting
+        self._current_setting = ("extraArgs", component, name)
+        flags = self.flags[component]
+        if item:
+            value = flags[name]
+            texts = [value] if isinstance(value, str) else value
+            (flags[name],) = self.drop_items(name, texts, {item: reason})
+        else:
+            del flags[name]
+            self.note_change(f"left out {name} of {component}: {reason}")
 
     def copy_flag_file(
         self, component: str, name: str, texts: Sequence[str], volumes: Sequence[ExtraVolume]
@@ -261,6 +301,8 @@ class FileCollector:
         if pruned is None:
             del self.contents[node_path]
             return f"its file: {production.WHY_NO_SERVERS}"
+        if dependencies.RATE_LIMIT_PLUGIN in text and dependencies.RATE_LIMIT_PLUGIN not in pruned:
+            self.expected.add(dependencies.RATE_LIMITS)
         self.contents[node_path] = pruned
         return ""
 
@@ -268,6 +310,9 @@ class FileCollector:
         """Yield the volumes of a component, each with a pathType that works in a new node."""
         for number, volume in enumerate(self._spec.extra_volumes[component]):
             self._current_setting = ("extraVolumes", component, number)
+            if self._is_from_production and _hides_file_of_kubeadm(volume):
+                self.note_change(f"left out the volume {volume.name}: {production.WHY_NO_PATHS}")
+                continue
             adapted = self.adapt_volume(volume, self.flags.get(component, {}))
             if adapted:
                 yield adapted

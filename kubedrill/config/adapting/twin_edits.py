@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from kubedrill.config import edits
+from kubedrill.config.adapting import dependencies
 from kubedrill.config.adapting.file_collector import FileCollector
 from kubedrill.config.component_settings import ExtraVolume, Imported
 from kubedrill.config.edits import Edit
@@ -25,9 +26,7 @@ def select_usable_edits(spec: ClusterSpec, collector: FileCollector) -> Imported
     left_out: dict[str, dict[str, list[Edit]]] = {}
     lacking: dict[str, list[Edit]] = {}
     for node, node_edits in spec.imported.edits.items():
-        # Handle volumes last, because their type depends on the files that the flags have copied.
-        for edit in sorted(node_edits, key=lambda edit: edit.type == "volume"):
-            adapted, reason = _adapt(edit, node_edits, spec, collector)
+        for edit, adapted, reason in _adapt_all(node_edits, spec, collector):
             if not reason:
                 kept[node] = (*kept.get(node, ()), adapted)
             elif not edit.is_default:  # the twin has the default anyway, which needs no report
@@ -109,6 +108,32 @@ def _list_differing_settings(imported: Imported, nodes: Sequence[str]) -> list[s
         if not is_same_everywhere:
             differing.append(f"{key.name} of {key.component}")
     return differing
+
+
+def _adapt_all(
+    node_edits: Sequence[Edit], spec: ClusterSpec, collector: FileCollector
+) -> Iterator[tuple[Edit, Edit, str]]:
+    """Yield each edit of a node with its adapted form, and the reason to reject it, if any."""
+    # Handle volumes last, because their type depends on the files that the flags have copied.
+    ordered = sorted(node_edits, key=lambda edit: edit.type == "volume")
+    results = [_adapt(edit, node_edits, spec, collector) for edit in ordered]
+
+    original = dependencies.name_flags(spec.extra_args) | dependencies.name_edits(node_edits)
+    kept = dependencies.name_flags(collector.flags)
+    kept |= dependencies.name_edits(adapted for adapted, reason in results if not reason)
+    orphans = dependencies.find_orphans(original | collector.expected, kept)
+    for edit, (adapted, reason) in zip(ordered, results, strict=True):
+        setting = dependencies.name_edit(edit)
+        items = {
+            orphan.item: why
+            for orphan, why in orphans.items()
+            if orphan.item and orphan._replace(item="") == setting
+        }
+        if items and not reason:
+            (value,) = collector.drop_items(edit.name, [",".join(adapted.list_texts())], items)
+            yield edit, adapted.model_copy(update={"value": value}), ""
+        else:
+            yield edit, adapted, reason or orphans.get(setting, "")
 
 
 def _adapt(

@@ -299,6 +299,8 @@ def _translate_proxy(translation: Translation, proxy: Part) -> None:
     origin = (*proxy.path, "mode")
     if mode in ("iptables", "nftables"):
         translation.put(("proxyMode",), mode, origin)
+    elif mode == "ipvs":
+        translation.leave_out(origin, production.WHY_NO_IPVS)
     elif mode:
         translation.leave_out(origin, "kube-proxy runs with iptables or nftables")
     _translate_fields(translation, proxy, "kubeProxy")

@@ -92,7 +92,7 @@ def test_each_change_is_said_with_its_line_and_stored() -> None:
     )
     assert (
         f"hardened.yaml, line {line}: left out oidc-client-id of apiserver: "
-        f"{production.WHY_NO_SERVERS}" in said
+        "it belongs to OIDC, whose issuer the new cluster must not contact" in said
     )
     assert list(ClusterSpec.from_json(spec.to_json()).imported.changes) == said[1:]
 
