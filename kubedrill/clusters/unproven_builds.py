@@ -68,12 +68,16 @@ def _may_be_cause(built: build.Built, error: KubedrillError) -> bool:
     # other source to turn to.
     if built.store.volume in loaded.names():
         return False
+    return not is_caused_by_host(error)
+
+
+def is_caused_by_host(error: KubedrillError) -> bool:
     cause: BaseException | None = error
     while isinstance(cause, Exception):
         if isinstance(cause, _HOST_ERRORS) or failures.is_caused_by_host(cause):
-            return False
+            return True
         cause = cause.__cause__
-    return True
+    return False
 
 
 def _note_failure(built: build.Built, requested_spec: ClusterSpec, keep: bool) -> tuple[str, ...]:

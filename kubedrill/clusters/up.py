@@ -207,6 +207,7 @@ class _UpRun:
 
     def run(self) -> Cluster:
         provider = self.platform.provider
+        users_spec = self.spec
         images, plugin_installer = self._prepare()
         requested_spec = self.spec  # a new cluster has no exact Kubernetes version yet
         prepare_repair(provider, self.spec, self.existing, self.console)
@@ -222,7 +223,8 @@ class _UpRun:
                 steps.create_bare_nodes()
                 self._report_open_ports()
                 return self._attach()
-            self._run_bring_up(steps, cluster, images, requested_spec)
+            with self._own_failure_of_twin(users_spec):
+                self._run_bring_up(steps, cluster, images, requested_spec)
         time_taken = stopwatch.taken()
 
         cluster = self._attach()
@@ -309,6 +311,21 @@ class _UpRun:
             keep_nodes = self.keep_after_failure or self._is_repair
             _clean_up(self.platform.provider, self.spec.name, self.console, error, keep=keep_nodes)
             raise
+
+    @contextlib.contextmanager
+    def _own_failure_of_twin(self, spec: ClusterSpec) -> Iterator[None]:
+        """If a new twin to which the user has added nothing fails, say that we are at fault."""
+        try:
+            yield
+        except KubedrillError as error:
+            from kubedrill.config.adapting import unchanged_twin
+
+            is_ours = self.existing.is_new and not unproven_builds.is_caused_by_host(error)
+            if not is_ours or self.user_manifests.has_any or not unchanged_twin.is_unchanged(spec):
+                raise
+            explained = unchanged_twin.explain_failure(spec, error)
+            explained.evidence = tuple(map(self.console.redacted, explained.evidence))
+            raise explained from error
 
     def _record_new_cluster(self, images: NodeImages) -> None:
         """Fix the exact Kubernetes version, and create the network, which stores the record."""

@@ -51,6 +51,7 @@ class UserManifests:
     def __init__(self, manifests: Sequence[ManifestFile], console: Reporter) -> None:
         self.manifests = manifests
         self._console = console
+        self.has_any = bool(manifests)
         self._is_applied = not manifests
         self._files = {
             f"{_DIRECTORY}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)

@@ -34,7 +34,7 @@ ExtraVolumes = dict[str, Annotated[tuple[ExtraVolume, ...], OneOrMore, Field(str
 
 
 class Imported(Frozen):
-    """What kubedrill derived from the user's files. The last three fields are never serialized.
+    """What kubedrill derived from the user's files. The last four fields are never serialized.
 
     Args:
         is_kubeadms: whether the settings come from a kubeadm file, and thus from a real cluster.
@@ -52,6 +52,7 @@ class Imported(Frozen):
         addresses: {address in the source: the placeholder that replaces it, or ''}.
         contents: the text of each copied file, by its path on control planes.
         lines: the file and line of each kubelet and kube-proxy field, for error messages.
+        unchanged: a digest of a twin's settings, if the user has changed none of them.
     """
 
     is_kubeadms: bool = Field(default=False, alias="kubeadm")
@@ -68,6 +69,7 @@ class Imported(Frozen):
     addresses: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
+    unchanged: str = Field(default="", exclude=True, repr=False)
 
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:

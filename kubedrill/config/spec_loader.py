@@ -75,6 +75,10 @@ def _load(
         spec = spec.model_copy(update={"network": network_plugin.with_digest(spec.network)})
     if _has_component_settings(spec):
         spec = _adapt_component_settings(spec, file, directory, say)
+    if file and file.is_from_twin:
+        from kubedrill.config.adapting import unchanged_twin
+
+        spec = unchanged_twin.mark(spec, directory, from_flags.keys())
     return spec
 
 

@@ -11,6 +11,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from kubedrill.config.adapting import unchanged_twin
 from kubedrill.config.twins import corefile, twin_directory
 from kubedrill.config.twins.source_addresses import SourceAddresses
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
@@ -65,7 +66,7 @@ def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]
     }
     if clean_corefile:
         texts[twin_directory.COREFILE] = clean_corefile
-    return texts, twin_outline
+    return unchanged_twin.seal(texts), twin_outline
 
 
 def _clean_corefile(source: SourceSurvey, hosts: SourceAddresses) -> tuple[str, list[str]]:

@@ -149,6 +149,7 @@ TESTS: dict[str, float] = {
     "test_rolling_reboot.py*the_drill_passes": 360,
     "test_rolling_reboot.py*kill_9": 90,
     "test_runbook_restores.py*passes": 200,
+    "test_public_twins.py": 27,
     "test_runbook_restores.py*breaks_off": 120,
     "test_runbook_restores.py": 200,
     "test_runbook_upgrades.py*example_passes": 900,
