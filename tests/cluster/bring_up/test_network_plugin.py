@@ -170,7 +170,7 @@ def test_manifests_come_first_and_workers_get_no_loopback_api(
 ) -> None:
     network = write_chart_like_kubesprays(tmp_path)
     with brought_up(place, console, workers=1, network=network) as lab:
-        assert "default" in kubectl(lab, "get", "pools.net.test")
+        assert "default" in kubectl(lab, "get", "pools.net.test").stdout
         assert status.cluster_status(lab).healthy
         assert any("KUBERNETES_SERVICE_HOST" in line for line in lab.spec.imported.changes)
 
