@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import json
-import time
 from typing import Any
 
 import pytest
@@ -91,23 +90,31 @@ def test_an_accepted_finding_is_only_counted() -> None:
     assert "1 accepted finding" in prediction.describe_left_out(predicted)
 
 
+class CountedNode(dict):
+    """A node that counts how often it is read."""
+
+    reads = 0
+
+    def __getitem__(self, key: str) -> object:
+        self.reads += 1
+        return super().__getitem__(key)
+
+
 def test_the_rules_do_not_examine_each_node_for_each_workload() -> None:
-    """That took 90 s."""
-    objects = []
-    for number in range(1000):
-        sized = node(f"node-{number}", zone="ab"[number % 2])
+    count = 100
+    nodes = [CountedNode(node(f"node-{number}", zone="ab"[number % 2])) for number in range(count)]
+    for sized in nodes:
         sized["status"]["allocatable"] = {"cpu": "4"}
-        objects.append(sized)
+    objects = []
     server = {**BARE, "resources": {"requests": {"cpu": "100m"}}}
-    for number in range(2000):
-        places = [f"node-{number % 1000}"] * (1 + number % 2)
+    for number in range(count):
+        places = [f"node-{number}"] * (1 + number % 2)
         shop = [deployment(len(places), containers=[server]), SERVICE, *pods(*places)]
         for pod in shop[2:]:
             pod["spec"]["containers"] = [server]
         objects += move(shop, f"shop-{number}")
-    large = inventory(*json.loads(json.dumps(objects)))
+    large = inventory(*nodes, *json.loads(json.dumps(objects)))
 
-    began = time.process_time()
     predicted = prediction.predict(large, [DRAIN, NODE_LOSS])
-    assert time.process_time() - began < 10
-    assert len(predicted.harmed[NODE_LOSS]) == 2000
+    assert len(predicted.harmed[NODE_LOSS]) == count
+    assert 0 < nodes[-1].reads < count
