@@ -43,7 +43,7 @@ ETCD_CLIENT = (
     "/etc/kubernetes/pki/apiserver-etcd-client.key",
 )
 API = "kubeadm.k8s.io/v1beta4"
-CRI_SOCKET = "unix:///run/containerd/containerd.sock"
+CRI_SOCKET = "unix:///var/run/containerd/containerd.sock"
 # Lifetime of the bootstrap token: long enough for the slowest `up`, but far below kubeadm's default
 # of 24 h. The certificate key outlives it: the Secret kubeadm-certs, which that key decrypts,
 # always exists for 2 h (cmd/kubeadm/app/phases/copycerts/copycerts.go).

@@ -123,6 +123,7 @@ TESTS: dict[str, float] = {
     "test_newer_nftables.py": 40,
     "test_node_ssh.py": 150,
     "test_official_packages.py": 40,
+    "test_plain_kubeadm.py": 70,
     "test_probe_pod.py": 30,
     "test_production_cluster.py": 70,
     "test_reboots.py": 40,

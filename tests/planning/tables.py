@@ -98,7 +98,12 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/images/formats/plain_layers.py": ("test_loaded_images.py",),
     "kubedrill/providers/docker/node.py": ("contract/*[docker",),
     "kubedrill/clusters/network_plugin/": (_PLUGIN.format("a_chart"), "test_network_plugin.py"),
-    "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
+    "kubedrill/bootstrap/": (
+        "test_first_light.py",
+        "test_plain_kubeadm.py",
+        "test_several_control_planes.py",
+    ),
+    "tests/cluster/support/allowed_differences.py": ("test_plain_kubeadm.py",),
     "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
     "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _SILENT_CONNECTIONS, _KOPF),
     "kubedrill/scenario/fitting/": ("test_tainted_worker.py", "test_without_workers.py"),

@@ -12,7 +12,7 @@ localAPIEndpoint:
   bindPort: 6443
 nodeRegistration:
   name: lab-control-plane-1
-  criSocket: unix:///run/containerd/containerd.sock
+  criSocket: unix:///var/run/containerd/containerd.sock
   imagePullPolicy: Never
   ignorePreflightErrors:
   - SystemVerification

@@ -6,7 +6,7 @@ discovery:
   tlsBootstrapToken: abcdef.0123456789abcdef
 nodeRegistration:
   name: all-worker-1
-  criSocket: unix:///run/containerd/containerd.sock
+  criSocket: unix:///var/run/containerd/containerd.sock
   imagePullPolicy: IfNotPresent
   ignorePreflightErrors:
   - SystemVerification

@@ -6,7 +6,7 @@ discovery:
   tlsBootstrapToken: abcdef.0123456789abcdef
 nodeRegistration:
   name: lab-worker-2
-  criSocket: unix:///run/containerd/containerd.sock
+  criSocket: unix:///var/run/containerd/containerd.sock
   imagePullPolicy: Never
   ignorePreflightErrors:
   - SystemVerification
