@@ -158,7 +158,7 @@ def _check_cluster_flags(
     settings = drills[0].read_settings(request.config, request.settings, console.say)
     creates_cluster = not request.cluster and not request.elsewhere
     if creates_cluster:
-        _check_new_cluster(drills[0], settings)
+        _check_plugin(drills[0], settings)
     if request.elsewhere:
         _check_context_flags(request, request.elsewhere, drills)
     if request.cluster and request.fresh and not request.checkpoint:
@@ -205,8 +205,8 @@ def _check_config(request: DrillRequest, path: Path) -> None:
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
 
 
-def _check_new_cluster(drill: Scenario, settings: Mapping[str, Any]) -> None:
-    """Raise if the settings name a network plugin that cannot be installed, or a twin's source."""
+def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
+    """Raise if the settings name a network plugin that cannot be installed in the cluster."""
     # A user-supplied plugin is a mapping; a built-in one is a string.
     if isinstance(settings.get("network"), Mapping):
         from kubedrill.clusters.network_plugin.sources import PluginSource
@@ -214,10 +214,6 @@ def _check_new_cluster(drill: Scenario, settings: Mapping[str, Any]) -> None:
         cluster_spec = drill.within(settings).spec("drill")
         assert isinstance(cluster_spec.network, NetworkPlugin)
         PluginSource(cluster_spec.network).check(cluster_spec)
-    elif settings.get("imported", {}).get("addresses"):
-        from kubedrill.clusters import exit_check
-
-        exit_check.require_no_source_address(drill.within(settings).spec("drill"))
 
 
 def _check_drill_flags(
