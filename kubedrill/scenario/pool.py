@@ -173,7 +173,8 @@ class Pool:
         If the user has named a cluster that cannot be used, raise instead.
         """
         passed_over: list[Rejection] = []
-        for name in self._list_candidates(platform):
+        names = self._list_candidates(platform)
+        for index, name in enumerate(names):
             candidate = self._attach(platform, name)
             rejection = self._examine(drill, name, candidate)
             if rejection and self._has_named_cluster:
@@ -181,6 +182,9 @@ class Pool:
             if candidate and not rejection:
                 rejection = self._examine_kernel(platform, drill, candidate)
             if not rejection:
+                if name not in self._created:
+                    reason = f"{name} comes first; to choose, add --name"
+                    passed_over += [Rejection(other, [reason]) for other in names[index + 1 :]]
                 return candidate, passed_over
             if name not in self._created:
                 passed_over.append(rejection)

@@ -392,6 +392,17 @@ class TestFirstLine:
         clusters.cluster(DRILLS.small)
         assert read_lines(capsys) == [f"drill small runs on the cluster {name}, too"]
 
+    def test_a_cluster_that_was_not_examined_is_named_too(
+        self, machine: Machine, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        machine.has("lab")
+        machine.has("twin")
+        Pool().cluster(DRILLS.small)
+        assert read_lines(capsys) == [
+            "drill small runs on your cluster lab",
+            "not on your cluster twin: lab comes first; to choose, add --name",
+        ]
+
     def test_each_cluster_that_is_passed_over_follows_with_its_reason(
         self, machine: Machine, capsys: pytest.CaptureFixture[str]
     ) -> None:
