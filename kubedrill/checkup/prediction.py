@@ -125,9 +125,11 @@ def describe_fault(prediction: WorkloadPrediction, fault: Disruption) -> list[st
 def describe_left_out(prediction: WorkloadPrediction) -> str:
     parts = [
         "system namespaces, but for DNS",
+        "pods of no Deployment, StatefulSet or DaemonSet",
         "downtime of workloads without a Service",
-        "drains that are blocked only while pods are unhealthy",
     ]
+    if Disruption.DRAIN in prediction.harmed:
+        parts.append("drains that are blocked only while pods are unhealthy")
     if prediction.accepted_count:
         parts.append(several(prediction.accepted_count, "accepted finding"))
     if prediction.unread:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import yaml
+
+# No file of kubeadm has these, or else a twin describes them in lines of their own.
+_NOT_OVERRIDES = ("name", "provider", "hostCluster", "vm", "controlPlanes", "workers", "network")
 
 
 def describe_differences(now: Any, requested: Any, path: str = "") -> Iterator[str]:
@@ -22,6 +25,28 @@ def describe_differences(now: Any, requested: Any, path: str = "") -> Iterator[s
             yield from describe_differences(old.get(key), new.get(key), inner_path)
     elif _format_value(now, path) != _format_value(requested, path):
         yield f"{path}: {_format_value(now, path)} now, {_format_value(requested, path)} requested"
+
+
+def describe_overrides(
+    source: Mapping[str, Any], chosen: Mapping[str, Any], path: str = ""
+) -> list[str]:
+    """Return a line for each setting of a real cluster to which the user gives another value.
+
+    That value is not named, since it may be a secret.
+    """
+    lines = []
+    for key, value in chosen.items():
+        inner_path = f"{path}.{key}" if path else key
+        original = source.get(key)
+        if inner_path in _NOT_OVERRIDES:
+            continue
+        if isinstance(value, Mapping):
+            section = original if isinstance(original, Mapping) else {}
+            lines += describe_overrides(section, value, inner_path)
+        elif _format_value(original, inner_path) != _format_value(value, inner_path):
+            described = _format_value(original, inner_path)
+            lines.append(f"your flag overrides {inner_path}, which was {described}")
+    return lines
 
 
 def _format_value(value: object, path: str) -> str:

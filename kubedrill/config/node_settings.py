@@ -157,8 +157,8 @@ def _parse_kubelet_version(version: str) -> str:
 _Labels = Annotated[
     dict[str, Text], BeforeValidator(_fill_empty_values), AfterValidator(_check_labels)
 ]
-_Taint = Annotated[str, AfterValidator(_check_taint)]
-_Taints = Annotated[tuple[_Taint, ...], OneOrMore, AfterValidator(unique_taints)]
+Taint = Annotated[str, AfterValidator(_check_taint)]
+_Taints = Annotated[tuple[Taint, ...], OneOrMore, AfterValidator(unique_taints)]
 
 
 class Frozen(BaseModel):

@@ -10,6 +10,7 @@ from typing import Any
 from kubedrill.config import config_file, foreign, network_plugin
 from kubedrill.config.component_settings import Imported
 from kubedrill.config.config_file import ConfigFile
+from kubedrill.config.differences import describe_overrides
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec, key_of, load_mapping
 from kubedrill.errors import InvalidSpec
@@ -28,24 +29,27 @@ def load(
     from_flags = {key_of(key): value for key, value in flags.items() if value is not None}
     try:
         return _load(config, from_flags, say)
+    except InvalidSpec:
+        if config is not None:
+            _require_valid_if_unseen(config)
+        raise
+
+
+def _require_valid_if_unseen(config: Path) -> None:
+    """Raise if a twin whose files the user has never seen is invalid even without their flags."""
+    from kubedrill.config.twins import twin_directory
+
+    if not twin_directory.is_temporary(config):
+        return
+    try:
+        _load(config, {}, say=lambda _: None)
     except InvalidSpec as error:
-        if config is None:
-            raise
-        from kubedrill.config.twins import twin_directory
-
-        if not twin_directory.is_temporary(config):
-            raise
-        raise _blame_twin(error, twin_directory.read(config).source) from None
-
-
-def _blame_twin(error: InvalidSpec, context: str) -> InvalidSpec:
-    """Replace the advice to correct a file that the user has never seen."""
-    save = f"invoke up --like {shlex.quote(context)} --save DIRECTORY"
-    todo = [
-        "check your flags; if none causes this, the fault is kubedrill's, and not your cluster's",
-        f"to change what was read, save it: {save}",
-    ]
-    return InvalidSpec(error.what, evidence=error.evidence, todo=todo)
+        context = shlex.quote(twin_directory.read(config).source)
+        raise InvalidSpec(
+            f"{error.what}; this is a fault of kubedrill, and not of your cluster",
+            evidence=error.evidence,
+            todo=[f"save the twin, and correct it: invoke up --like {context} --save DIRECTORY"],
+        ) from None
 
 
 def _load(
@@ -68,6 +72,8 @@ def _load(
     if file and file.is_kubeadms:
         from kubedrill.config.adapting import subnets
 
+        overrides = describe_overrides(from_file, from_flags)
+        settings["imported"]["changes"] = [*overrides, *settings["imported"]["changes"]]
         settings = subnets.replace_unusable(settings, from_flags)
     source = _name_sources(file, has_flags=bool(from_flags))
     spec = load_mapping(settings, source=source, line=find_line)

@@ -49,7 +49,7 @@ def did_you_mean(word: str, known: tuple[str, ...] | list[str]) -> str:
     similar_words = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
     if similar_words:
         return f"; did you mean '{similar_words[0]}'?"
-    return f"; known: {', '.join(known)}"
+    return f"; known: {', '.join(known) or 'none'}"
 
 
 def _normalize(text: str) -> str:

@@ -146,8 +146,9 @@ class Scenario:
                 return _list_upgrade_conflicts(given)
             # Resolve an alias such as 'default' to a version number.
             needed = versions.in_components(needed) or needed
-        if key == "workers" and needed > given and self._can_do_with(settings):
-            return []
+        if key == "workers" and needed > given and self.any_role:
+            shortage = self._explain_shortage_with(settings)
+            return [f"needs more workers than {given}: {shortage}"] if shortage else []
         if key in COUNTS:
             return [f"needs {key} {needed} or more"] if needed > given else []
         if isinstance(needed, Mapping):
@@ -158,13 +159,10 @@ class Scenario:
             is_compatible = needed == given
         return [] if is_compatible else [f"needs {key} {needed}"]
 
-    def _can_do_with(self, settings: Mapping[str, Any]) -> bool:
-        """Return whether a new cluster with these settings takes the pods, on nodes of any role."""
+    def _explain_shortage_with(self, settings: Mapping[str, Any]) -> str:
         from kubedrill.scenario.fitting.pod_nodes import predict_nodes
 
-        if not self.any_role:
-            return False
-        return not self.explain_too_few_nodes(predict_nodes(self.within(settings).spec("drill")))
+        return self.explain_too_few_nodes(predict_nodes(self.within(settings).spec("drill")))
 
     def within(self, settings: Mapping[str, Any]) -> Scenario:
         """Return a copy of the drill whose needs also include the user's settings.

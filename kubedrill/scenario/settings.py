@@ -11,6 +11,7 @@ from typing import Any
 
 from kubedrill.config import config_file, foreign
 from kubedrill.config.adapting import twin_edits
+from kubedrill.config.differences import describe_overrides
 from kubedrill.config.spec import ClusterSpec, did_you_mean, key_of
 from kubedrill.config.spec_loader import load
 from kubedrill.config.spec_loader import merge as merge
@@ -129,17 +130,22 @@ def read_file(
     extra_args = {"extraArgs": chosen.pop("extraArgs")} if "extraArgs" in chosen else {}
     load(None, extra_args)  # raises if they are invalid
     spec = load(file, {"name": "drill", **counts, **chosen}, say)
-    if spec.imported.edits:
-        spec = _drop_overridden_edits(spec, merge(needs, extra_args).get("extraArgs", {}), say)
+    if spec.imported.is_kubeadms:
+        spec = _note_overridden_flags(spec, needs, extra_args, say)
     settings = merge(spec.as_settings(), extra_args)
     return {key: value for key, value in settings.items() if key not in left_out}
 
 
-def _drop_overridden_edits(
-    spec: ClusterSpec, extra_args: Mapping[str, Any], say: Callable[[str], None]
+def _note_overridden_flags(
+    spec: ClusterSpec,
+    needs: Mapping[str, Any],
+    chosen: Mapping[str, Any],
+    say: Callable[[str], None],
 ) -> ClusterSpec:
-    """Drop a twin's edits of the component flags that `extra_args` sets, and tell the user."""
+    """Tell the user which flags `chosen` overrides, and drop the hand edits that would undo it."""
+    extra_args = merge(needs, chosen).get("extraArgs", {})
     imported = twin_edits.remove_overridden_edits(spec.imported, extra_args)
+    imported = imported.with_files({}, describe_overrides(spec.as_settings(), chosen))
     # `changes` are remarks for the user. The loader has already printed the older ones.
     old_remark_count = len(spec.imported.changes)
     for remark in imported.changes[old_remark_count:]:

@@ -12,7 +12,7 @@ from pydantic import Field, ValidationError
 
 from kubedrill.config import config_file
 from kubedrill.config.edits import Edits
-from kubedrill.config.node_settings import Frozen, repels_pods
+from kubedrill.config.node_settings import Frozen, Taint, repels_pods
 from kubedrill.config.value_types import Text
 from kubedrill.errors import InvalidSpec, KubedrillError
 
@@ -40,7 +40,7 @@ class TwinNode(Frozen):
     """A control plane, or a worker that stands for others of its kind."""
 
     zone: Text = ""
-    taints: _Texts = ()
+    taints: Annotated[tuple[Taint, ...], Field(strict=False)] = ()
     edits: Edits = ()
 
     @property

@@ -244,7 +244,7 @@ def _describe_counts(twin: Twin, counts: Mapping[str, int]) -> list[str]:
         lines.append(f"workers: the twin has {workers} instead of {twin.source_workers}")
     if workers > len(twin.workers):
         added = _name_workers(len(twin.workers), workers)
-        lines.append(f"workers: the twin adds {added}, since the drill or you asked for more")
+        lines.append(f"workers: the twin adds {added} for ordinary pods")
     if workers < len(twin.workers):
         missing = _name_workers(workers, len(twin.workers))
         lines.append(f"workers: the twin lacks {missing}, since you asked for fewer")

@@ -365,7 +365,9 @@ class TestShapes:
         assert Pool().cluster(main_drill(name).within(settings)).spec.workers == 0
 
     def test_no_workers_are_a_conflict_if_the_pods_would_lack_nodes(self) -> None:
-        assert main_drill("drain").conflicts({"workers": 0}) == ["needs workers 2 or more"]
+        assert main_drill("drain").conflicts({"workers": 0}) == [
+            "needs more workers than 0: its pods need 2 nodes, and can use 1"
+        ]
         by_role = scenario(control_planes=3, workers=2)(lambda _: None)
         assert by_role.conflicts({"workers": 0}) == ["needs workers 2 or more"]
 

@@ -56,6 +56,12 @@ def test_no_error_points_into_a_temporary_twin(
     assert raised.value.todo[-1].endswith("invoke up --like production --save DIRECTORY")
 
 
+def test_a_wrong_flag_is_not_the_fault_of_the_twin(production: SourceCluster) -> None:
+    with pytest.raises(InvalidSpec, match="workers") as raised:
+        load_temporary_twin(workers=-1)
+    assert not re.search("kubedrill-twin-|fault of kubedrill|--save", str(raised.value))
+
+
 def test_a_field_of_a_temporary_twin_has_no_line(production: SourceCluster) -> None:
     with production.config_map("kubelet-config") as config:
         config["maxPods"] = 50

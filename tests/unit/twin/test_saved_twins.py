@@ -33,6 +33,17 @@ def test_a_setting_wins(source: SourceCluster, tmp_path: Path) -> None:
     assert "control planes: the twin has 1 instead of 3" in spec.imported.changes
 
 
+def test_what_a_setting_overrides_is_listed(source: SourceCluster, tmp_path: Path) -> None:
+    with source.config_map("kubelet-config") as config:
+        config["maxPods"] = 60
+    pairs = ["extraArgs.kubeletConfig.maxPods=33", "proxyMode=nftables", "workers=3"]
+    changes = for_drill(source.save(tmp_path), *pairs).imported.changes
+    assert [line for line in changes if "overrides" in line] == [
+        "your flag overrides proxyMode, which was iptables",
+        "your flag overrides extraArgs.kubeletConfig.maxPods, which was 60",
+    ]
+
+
 def test_a_drill_adds_workers_with_the_edits_that_all_have(
     source: SourceCluster, tmp_path: Path
 ) -> None:
@@ -76,6 +87,7 @@ def test_saving_replaces_nothing(source: SourceCluster, tmp_path: Path) -> None:
         ("value: 50", "survives: true", "only an edit with a value can survive"),
         ("component: kubelet", "component: etcd", "the kubelet has fields"),
         ("workers:", "workers: [", "is not YAML"),
+        (":NoSchedule", ":Never", "controlPlanes.1.taints.1: "),
     ],
 )
 def test_a_slip_in_the_file_is_named(

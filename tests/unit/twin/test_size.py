@@ -81,9 +81,7 @@ def test_a_drill_names_the_workers_that_it_adds(source: SourceCluster, tmp_path:
     shape(source, general=1, tainted=2)
     spec = create_for("drain", source.save(tmp_path))
     assert list_pod_nodes(spec) == ["worker-1", "worker-3"]
-    assert list_size_changes(spec) == [
-        "workers: the twin adds worker-3, since the drill or you asked for more"
-    ]
+    assert list_size_changes(spec) == ["workers: the twin adds worker-3 for ordinary pods"]
 
 
 def test_control_planes_that_were_left_out_take_no_pods(
@@ -98,7 +96,7 @@ def test_a_drill_of_workers_gets_workers(source: SourceCluster, tmp_path: Path) 
     shape(source, general=0, is_open=True)
     assert list_size_changes(create_for("maintenance", source.save(tmp_path))) == [
         "workers: the twin has 2 instead of 0",
-        "workers: the twin adds worker-1, worker-2, since the drill or you asked for more",
+        "workers: the twin adds worker-1, worker-2 for ordinary pods",
     ]
 
 
