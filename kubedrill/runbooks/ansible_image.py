@@ -19,6 +19,8 @@ from kubedrill.runbooks.assets import read_asset
 from kubedrill.system import dry_run, paths, python, shell
 
 IMAGE = "kubedrill/ansible"
+# The minor versions of ansible-core, oldest first.
+VERSIONS = ("2.16", "2.18", "2.22")
 # The version of ansible-core.
 CORE_VERSION = "2.18.19"
 _CORE_SHA256 = "00f53c10d97ce001f6e49857820901b3e8d2f234cb9f5fd9fdf8092c14109fa0"

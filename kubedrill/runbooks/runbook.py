@@ -46,6 +46,7 @@ class Runbook:
         reports_output: whether the report may include the runbook's output, which may hold secrets.
         upgrade_to: the version that the runbook upgrades the cluster to; '' if it does not.
         answer: the text to type at each prompt; None if prompts are not expected.
+        ansible: the minor version of ansible-core that the runbook gets.
     """
 
     file: Path
@@ -56,6 +57,7 @@ class Runbook:
     reports_output: bool = False
     upgrade_to: str = ""
     answer: str | None = None
+    ansible: str = "2.18"
 
     @property
     def is_playbook(self) -> bool:
