@@ -23,6 +23,8 @@ from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.files import KUBECONFIG
 from kubedrill.runbooks.loading import LoadedRunbook
 from kubedrill.runbooks.preparation import HOME
+from kubedrill.runbooks.progress import running_tasks
+from kubedrill.runbooks.progress.output import UNBUFFERED, OutputCursor
 from kubedrill.runbooks.runbook import Runbook
 
 # The last byte of the jump host's IP address. The load balancer has 2, and the proxy 3.
@@ -83,7 +85,9 @@ class JumpHost:
         # nothing, and its role is a placeholder.
         shells = Shells(_do_nothing)
         self.node: Node = DockerNode(self._docker, shells, name, "worker", address, _do_nothing)
-        self._lines_read = 0
+        self._cursor = OutputCursor()
+        # As of the last call of `follow`.
+        self.running_tasks: running_tasks.RunningTasks = {}
 
     def create(
         self, image: str, other_names: Mapping[str, str], more_stores: Mapping[str, str]
@@ -171,33 +175,34 @@ class JumpHost:
             call = _build_playbook_call(runbook, loaded)
         else:
             call = self._build_script_call(runbook, loaded)
+        reset = running_tasks.build_reset(is_playbook=runbook.is_playbook)
         texts = {
             **loaded.texts,
             f"{HOME}/trace.sh": _BASH_TRACE_SCRIPT,
-            f"{HOME}/run.sh": f"set -e\ncd {FILES_DIR}\n{call}\n",
+            f"{HOME}/run.sh": f"set -e\n{reset}\ncd {FILES_DIR}\n{call}\n",
         }
         # The user's kubeconfigs were not copied. Put the test cluster's kubeconfig in their place.
         for path, reason in loaded.files.left_out.items():
             if reason == KUBECONFIG:
                 texts[f"{FILES_DIR}/{path}"] = self.read("kubeconfig")
         self.node.write([File(path, text) for path, text in texts.items()])
+        self._cursor = OutputCursor()
         # Run in a new session, whose ID is saved so that `list_leftovers` can find its processes.
         script = f"cd {HOME}; echo $$ >session; sh run.sh </dev/null >output 2>&1; echo $? >status"
         self.node.run(["sh", "-c", f"setsid --fork sh -c '{script}' >/dev/null 2>&1"], timeout=60)
 
     def follow(self, show: Callable[[str], None]) -> int | None:
         """Pass new output lines to `show`. Return the exit status, or None before the end."""
-        new_lines = f"tail -n +{self._lines_read + 1} output | head -n {_MAX_LINES}"
-        script = f"cd {HOME}; touch {_HEARTBEAT_FILE}; echo $(cat status); {new_lines}"
+        new_lines = f"tail -n +{self._cursor.lines_read + 1} output | head -n {_MAX_LINES}"
+        state = f"echo $(cat status); {running_tasks.SCRIPT}"
+        script = f"cd {HOME}; touch {_HEARTBEAT_FILE}; {state}; {new_lines}"
         text = self.node.run(["sh", "-c", script], timeout=60).stdout
         # The first line is the exit status, which is empty while the runbook runs.
-        status, *lines, unfinished = text.split("\n")
-        self._lines_read += len(lines)
+        status, tasks, *lines, unfinished = text.split("\n")
+        self.running_tasks = running_tasks.parse(tasks)
         may_have_more_output = len(lines) >= _MAX_LINES
         has_ended = status != "" and not may_have_more_output
-        if has_ended and unfinished:
-            lines.append(unfinished)
-        for line in lines:
+        for line in self._cursor.advance(lines, unfinished, has_ended=has_ended):
             show(line)
         return int(status) if has_ended else None
 
@@ -217,7 +222,7 @@ class JumpHost:
         def call_on(node: Node) -> str:
             filled = placeholders.fill(runbook, {placeholders.ADDRESS: node.address})
             variables = [f"{name}={value}" for name, value in filled.variables.items()]
-            return shlex.join(["env", *variables, *command, *filled.arguments])
+            return shlex.join(["env", *variables, *UNBUFFERED, *command, *filled.arguments])
 
         if not runbook.on_control_planes:
             traced_call = f"BASH_ENV={HOME}/trace.sh {call_on(self.node)}"
@@ -242,7 +247,7 @@ def list_host_names(loaded: LoadedRunbook) -> dict[str, str]:
 def _build_playbook_call(runbook: Runbook, loaded: LoadedRunbook) -> str:
     answer = [] if runbook.answer is None else [f"KUBEDRILL_ANSWER={runbook.answer}"]
     environment = [*ansible_call.ENVIRONMENT, *answer]
-    return shlex.join(["env", *environment, "ansible-playbook", *loaded.arguments])
+    return shlex.join(["env", *environment, *UNBUFFERED, "ansible-playbook", *loaded.arguments])
 
 
 def _do_nothing(*_: object) -> None:

@@ -205,6 +205,13 @@ def polling(
                 activity.observed_state = ""
 
 
+def reword(words: str) -> None:
+    """Replace the words of this thread's newest activity."""
+    activity = _find_own_activity()
+    if activity:
+        activity.description = words
+
+
 def show_observed_state(present: str) -> None:
     """Append the latest observed state to this thread's newest activity."""
     activity = _find_own_activity()

@@ -156,6 +156,7 @@ class RunbookWorld:
 
     Attributes:
         status: the runbook's exit status; None if it never ends.
+        running: the running tasks and their hosts, between tabs.
         answers: asked first about each command of a node or the jump host.
         outputs: by (node, a part of a command's text), what that command prints.
         objects: by path, the items that the API lists.
@@ -172,6 +173,7 @@ class RunbookWorld:
         self.clock = Clock()
         self.status: int | None = 0
         self.output = ""
+        self.running = ""
         self.answers: Answer = lambda _node, _call: None
         self.outputs: dict[tuple[str, str], str] = {}
         self.objects: dict[str, list[dict[str, Any]]] = {}
@@ -422,7 +424,8 @@ class RunbookWorld:
                 self.clock.time = RUNBOOK_ENDS_AT
                 return ""
             case ("sh", "-c", line) if "cat status" in line:
-                return "\n" if self.status is None else f"{self.status}\n{self.output}"
+                status = "" if self.status is None else self.status
+                return f"{status}\n{self.running}\n{self.output}"
             case ("sh", "-c", line) if "endpoint health" in line:
                 return json.dumps([self._describe_member(name) for name in self.list_nodes()])
         return None
@@ -492,7 +495,7 @@ class FakeApi:
                     pods.append(replace(pod, owner=f"Node/lab-{name}"))
         return pods
 
-    def items(self, path: str, **query: str) -> list[dict[str, Any]]:
+    def items(self, path: str, patience: float = 1, **query: str) -> list[dict[str, Any]]:
         self.readyz()
         items = self._world.objects.get(path, [])
         if query.get("fieldSelector") == "spec.unschedulable=true":

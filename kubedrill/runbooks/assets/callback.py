@@ -3,7 +3,8 @@
 kubedrill installs it in the container that runs the user's playbook, and later reads the log to
 tell during which task an outage began. Each line has four tab-separated fields: a timestamp, the
 kind of event, a subject (play, task or host) and a detail. A second log lists the arguments of
-package tasks. The plugin also answers prompts, if the user has passed `--answer`.
+package tasks, and a third file the tasks that run at this moment. The plugin also answers prompts,
+if the user has passed `--answer`.
 """
 
 import json
@@ -17,16 +18,38 @@ from ansible.utils.display import Display
 
 _LOG = Path("/var/lib/kubedrill-runbook/tasks")
 _PACKAGE_TASKS = _LOG.with_name("package-tasks")
+_RUNNING = _LOG.with_name("running")
 _PACKAGE_MODULES = ("apt", "package", "dnf", "yum")
 # The environment variable that holds the value of `--answer`.
 _ANSWER = "KUBEDRILL_ANSWER"
+# By host: the name of its running task.
+_running_tasks: dict[str, str] = {}
+
+
+def _flatten(text: object) -> str:
+    """Return a field of a log: one line without tabs, and short."""
+    return " ".join(str(text).split())[:300]
 
 
 def _write(kind: str, subject: object = "", detail: object = "") -> None:
-    """Append an event to the log. Each field is flattened to one line, and shortened."""
-    fields = [" ".join(str(text).split())[:300] for text in (subject, detail)]
+    """Append an event to the log."""
+    fields = [_flatten(subject), _flatten(detail)]
     with _LOG.open("a") as log:
         log.write("\t".join([f"{time.time():.3f}", kind, *fields]) + "\n")
+
+
+def _write_running_tasks() -> None:
+    """Replace the list of running tasks. Between two tasks, the earlier one stays."""
+    if _running_tasks:
+        lines = [f"{_flatten(task)}\t{_flatten(host)}\n" for host, task in _running_tasks.items()]
+        draft = _RUNNING.with_suffix(".new")
+        draft.write_text("".join(lines))
+        draft.replace(_RUNNING)
+
+
+def _end_task(result: Any) -> None:
+    _running_tasks.pop(result._host.get_name(), None)
+    _write_running_tasks()
 
 
 def _read_name(item: Any) -> str:
@@ -74,7 +97,18 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
 
     v2_playbook_on_handler_task_start = v2_playbook_on_task_start
 
+    def v2_runner_on_start(self, host: Any, task: Any) -> None:
+        _running_tasks[host.get_name()] = _read_name(task)
+        _write_running_tasks()
+
+    def v2_runner_on_skipped(self, result: Any) -> None:
+        _end_task(result)
+
     def v2_runner_on_ok(self, result: Any) -> None:
+        _end_task(result)
+        self.v2_runner_item_on_ok(result)
+
+    def v2_runner_item_on_ok(self, result: Any) -> None:
         """Log the arguments of a package task, which may end without ever calling apt."""
         module = result._task.action.rpartition(".")[2]
         if module in _PACKAGE_MODULES:
@@ -82,7 +116,7 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
             with _PACKAGE_TASKS.open("a") as log:
                 log.write(json.dumps([module, arguments]) + "\n")
 
-    v2_runner_item_on_ok = v2_runner_item_on_failed = v2_runner_on_ok
+    v2_runner_item_on_failed = v2_runner_item_on_ok
 
     def v2_runner_on_failed(self, result: Any, ignore_errors: bool = False) -> None:
         # Log the arguments of failed package tasks, too.

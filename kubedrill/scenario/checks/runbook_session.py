@@ -44,6 +44,7 @@ from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import images, offer, repository
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
 from kubedrill.runbooks.work import Work
+from kubedrill.scenario.checks import runbook_wait
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
 from kubedrill.terminal.console import Console
@@ -225,14 +226,9 @@ class RunbookSession:
         self._began_at = lab.now()
         lab.change(f"running {self.name}")
         self.jump_host.start(self.runbook, self._loaded)
-        status = None  # the exit status, unless the wait times out
-        with contextlib.suppress(TimedOut), live_line.waiting_for("the runbook"):
-            status = lab.expect_quietly(
-                lambda: self.jump_host.follow(self._show_output_line),
-                lambda status: status is not None,
-                within=60 * MAX_MINUTES,
-                every=1,
-            )
+        status = runbook_wait.await_exit(
+            lab, self.jump_host, self._show_output_line, what="the runbook", within=60 * MAX_MINUTES
+        )
 
         self.ended_at = lab.from_now()
         self._read_jump_host_logs()
