@@ -35,8 +35,9 @@ _CALLBACK = "callback.py"
 # A heartbeat file, which kubedrill touches at each poll. If kubedrill is killed, the file gets old,
 # and the container's main process exits after a minute.
 _HEARTBEAT_FILE = "/tmp/alive"
+_LIVE_UNTIL_RUNBOOK_STARTS = f"touch --date='15 minutes' {_HEARTBEAT_FILE}"
 _RUN_UNTIL_HEARTBEAT_STOPS = f"""\
-touch --date='15 minutes' {_HEARTBEAT_FILE}
+{_LIVE_UNTIL_RUNBOOK_STARTS}
 while [ -n "$(find {_HEARTBEAT_FILE} -newermt '60 seconds ago')" ]; do sleep 5; done"""
 # Loads the firewall, starts the lookout, links the cluster's binaries, and creates an ssh key. The
 # script's argument is the directory of the store.
@@ -140,6 +141,10 @@ class JumpHost:
         for container in self._docker.containers(f"{labels.HELPER_OF}={self._cluster.spec.name}"):
             if f"/{self.node.name}" in container["Names"]:
                 self._docker.remove_container(container["Id"])
+
+    def extend_life(self) -> None:
+        """Keep the container from ending while nothing polls it, as after its creation."""
+        self.node.run(["sh", "-c", _LIVE_UNTIL_RUNBOOK_STARTS], timeout=60)
 
     def read(self, name: str) -> str:
         """Return the text of a file in the container's HOME."""

@@ -46,6 +46,7 @@ class Runbook:
         reports_output: whether the report may include the runbook's output, which may hold secrets.
         upgrade_to: the version that the runbook upgrades the cluster to; '' if it does not.
         answer: the text to type at each prompt; None if prompts are not expected.
+        prepare: a playbook or script that runs first, before anything is measured.
         ansible: the minor version of ansible-core that the runbook gets.
     """
 
@@ -57,6 +58,7 @@ class Runbook:
     reports_output: bool = False
     upgrade_to: str = ""
     answer: str | None = None
+    prepare: Path | None = None
     ansible: str = "2.18"
 
     @property
@@ -88,6 +90,7 @@ def from_flags(
     *,
     upgrade_to: str | None = None,
     answer: str | None = None,
+    prepare: str | None = None,
 ) -> Runbook | None:
     """Return the runbook of these flags; None without `--runbook`.
 
@@ -95,6 +98,8 @@ def from_flags(
         InvalidSpec: a flag has a wrong value, or does not fit the others.
     """
     if file is None:
+        if prepare is not None:
+            raise InvalidSpec("--prepare needs a runbook", todo=["add --runbook FILE"])
         has_value = upgrade_to is not None or answer is not None
         if arguments or variables or groups or on_control_planes or reports_output or has_value:
             raise InvalidSpec("a flag for runbooks lacks --runbook", todo=[SEE_THE_GUIDE])
@@ -109,6 +114,7 @@ def from_flags(
         reports_output=reports_output,
         upgrade_to="" if upgrade_to is None else _parse_version(upgrade_to),
         answer=answer,
+        prepare=None if prepare is None else Path(prepare).expanduser().absolute(),
     )
     _require_valid_groups(runbook.groups)
     if runbook.is_playbook and on_control_planes:

@@ -19,6 +19,7 @@ from kubedrill.images import build
 from kubedrill.providers.docker import daemon_host
 from kubedrill.runbooks import files, loading, placeholders, preparation, work
 from kubedrill.runbooks.inventory import InventoryNode
+from kubedrill.runbooks.preparing import prepare_file
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import offer
 from kubedrill.runbooks.work import Work
@@ -53,6 +54,7 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     for path, reason in runbook_files.left_out.items():
         lines.append(f"  left out: {path} ({reason})")
     try:
+        lines += _load_preparation(console, runbook, runbook_files, spec)
         lines += _load_runbook(console, runbook, runbook_files, spec, expected_work)
         if runbook.upgrade_to:
             _warn(console, _fetch_upgrade_version(console, runbook))
@@ -84,6 +86,26 @@ def _load_runbook(
         return []
     _warn(console, loaded.warnings)
     return loaded.notes
+
+
+def _load_preparation(
+    console: Console, runbook: Runbook, runbook_files: files.RunbookFiles, spec: ClusterSpec
+) -> list[str]:
+    """Load the file of `--prepare`, if there is one, and return its lines for `--dry`."""
+    try:
+        step = prepare_file.load(runbook, runbook_files, _build_inventory(spec), console.say)
+    except (BuildFailed, DaemonUnavailable, MissingPrerequisite) as error:
+        _warn(console, [f"the preparation could not be checked yet: {error.what}"])
+        return []
+    if step is None:
+        return []
+    _warn(console, [f"--prepare: {warning}" for warning in step.loaded.warnings])
+    lines = [f"the preparation {step.runbook.file.name} would run first"]
+    if step.own_files:
+        file_count = several(len(step.own_files.contents), "file")
+        lines[0] += f", with {file_count} of {step.own_files.directory}"
+        lines += [f"  left out: {path} ({why})" for path, why in step.own_files.left_out.items()]
+    return lines
 
 
 def _warn(console: Console, warnings: Sequence[str]) -> None:

@@ -121,6 +121,7 @@ def _explain_event() -> str:
             "the runbook upgrades to this Kubernetes version; "
             "a new cluster starts one minor version lower"
         ),
+        "prepare": "run this playbook or script first, to add what your servers have",
         "answer": "type this text at each prompt of the runbook",
         "arguments": "for the runbook, as in a shell: --arguments='--tags reboot'",
         "variable": "extra variable of a playbook, or environment variable of a script; repeatable",
@@ -151,6 +152,7 @@ def _explain_event() -> str:
         "repeat": "N",
         "compare": "KEY=A,B",
         "runbook": "FILE",
+        "prepare": "FILE",
         "upgrade_to": "VERSION",
         "answer": "TEXT",
         "arguments": "WORDS",
@@ -177,6 +179,7 @@ def _explain_event() -> str:
         "Your load balancer": ["endpoint", "fault"],
         "Your runbook": [
             "runbook",
+            "prepare",
             "upgrade_to",
             "arguments",
             "variable",
@@ -239,6 +242,7 @@ def scenario(
     upgrade_to: str | None = None,
     answer: str | None = None,
     accept: _Repeated = None,
+    prepare: str | None = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -283,6 +287,7 @@ def scenario(
                 report_output,
                 upgrade_to=upgrade_to,
                 answer=answer,
+                prepare=prepare,
             ),
             watching=Watching.of(
                 url or (),

@@ -19,6 +19,7 @@ class DrillClaim(Enum):
 
     KEEPS_SETTINGS = "the upgrade keeps every setting of the source"
     RUNBOOK_HAS_WORKED = "the runbook does all its work"
+    PREPARATION_HAS_WORKED = "the preparation does all its work"
 
 
 # The omissions on which a claim rests. True if the omission refutes the claim, and False if it only
@@ -28,6 +29,7 @@ _REFUTES: dict[tuple[DrillClaim, OmissionKind], bool] = {
     (DrillClaim.KEEPS_SETTINGS, "unread"): False,
     (DrillClaim.RUNBOOK_HAS_WORKED, "connection"): False,
     (DrillClaim.RUNBOOK_HAS_WORKED, "record"): False,
+    (DrillClaim.PREPARATION_HAS_WORKED, "connection"): False,
 }
 
 

@@ -134,7 +134,6 @@ class Lookout:
 
     def __init__(self, *, is_jump_host: bool) -> None:
         self._is_jump_host = is_jump_host
-        self._lines: set[str] = set()
 
     def refuse_query(self, server: socket.socket) -> None:
         query, client = server.recvfrom(4096)
@@ -150,9 +149,10 @@ class Lookout:
         self._log(f"address {target} {owner}")
 
     def _log(self, line: str) -> None:
-        if line not in self._lines:
-            self._lines.add(line)
-            with (_HOME / "lookout.log").open("a") as log:
+        # Ask the log itself for repetitions, since it is emptied after a preparation.
+        with (_HOME / "lookout.log").open("a+") as log:
+            log.seek(0)
+            if line not in log.read().splitlines():
                 log.write(f"{line}\n")
 
 

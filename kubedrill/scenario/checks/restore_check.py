@@ -29,7 +29,7 @@ from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT, Re
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario import workload
-from kubedrill.scenario.checks import baseline, recovery
+from kubedrill.scenario.checks import baseline, prepare_step, recovery
 from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system import live_line
@@ -91,6 +91,7 @@ class RestoreCheck:
 
     def __enter__(self) -> RestoreCheck:
         self._session.begin()
+        prepare_step.run(self._lab, self._session)
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -28,7 +28,7 @@ from kubedrill.runbooks import evidence, work
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import add_ons
 from kubedrill.runbooks.work import Work
-from kubedrill.scenario.checks import recovery, wholeness
+from kubedrill.scenario.checks import prepare_step, recovery, wholeness
 from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
 from kubedrill.scenario.checks.upgrade_check import UpgradeCheck
 from kubedrill.scenario.lab import Lab
@@ -68,6 +68,7 @@ class RunbookCheck:
 
     def __enter__(self) -> RunbookCheck:
         self._session.begin()
+        prepare_step.run(self._lab, self._session)
         if not self._session.offer:
             self._lab.note("no package was really changed: apt has no sources here")
         return self

@@ -40,6 +40,8 @@ from kubedrill.runbooks.jump_host import JumpHost
 from kubedrill.runbooks.loading import LoadedRunbook
 from kubedrill.runbooks.lost_programs import LostProgram
 from kubedrill.runbooks.manifests import Manifests
+from kubedrill.runbooks.preparing import prepare_file
+from kubedrill.runbooks.preparing.prepare_file import LoadedPreparation
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import images, offer, repository
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
@@ -92,6 +94,8 @@ class RunbookSession:
         self._console = Console()
         self._checked_work = checked_work
         self._loaded: LoadedRunbook | None = None  # set by `begin`
+        self._preparation: LoadedPreparation | None = None  # set by `begin`
+        self._subject = "the runbook"
         self._files = files.collect(runbook)
         self.runbook = placeholders.fill(runbook, {**self._list_addresses(), **(values or {})})
         self.name = self._files.main
@@ -152,7 +156,10 @@ class RunbookSession:
             on_error.callback(self.jump_host.remove)
             preparation.guard_nodes(lab.cluster, other_names)
             secrets = self.jump_host.create(image, other_names, stores)
-            preparation.prepare_servers(lab.cluster, programs, secrets, self._loaded.users)
+            users = {*self._loaded.users}
+            if self._preparation:
+                users.update(self._preparation.loaded.users)
+            preparation.prepare_servers(lab.cluster, programs, secrets, sorted(users))
             if self.offer:
                 self._serve_upgrade(self.offer)
             # All went well, so cancel the removal of the jump host.
@@ -174,6 +181,7 @@ class RunbookSession:
             loading_future = pool.submit(
                 loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
             )
+            self._preparation = prepare_file.load(self.runbook, self._files, nodes, lab.say)
             if self.runbook.upgrade_to:
                 platform = clusters.local_platform(self._console)
                 self.offer = offer.find(platform, lab.cluster, self.runbook.upgrade_to, lab.say)
@@ -208,6 +216,19 @@ class RunbookSession:
         for note in loaded.notes:
             lab.note(printable(note))
 
+    def create_preparation(self) -> RunbookSession | None:
+        """Return a session for `--prepare` that has begun with this one; None without that flag."""
+        if self._preparation is None:
+            return None
+        session = RunbookSession(self._lab, self._preparation.runbook, ())
+        session._loaded = self._preparation.loaded
+        session._subject = "the preparation"
+        own_files = self._preparation.own_files
+        if own_files and own_files.left_out:
+            left_out = [f"{path} ({why})" for path, why in own_files.left_out.items()]
+            self._lab.note(f"left out of the preparation's directory: {join_first_items(left_out)}")
+        return session
+
     def end(self) -> None:
         """End the runbook in its container and in all nodes."""
         self._is_ended = True
@@ -227,7 +248,7 @@ class RunbookSession:
         lab.change(f"running {self.name}")
         self.jump_host.start(self.runbook, self._loaded)
         status = runbook_wait.await_exit(
-            lab, self.jump_host, self._show_output_line, what="the runbook", within=60 * MAX_MINUTES
+            lab, self.jump_host, self._show_output_line, what=self._subject, within=60 * MAX_MINUTES
         )
 
         self.ended_at = lab.from_now()
@@ -238,7 +259,7 @@ class RunbookSession:
         elif status != 0:
             self.problem = self._describe_failure(status)
         reason = f": {self.problem}" if self.has_broken_off else ""
-        lab.say(f"the runbook has ended{reason}")
+        lab.say(f"{self._subject} has ended{reason}")
 
     def _read_jump_host_logs(self) -> None:
         """Read the runbook's tasks, output and work, and the destinations that it was denied."""
@@ -300,7 +321,7 @@ class RunbookSession:
 
         with (
             contextlib.suppress(TimedOut),
-            live_line.waiting_for("the runbook's background jobs to end"),
+            live_line.waiting_for(f"{self._subject}'s background jobs to end"),
         ):
             self._lab.expect_quietly(
                 list_leftovers, lambda jobs: not jobs, within=_BACKGROUND_TIMEOUT, every=2
@@ -341,10 +362,12 @@ class RunbookSession:
     def _read_manifests(self) -> dict[str, Manifests]:
         return self._read_each(self.servers, "manifests", manifests.read)
 
+    def list_blocked_targets(self) -> list[str]:
+        return sorted({target for targets in self._blocked.values() for target in targets})
+
     def describe_block(self) -> str:
         """Say from what the guard has kept the runbook; '' if the user has accepted all that."""
-        targets = {target for targets in self._blocked.values() for target in targets}
-        unaccepted = sorted(targets.difference(self._lab.accepted_omissions))
+        unaccepted = sorted({*self.list_blocked_targets()} - {*self._lab.accepted_omissions})
         return f"the firewall kept it from {join_first_items(unaccepted)}" if unaccepted else ""
 
     def find_excuse(self) -> str:
@@ -449,7 +472,7 @@ class RunbookSession:
         ignored = [failure for failure in self.log.failures if failure.is_ignored]
         for failure in ignored[:_MAX_NAMED_ITEMS]:
             self._lab.note(
-                f'the task "{failure.task}" failed on {failure.node}, and the runbook went on'
+                f'the task "{failure.task}" failed on {failure.node}, and {self._subject} went on'
             )
 
     def _add_omissions(self, items: Sequence[RunOmission]) -> None:

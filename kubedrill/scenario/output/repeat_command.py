@@ -44,6 +44,7 @@ HARMLESS_FLAGS = (
     "repeat",
     "compare",
     "runbook",
+    "prepare",
     "group",
     "upgrade_to",
     # Rehearsals.

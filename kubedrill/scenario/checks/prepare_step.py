@@ -1,0 +1,125 @@
+"""Run the file of `--prepare`, and hand a healthy cluster with empty records to the runbook.
+
+The preparation has a session of its own on the runbook's jump host. All that it has started must
+end before the baseline, or a late reboot would count as the runbook's work.
+"""
+
+from __future__ import annotations
+
+import contextlib
+
+from kubedrill.errors import TimedOut
+from kubedrill.judge.findings import omissions
+from kubedrill.judge.findings.omissions import DrillClaim
+from kubedrill.judge.verdict import Inconclusive
+from kubedrill.results.run import RunOmission
+from kubedrill.runbooks import manifests, work
+from kubedrill.runbooks.preparing import records
+from kubedrill.scenario.checks import wholeness
+from kubedrill.scenario.checks.runbook_session import RunbookSession, join_first_items
+from kubedrill.scenario.lab import Lab
+from kubedrill.system import live_line
+from kubedrill.system.wait import CheckResult
+
+# Seconds in which the cluster must be healthy after the preparation.
+_HEALTH_TIMEOUT = 180
+# Seconds within which a kubelet reads its manifests again, by default.
+_MANIFEST_SECONDS = 20
+
+
+def run(lab: Lab, session: RunbookSession) -> None:
+    """Run the preparation of a session that has begun, if it has one.
+
+    Raises:
+        Inconclusive: the preparation failed. The session has ended, as after any other error.
+    """
+    with contextlib.ExitStack() as on_error:
+        on_error.callback(session.end)
+        step = session.create_preparation()
+        if step:
+            _run_step(lab, step)
+        on_error.pop_all()
+
+
+def _run_step(lab: Lab, step: RunbookSession) -> None:
+    name = step.runbook.file.name
+    lab.fact("preparation", name)
+    manifests_before = [manifests.read(node) for node in step.servers]
+    step.run()
+    step.await_background_jobs()
+    lab.tasks = []
+    problem = _find_problem(lab, step)
+    if not problem:
+        step.jump_host.extend_life()
+        problem = _await_health(lab, step)
+    if not problem and manifests_before != [manifests.read(node) for node in step.servers]:
+        # The old static pods may still have run, and looked healthy.
+        lab.hold(_MANIFEST_SECONDS)
+        problem = _await_health(lab, step)
+    if problem:
+        raise Inconclusive(f"the preparation {name} failed, so the runbook did not run: {problem}")
+    records.reset_jump_host(step.jump_host.node)
+    for node in step.servers:
+        records.reset_server(node)
+    lab.note(f"the preparation {name} ran first; nothing that it did was measured")
+    step.note_skipped_parts()
+    lab.from_now()
+
+
+def _find_problem(lab: Lab, step: RunbookSession) -> str:
+    """Return why the nodes may not be as the user wants them; '' if the preparation has worked."""
+    block = _judge_connections(lab, step)
+    if step.has_broken_off or block:
+        return "; ".join(filter(None, [step.problem, block]))
+    for play, group in step.list_unknown_groups():
+        return f'no node is in {group}, which the play "{play}" names; map it with --group'
+    if step.runbook.upgrade_to:
+        for kind in step.list_unchecked_work():
+            if kind in work.UPGRADE_WORK:
+                return f"it {kind.value}; leave that to the runbook"
+    return ""
+
+
+def _judge_connections(lab: Lab, step: RunbookSession) -> str:
+    """Record the blocked connections that the user has accepted, and describe the others."""
+    targets = step.list_blocked_targets()
+    accepted = [
+        RunOmission("connection", target, f"the firewall kept the preparation from {target}")
+        for target in targets
+        if target in lab.accepted_omissions
+    ]
+    lab.omissions += accepted
+    for requirement in omissions.list_requirements(DrillClaim.PREPARATION_HAS_WORKED, accepted):
+        lab.add_requirement(requirement)
+    others = [target for target in targets if target not in lab.accepted_omissions]
+    if not others:
+        return ""
+    return (
+        f"the firewall kept it from {join_first_items(others)}; "
+        f"put what it needs beside it, or add --accept {others[0]} if that does not matter"
+    )
+
+
+def _await_health(lab: Lab, step: RunbookSession) -> str:
+    """Return what stays wrong with the cluster, for which the runbook would be blamed; or ''."""
+    since = step.start_timestamp + lab.now()
+
+    def check_health() -> CheckResult:
+        damage = [flaw.problem for flaw in step.list_lost_programs()]
+        damage += wholeness.list_stopped_balancers(lab)
+        if damage:
+            return False, "; ".join(damage)
+        boots = {
+            node: step.start_timestamp + history.reboots[-1][1]
+            for node, history in step.histories.items()
+            if history.reboots
+        }
+        return wholeness.check_health(lab, boots, since)
+
+    try:
+        with live_line.waiting_for("the cluster to be healthy after the preparation"):
+            lab.expect_quietly(check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2)
+    except TimedOut as error:
+        return f"the cluster was not healthy {_HEALTH_TIMEOUT} s later; {'; '.join(error.evidence)}"
+    cordoned = list(wholeness.list_cordoned(lab))
+    return f"it left {join_first_items(cordoned)} cordoned" if cordoned else ""
