@@ -5,31 +5,25 @@ The tag is a hash of the inputs, so a change of the inputs causes a new build.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import tarfile
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from kubedrill.endpoints import programs
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, processor
 from kubedrill.images import build, digest
+from kubedrill.images.prebuilt import conda_forge
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
-from kubedrill.providers.files import tar_stream
+from kubedrill.providers.files import read_pieces, tar_stream
 from kubedrill.runbooks import preparation
+from kubedrill.runbooks.ansible_versions.releases import DEFAULT, RELEASES, AnsibleRelease
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.system import dry_run, paths, python, shell
 
 IMAGE = "kubedrill/ansible"
 # The minor versions of ansible-core, oldest first.
-VERSIONS = ("2.16", "2.18", "2.22")
-# The version of ansible-core.
-CORE_VERSION = "2.18.19"
-_CORE_SHA256 = "00f53c10d97ce001f6e49857820901b3e8d2f234cb9f5fd9fdf8092c14109fa0"
-# Requirements for pip. The package `ansible` is upstream's selection of collections for this
-# version of ansible-core. Later versions lack the `yaml` callback plugin.
-_PIP_REQUIREMENTS = f"""\
-ansible-core=={CORE_VERSION} --hash=sha256:{_CORE_SHA256}
-ansible==11.13.0 --hash=sha256:7f1c9c6a6026ff214d9240647e4d2b019b2a9d4c7a2bc733932bcf92af80ab04
-"""
+VERSIONS = tuple(RELEASES)
 _PACKAGES = (
     "curl git gpg gpg-agent openssh-client rsync python3 python3-cryptography python3-jinja2 "
     "python3-jmespath python3-jsonpatch python3-kubernetes python3-netaddr python3-packaging "
@@ -37,19 +31,36 @@ _PACKAGES = (
 )
 # Seconds. The wheels are 60 MB in size.
 _DOWNLOAD_TIMEOUT = 1800
+# The version of the Python from conda-forge. Only its wheels have compiled code.
+_WHEELS_PYTHON = "3.13"
+_MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
+_TRY_ANOTHER = "run the command again, or choose another version with --ansible"
 
 
-def ensure(docker: Docker, say: Callable[[str], None]) -> str:
-    """Return the name of the image, and build it if it is missing."""
+def ensure(docker: Docker, say: Callable[[str], None], version: str = DEFAULT) -> str:
+    """Return the name of the image with a minor version of Ansible. Build it if it is missing."""
+    release = RELEASES[version]
     script = read_asset("install_ansible.sh")
-    tag = digest.content_address(_PIP_REQUIREMENTS, _PACKAGES, script, *processor.cache_key_parts())
+    tag = digest.content_address(
+        release.format_requirements(),
+        *_list_python_packages(release).values(),
+        _PACKAGES,
+        script,
+        *processor.cache_key_parts(),
+    )
     name = f"{IMAGE}:{tag}"
     if not docker.has_image(name):
-        _build_image(docker, name, script, say)
+        _build_image(docker, name, release, script, say)
     return name
 
 
-def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], None]) -> None:
+def _list_python_packages(release: AnsibleRelease) -> Mapping[str, str]:
+    return release.python.get(processor.node_architecture(), {})
+
+
+def _build_image(
+    docker: Docker, name: str, release: AnsibleRelease, script: str, say: Callable[[str], None]
+) -> None:
     """Download Ansible and its dependencies, and install them with `script` into a new image."""
     dry_run.stop_before_change("fetch Ansible, and let it check the runbook")
     base_image = build.ensure_base(docker, say)
@@ -57,42 +68,73 @@ def _build_image(docker: Docker, name: str, script: str, say: Callable[[str], No
     packages_tar = programs.fetch_in_image(
         base_image, say, "ansible", fetch_script, "Python and ssh for Ansible"
     )
-    progress = cache.timed(say, f"fetching ansible-core {CORE_VERSION}", "fetched Ansible")
+    progress = cache.timed(say, f"fetching ansible-core {release.core}", "fetched Ansible")
     with progress, cache.locked_temporary_directory(paths.cache()) as directory:
-        wheels = _download_wheels(directory)
+        wheels = _download_wheels(release, directory)
         # Each entry is a directory in the container, and a tar archive to unpack there.
         archives = [("/", tar_stream(wheel, f"/build/{wheel.name}")) for wheel in wheels]
         archives.append(("/", tar_stream(packages_tar, "/build/programs.tar")))
+        if release.python:
+            archives.append(("/", read_pieces(_download_python(release, directory))))
         result, _ = docker.run_once(
             base_image,
-            ["sh", "-c", script],
+            ["sh", "-c", script, "sh", release.newest_python],
             host={},
             labels={TEMPORARY_LABEL: "ansible"},
             archives=archives,
             keep=name,
         )
         if result.status != 0:
-            raise _make_build_error("Ansible could not be installed", result.output)
+            raise _make_build_error("Ansible could not be installed", result.output, _TRY_ANOTHER)
 
 
-def _download_wheels(directory: Path) -> list[Path]:
+def _download_wheels(release: AnsibleRelease, directory: Path) -> list[Path]:
     """Download with this host's pip, which knows the user's index, proxy and certificates."""
     requirements = directory / "requirements.txt"
-    requirements.write_text(_PIP_REQUIREMENTS)
-    pip = python.build_command("pip", "download", "--quiet", "--no-deps", "--only-binary=:all:")
+    requirements.write_text(release.format_requirements())
+    machine = _MACHINES.get(processor.node_architecture(), "any")
+    options = [
+        "--no-deps",
+        "--only-binary=:all:",
+        # The wheels are for the image, whatever Python and system this host has.
+        f"--python-version={_WHEELS_PYTHON}",
+        f"--platform=manylinux2014_{machine}",
+    ]
+    pip = python.build_command("pip", "download", "--quiet", *options)
     try:
         shell.run(
             [*pip, f"--requirement={requirements}", f"--dest={directory}"],
             timeout=_DOWNLOAD_TIMEOUT,
         )
     except CommandFailed as error:
-        raise _make_build_error("pip could not fetch Ansible", error.output) from error
+        todo = (
+            f"check that this works: pip download {' '.join(options)} ansible-core=={release.core}"
+        )
+        raise _make_build_error("pip could not fetch Ansible", error.output, todo) from error
     return sorted(directory.glob("*.whl"))
 
 
-def _make_build_error(what: str, output: str) -> BuildFailed:
+def _download_python(release: AnsibleRelease, directory: Path) -> Path:
+    """Return a tar with the release's own Python, as opt/python."""
+    unpacked = directory / "python"
+    unpacked.mkdir()
+    try:
+        conda_forge.unpack(_list_python_packages(release), unpacked)
+    except CommandFailed as error:
+        what = f"Python for ansible-core {release.core} could not be fetched from conda-forge"
+        raise _make_build_error(what, error.output, _TRY_ANOTHER) from error
+    archive = directory / "python.tar"
+    with tarfile.open(archive, "w") as tar:
+        tar.add(unpacked, "opt/python", filter=_give_to_root)
+    return archive
+
+
+def _give_to_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+    entry.uid = entry.gid = 0
+    return entry
+
+
+def _make_build_error(what: str, output: str, todo: str) -> BuildFailed:
     return BuildFailed(
-        f"{what}; nothing was changed",
-        evidence=output.splitlines()[-5:],
-        todo=[f"check that this works: pip download --no-deps ansible-core=={CORE_VERSION}"],
+        f"{what}; nothing was changed", evidence=output.splitlines()[-5:], todo=[todo]
     )

@@ -68,7 +68,8 @@ def load(
     placeholders.require_known_nodes(runbook, [node.key for node in nodes])
     if runbook.is_playbook:
         docker = Docker()
-        ansible = OfflineAnsible(docker, ansible_image.ensure(docker, say), files)
+        image = ansible_image.ensure(docker, say, runbook.ansible)
+        ansible = OfflineAnsible(docker, image, files, runbook.ansible)
         return load_playbook(runbook, files, nodes, checked_work, ansible)
 
     _require_runnable_script(runbook, files.main, text)

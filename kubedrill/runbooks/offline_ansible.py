@@ -20,6 +20,7 @@ from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.runbooks.ansible_call import ENVIRONMENT, FILES_DIR, REQUIREMENTS_DIR
+from kubedrill.runbooks.ansible_versions import load_errors, releases
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.files import RunbookFiles
 from kubedrill.runbooks.inventory import UserInventory
@@ -36,7 +37,7 @@ _LOADER = f"{HOME}/load.py"
 # JSON result.
 _LOAD_SCRIPT = f"""\
 cd {FILES_DIR}; subject=$1; shift
-timeout {_TIMEOUT} python3 -P {_LOADER} "$subject" /tmp/result "$@" </dev/null >&2 &&
+timeout {_TIMEOUT} ansible-python -P {_LOADER} "$subject" /tmp/result "$@" </dev/null >&2 &&
     cat /tmp/result"""
 _REQUIREMENTS_FILE_NAME = re.compile(r"((roles|collections)/)?requirements\.ya?ml")
 _INSTALL_SCRIPT = f"""\
@@ -46,6 +47,8 @@ for file in /build/*.yml; do
         echo "ERROR! not all of it is installed"
 done
 rm -rf {REQUIREMENTS_DIR}/tmp {REQUIREMENTS_DIR}/galaxy_*"""
+# The second wording is that of ansible-core 2.19 and later.
+_PLACE = re.compile(r"(appears to be in '|Origin: )(?P<file>.*?)(': line |:)(?P<line>\d+)")
 _VAULT_ADVICE = "use a copy without that file, and give harmless values with --variable"
 _MISSING_ROLE_ADVICE = (
     "list it in requirements.yml, or put it into roles/ or collections/ beside the playbook"
@@ -91,7 +94,8 @@ class OfflineAnsible:
             and a tar archive to unpack there.
     """
 
-    def __init__(self, docker: Docker, image: str, files: RunbookFiles) -> None:
+    def __init__(self, docker: Docker, image: str, files: RunbookFiles, version: str) -> None:
+        self._version = version
         self._docker = docker
         self._image = image
         self._files = files
@@ -121,7 +125,7 @@ class OfflineAnsible:
             fetch=REQUIREMENTS_DIR,
         )
         self.archives.append((posixpath.dirname(REQUIREMENTS_DIR), archive))
-        errors = re.findall(r"(?m)^ERROR! (.*)", result.stdout)
+        errors = re.findall(r"(?m)^(?:ERROR!|\[ERROR\]:) (.*)", result.stdout)
         return printable(redaction.without_logins(errors[0])[:200]) if errors else ""
 
     def read_inventory(self, arguments: Sequence[str], texts: Mapping[str, str]) -> UserInventory:
@@ -156,14 +160,14 @@ class OfflineAnsible:
             raise as_refusal(self._files.main, last_line or "?")
         summary = json.loads(result.stdout)
         if "error" in summary:
-            raise as_refusal(self._files.main, summary["error"])
+            raise as_refusal(self._files.main, summary["error"], self._version)
         return TypeAdapter(result_type).validate_python(summary)
 
 
-def as_refusal(main: str, message: str) -> InvalidSpec:
+def as_refusal(main: str, message: str, version: str = releases.DEFAULT) -> InvalidSpec:
     """Turn an error message of Ansible into an InvalidSpec with advice.
 
-    `main` is the playbook's file name.
+    `main` is the playbook's file name, and `version` the minor version of Ansible.
     """
     message = message.replace(f"{FILES_DIR}/", "")
     encrypted = re.search(r"Decryption failed \(.*?\)(?: on (\S+))?", message)
@@ -176,13 +180,13 @@ def as_refusal(main: str, message: str) -> InvalidSpec:
     # Drop the search path: the container's directories mean nothing to the user.
     reason = re.sub(r"( was not found) in \S+", r"\1", reason)
     evidence = [reason.partition(" on the Ansible Controller")[0][:400]]
-    place = re.search(r"appears to be in '(?P<file>.*?)': line (?P<line>\d+)", message)
+    place = _PLACE.search(message)
     if place:
         evidence.append(f"in {place['file']}, line {place['line']}")
     return InvalidSpec(
         f"Ansible cannot load {main}",
         evidence=[printable(line) for line in evidence],
-        todo=[_choose_advice(reason, message)],
+        todo=[_choose_advice(reason, message), *load_errors.list_advice(reason, version)],
     )
 
 

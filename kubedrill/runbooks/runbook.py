@@ -11,6 +11,7 @@ from pathlib import Path
 from pydantic import TypeAdapter
 
 from kubedrill.errors import InvalidSpec
+from kubedrill.runbooks.ansible_versions import releases
 from kubedrill.system import paths
 
 # The suggestion in errors that have no better one.
@@ -59,7 +60,7 @@ class Runbook:
     upgrade_to: str = ""
     answer: str | None = None
     prepare: Path | None = None
-    ansible: str = "2.18"
+    ansible: str = releases.DEFAULT
 
     @property
     def is_playbook(self) -> bool:
@@ -91,6 +92,7 @@ def from_flags(
     upgrade_to: str | None = None,
     answer: str | None = None,
     prepare: str | None = None,
+    ansible: str | None = None,
 ) -> Runbook | None:
     """Return the runbook of these flags; None without `--runbook`.
 
@@ -100,7 +102,7 @@ def from_flags(
     if file is None:
         if prepare is not None:
             raise InvalidSpec("--prepare needs a runbook", todo=["add --runbook FILE"])
-        has_value = upgrade_to is not None or answer is not None
+        has_value = upgrade_to is not None or answer is not None or ansible is not None
         if arguments or variables or groups or on_control_planes or reports_output or has_value:
             raise InvalidSpec("a flag for runbooks lacks --runbook", todo=[SEE_THE_GUIDE])
         return None
@@ -115,11 +117,15 @@ def from_flags(
         upgrade_to="" if upgrade_to is None else _parse_version(upgrade_to),
         answer=answer,
         prepare=None if prepare is None else Path(prepare).expanduser().absolute(),
+        ansible=releases.DEFAULT if ansible is None else _parse_ansible(ansible),
     )
     _require_valid_groups(runbook.groups)
     if runbook.is_playbook and on_control_planes:
         message = "--on-control-planes is for scripts; a playbook names its own hosts"
         raise InvalidSpec(message, todo=["leave out --on-control-planes"])
+    if on_control_planes and ansible is not None and prepare is None:
+        message = "--on-control-planes runs the script on nodes, which have no Ansible"
+        raise InvalidSpec(message, todo=["leave out --ansible"])
     return runbook
 
 
@@ -149,6 +155,13 @@ def _parse_version(written: str) -> str:
         todo = ["write a version such as 1.34 or 1.34.3"]
         raise InvalidSpec(f"--upgrade-to '{written}' is no version of Kubernetes", todo=todo)
     return written.removeprefix("v")
+
+
+def _parse_ansible(written: str) -> str:
+    if written not in releases.RELEASES:
+        todo = [f"write one of these versions of ansible-core: {', '.join(releases.RELEASES)}"]
+        raise InvalidSpec(f"--ansible has no version '{written}'", todo=todo)
+    return written
 
 
 def _parse_pairs(flag: str, pairs: Sequence[str], pattern: str) -> dict[str, str]:

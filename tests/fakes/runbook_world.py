@@ -102,7 +102,7 @@ class FakeDownloads:
         self.done: set[str] = set()
         self.unchanged_components: list[str] = []
 
-    def ensure_image(self, docker: FakeDocker, say: Say) -> str:
+    def ensure_image(self, docker: FakeDocker, say: Say, _version: str) -> str:
         assert docker is self._world.docker
         say("building Ansible's image")
         return _ANSIBLE_IMAGE

@@ -18,6 +18,7 @@ from kubedrill.errors import (
 from kubedrill.images import build
 from kubedrill.providers.docker import daemon_host
 from kubedrill.runbooks import files, loading, placeholders, preparation, work
+from kubedrill.runbooks.ansible_versions import installed
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.preparing import prepare_file
 from kubedrill.runbooks.runbook import Runbook
@@ -53,6 +54,8 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     lines = [f"the runbook would get {file_count} of {runbook_files.directory}"]
     for path, reason in runbook_files.left_out.items():
         lines.append(f"  left out: {path} ({reason})")
+    if runbook.is_playbook:
+        lines += installed.list_notes(runbook.ansible, installed.find_version())
     try:
         lines += _load_preparation(console, runbook, runbook_files, spec)
         lines += _load_runbook(console, runbook, runbook_files, spec, expected_work)

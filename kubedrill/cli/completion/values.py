@@ -153,6 +153,12 @@ def _list_versions(_: str) -> list[str]:
     return list(versions.kubernetes_minors())
 
 
+def _list_ansible_versions(_: str) -> list[str]:
+    from kubedrill.runbooks.ansible_versions import releases
+
+    return list(releases.RELEASES)
+
+
 def _list_sources(_: str) -> list[str]:
     from kubedrill.images.selection import choices
 
@@ -185,6 +191,7 @@ def _list_severities(_: str) -> list[str]:
 
 # The source of each parameter. A key "COMMAND PARAMETER" applies only to that command.
 _SOURCES: dict[str, _Source] = {
+    "ansible": _list_ansible_versions,
     "checkpoint remove": _list_checkpoints,
     "component": _list_components,
     "drill": _list_drills,

@@ -122,6 +122,7 @@ def _explain_event() -> str:
             "a new cluster starts one minor version lower"
         ),
         "prepare": "run this playbook or script first, to add what your servers have",
+        "ansible": "the runbook's version of ansible-core: 2.16, 2.18 (the default) or 2.22",
         "answer": "type this text at each prompt of the runbook",
         "arguments": "for the runbook, as in a shell: --arguments='--tags reboot'",
         "variable": "extra variable of a playbook, or environment variable of a script; repeatable",
@@ -154,6 +155,7 @@ def _explain_event() -> str:
         "runbook": "FILE",
         "prepare": "FILE",
         "upgrade_to": "VERSION",
+        "ansible": "VERSION",
         "answer": "TEXT",
         "arguments": "WORDS",
         "variable": "NAME=VALUE",
@@ -181,6 +183,7 @@ def _explain_event() -> str:
             "runbook",
             "prepare",
             "upgrade_to",
+            "ansible",
             "arguments",
             "variable",
             "answer",
@@ -243,6 +246,7 @@ def scenario(
     answer: str | None = None,
     accept: _Repeated = None,
     prepare: str | None = None,
+    ansible: str | None = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -288,6 +292,7 @@ def scenario(
                 upgrade_to=upgrade_to,
                 answer=answer,
                 prepare=prepare,
+                ansible=ansible,
             ),
             watching=Watching.of(
                 url or (),

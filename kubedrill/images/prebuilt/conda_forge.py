@@ -131,6 +131,18 @@ def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
         ) from error
 
 
+def unpack(files: Mapping[str, str], directory: Path) -> None:
+    """Download packages, given as {path in the channel: SHA-256}, and unpack all into a directory.
+
+    Raises:
+        CommandFailed: a download failed, or has another checksum.
+    """
+    arguments = []
+    for path, sha256 in files.items():
+        arguments += [f"{CHANNEL}/{path}", sha256]
+    _client("fetch", str(directory), *arguments, timeout=_RELEASE_SECONDS)
+
+
 def _find_packages(part: str, version: str) -> Release:
     """Return a part's pinned packages, or else the newest build of that version in the index."""
     if files := find_pin(part, version).files:

@@ -200,14 +200,35 @@ def _is_in_rescue(task: Any) -> bool:
     return False
 
 
+def _drop_needless_marks(value: Any, *, is_variable: bool = False) -> Any:
+    """Keep Ansible's mark "unsafe" only on variables that could be taken for templates.
+
+    From 2.19, each text has that mark unless it comes straight from a file.
+    """
+    if isinstance(value, list):
+        return [_drop_needless_marks(item, is_variable=is_variable) for item in value]
+    if not isinstance(value, dict):
+        return value
+    if "__ansible_unsafe" in value:
+        text = value["__ansible_unsafe"]
+        return value if is_variable and "{" in text else text
+    return {
+        key: _drop_needless_marks(item, is_variable=is_variable or key == "variables")
+        for key, item in value.items()
+    }
+
+
 def main(subject: str, result: str, *arguments: str) -> None:
     """Write the inventory or playbook (`subject`), or Ansible's error, to the file `result`."""
     try:
         reader = AnsibleReader(list(arguments))
         found = reader.read_inventory() if subject == "inventory" else reader.read_playbook()
     except AnsibleError as error:
-        found = {"error": error.message}
-    Path(result).write_text(json.dumps(found, cls=AnsibleJSONEncoder, preprocess_unsafe=True))
+        # From 2.19, the message lacks the file and the line.
+        origin = getattr(error, "_formatted_source_context", None) or ""
+        found = {"error": f"{error.message}\n\n{origin}"}
+    marked = json.loads(json.dumps(found, cls=AnsibleJSONEncoder, preprocess_unsafe=True))
+    Path(result).write_text(json.dumps(_drop_needless_marks(marked)))
 
 
 if __name__ == "__main__":

@@ -34,6 +34,7 @@ from kubedrill.runbooks import (
     preparation,
     work,
 )
+from kubedrill.runbooks.ansible_versions import installed, releases
 from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.jump_host import JumpHost
@@ -140,7 +141,7 @@ class RunbookSession:
         """Validate the runbook, start the guard and the jump host, and install sshd on nodes."""
         lab = self._lab
         preparation.require_confinable(lab.cluster.spec)
-        image = ansible_image.ensure(Docker(), lab.say)
+        image = ansible_image.ensure(Docker(), lab.say, self.runbook.ansible)
         programs = preparation.fetch_programs(self.servers[0], lab.say)
         began = lab.now()
         with contextlib.ExitStack() as on_error, live_line.waiting_for("the nodes to be prepared"):
@@ -210,6 +211,10 @@ class RunbookSession:
     def _note_preparation(self, loaded: LoadedRunbook) -> None:
         lab = self._lab
         lab.fact("runbook", self.name)
+        if self.runbook.is_playbook or b"ansible" in self._files.contents[self._files.main]:
+            lab.fact("ansible-core", releases.RELEASES[self.runbook.ansible].core)
+            for note in installed.list_notes(self.runbook.ansible, installed.find_version()):
+                lab.note(note)
         left_out = [f"{path} ({why})" for path, why in self._files.left_out.items()]
         if left_out:
             lab.note(f"left out of the runbook's directory: {join_first_items(left_out)}")

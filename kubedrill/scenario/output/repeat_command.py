@@ -47,6 +47,7 @@ HARMLESS_FLAGS = (
     "prepare",
     "group",
     "upgrade_to",
+    "ansible",
     # Rehearsals.
     "filename",
     "chart",

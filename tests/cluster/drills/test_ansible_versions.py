@@ -1,0 +1,154 @@
+"""The loader and the callback plugin work with each version of `--ansible`.
+
+Each version needs an image, so these tests are apart from test_loading_playbooks.py.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
+from kubedrill.providers.files import tar_of
+from kubedrill.runbooks import ansible_call, ansible_image, files, loading, work
+from kubedrill.runbooks.assets import read_asset
+from kubedrill.runbooks.inventory import InventoryNode
+from kubedrill.runbooks.preparation import HOME
+from kubedrill.runbooks.runbook import EXAMPLE, Runbook
+
+pytestmark = [pytest.mark.engine, pytest.mark.slow]
+each_version = pytest.mark.parametrize("version", ansible_image.VERSIONS)
+OLDEST, NEWEST = ansible_image.VERSIONS[0], ansible_image.VERSIONS[-1]
+NODES = [
+    InventoryNode("lab-control-plane-1", "control-plane-1", "control-plane", "172.28.0.11"),
+    InventoryNode("lab-worker-1", "worker-1", "worker", "172.28.0.101"),
+]
+VAULT = "$ANSIBLE_VAULT;1.1;AES256\n" + (b"00\n00\n00").hex() + "\n"
+LOGGED_PLAYBOOK = """
+- name: Play
+  hosts: localhost
+  gather_facts: false
+  vars: {package: kubelet}
+  tasks:
+    - {name: Ask, pause: {prompt: "Sure?"}, register: reply}
+    - {name: Compare, assert: {that: "reply.user_input == 'yes'"}}
+    - {name: "Install {{ package }}", apt: {name: "{{ package }}"}, ignore_errors: true}
+    - {name: Loop, apt: {name: "{{ item }}"}, loop: [kubeadm], ignore_errors: true}
+    - name: Drain
+      kubernetes.core.k8s_drain:
+        name: a
+        kubeconfig:
+          current-context: a
+          contexts: [{name: a, context: {cluster: a}}]
+          clusters: [{name: a, cluster: {server: "http://127.0.0.1:1"}}]
+      ignore_errors: true
+    - {name: Break, shell: echo broken >&2; false}
+"""
+
+
+def load(directory: Path, version: str, texts: dict[str, str]) -> loading.LoadedRunbook:
+    for path, text in texts.items():
+        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (directory / path).write_text(text)
+    runbook = Runbook(directory / "a.yml", variables={"target": "anna"}, ansible=version)
+    return loading.load(runbook, files.collect(runbook), NODES, (), print)
+
+
+@each_version
+def test_a_repository_loads(tmp_path: Path, version: str) -> None:
+    texts = {
+        "a.yml": "- {hosts: '{{ target }}', tasks: [include_tasks: b.yml]}",
+        "b.yml": "- {command: etcdutl snapshot restore a.db, when: sure}\n- modprobe: {name: a}",
+        "ansible.cfg": "[defaults]\ninventory = hosts.yml\n",
+        "hosts.yml": "masters: {hosts: {anna: {url: '{{ a }}', raw: !unsafe '{{ b }}'}}}",
+        "group_vars/masters.yml": "{ansible_user: '{{ admin }}', admin: boss}",
+        "host_vars/anna.yml": "token: !vault |\n  " + VAULT.replace("\n", "\n  "),
+    }
+    loaded = load(tmp_path, version, texts)
+
+    assert "boss" in loaded.users
+    (warning,) = loaded.warnings
+    assert "restores etcd" in warning
+    inventory = json.loads(next(text for path, text in loaded.texts.items() if "invent" in path))
+    variables = inventory["all"]["hosts"]["lab-control-plane-1"]
+    assert variables["url"] == "{{ a }}"
+    assert variables["raw"] == {"__ansible_unsafe": "{{ b }}"}
+    assert list(variables["token"]) == ["__ansible_vault"]
+
+
+@each_version
+def test_the_example_loads(version: str) -> None:
+    runbook = Runbook(EXAMPLE.file.with_name("upgrade-cluster.yml"), ansible=version)
+    assert not loading.load(runbook, files.collect(runbook), NODES, list(work.Work), print).warnings
+
+
+@each_version
+def test_an_encrypted_file_is_named(tmp_path: Path, version: str) -> None:
+    texts = {"a.yml": "- {hosts: all, vars_files: [v.yml]}", "v.yml": VAULT}
+    with pytest.raises(InvalidSpec, match=r"needs v\.yml, which is encrypted"):
+        load(tmp_path, version, texts)
+
+
+@pytest.mark.parametrize(
+    ("version", "texts", "other"),
+    [
+        (OLDEST, {"a.yml": "- hosts: all\n  tasks:\n    - mount_facts: {}"}, NEWEST),
+        (OLDEST, {"a.yml": "- {hosts: all, validate_argspec: false}"}, NEWEST),
+        (
+            NEWEST,
+            {"a.yml": "- hosts: all", "ansible.cfg": "[defaults]\nstdout_callback=yaml"},
+            OLDEST,
+        ),
+    ],
+)
+def test_a_refusal_names_a_version_that_loads(
+    tmp_path: Path, version: str, texts: dict[str, str], other: str
+) -> None:
+    with pytest.raises(InvalidSpec) as refusal:
+        load(tmp_path, version, texts)
+    assert f"--ansible {other}" in refusal.value.todo[-1]
+    load(tmp_path, other, texts)
+
+
+@each_version
+def test_a_refusal_names_the_line(tmp_path: Path, version: str) -> None:
+    with pytest.raises(InvalidSpec) as refusal:
+        load(tmp_path, version, {"a.yml": "- hosts: all\n  tasks:\n    - a.b.c: {}"})
+    assert "in a.yml, line 3" in refusal.value.evidence
+    assert "requirements.yml" in refusal.value.todo[0]
+
+
+@each_version
+def test_the_callback_logs_and_answers(version: str) -> None:
+    texts = {
+        "/usr/lib/python3/dist-packages/ansible/plugins/callback/callback.py": read_asset(
+            "callback.py"
+        ),
+        f"{HOME}/a.yml": LOGGED_PLAYBOOK,
+    }
+    script = f"""cd {HOME}; ansible-playbook --version >&2; ansible-playbook a.yml >&2 </dev/null
+        cat tasks; echo; cat package-tasks"""
+    docker = Docker()
+    result, _ = docker.run_once(
+        ansible_image.ensure(docker, print, version),
+        ["env", *ansible_call.ENVIRONMENT, "KUBEDRILL_ANSWER=yes", "sh", "-c", script],
+        host={},
+        labels={TEMPORARY_LABEL: "ansible"},
+        archives=[("/", tar_of({path: (text.encode(), 0o644) for path, text in texts.items()}))],
+    )
+    print(result.stderr)
+
+    assert f"[core {version}." in result.stderr
+    assert "is not supported" not in result.stderr
+    assert "Connection refused" in result.stderr  # so the client for Kubernetes works
+    assert "callback" not in result.stderr.partition("PLAY")[2]
+    tasks, _, package_tasks = result.stdout.partition("\n\n")
+    events = [line.split("\t")[1:4] for line in tasks.splitlines()]
+    names = [subject for kind, subject, _ in events if kind == "task"]
+    assert names == ["Ask", "Compare", "Install {{ package }}", "Loop", "Drain", "Break"]
+    assert ["failed", "localhost", "broken"] in events
+    packages = [json.loads(line)[1]["name"] for line in package_tasks.splitlines()]
+    assert packages[:2] == ["kubelet", "kubeadm"]
