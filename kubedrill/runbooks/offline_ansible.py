@@ -170,7 +170,7 @@ def as_refusal(main: str, message: str, version: str = releases.DEFAULT) -> Inva
     `main` is the playbook's file name, and `version` the minor version of Ansible.
     """
     message = message.replace(f"{FILES_DIR}/", "")
-    encrypted = re.search(r"Decryption failed \(.*?\)(?: on (\S+))?", message)
+    encrypted = re.search(r"Decryption failed \(.*?\)(?:(?: on|\.\s+Origin:) ([^\s:]+))?", message)
     if encrypted:
         file = encrypted[1] or "a file"
         return InvalidSpec(f"{main} needs {file}, which is encrypted", todo=[_VAULT_ADVICE])
@@ -178,7 +178,7 @@ def as_refusal(main: str, message: str, version: str = releases.DEFAULT) -> Inva
     # Keep only the first paragraph, as one line.
     reason = " ".join(message.strip().split("\n\n")[0].split())
     # Drop the search path: the container's directories mean nothing to the user.
-    reason = re.sub(r"( was not found) in \S+", r"\1", reason)
+    reason = re.sub(r"( was not found) in:? \S+", r"\1", reason)
     evidence = [reason.partition(" on the Ansible Controller")[0][:400]]
     place = _PLACE.search(message)
     if place:
@@ -191,7 +191,7 @@ def as_refusal(main: str, message: str, version: str = releases.DEFAULT) -> Inva
 
 
 def _choose_advice(reason: str, whole_message: str) -> str:
-    if re.search(r"the role '.*' was not found|couldn't resolve module", reason):
+    if re.search(r"[Tt]he role '.*' was not found|couldn't resolve module", reason):
         return f"if a role or a collection is missing, {_MISSING_ROLE_ADVICE}"
     if re.search(r"(?i)vault (format|envelope)", whole_message):
         return f"an encrypted file is damaged; {_VAULT_ADVICE}"

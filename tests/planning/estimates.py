@@ -16,6 +16,7 @@ CLUSTER = 30
 BUILDS = {
     "contract/*[vagrant": 480,
     "test_address_drill.py": 120,
+    "test_ansible_versions.py": 120,
     "test_bench_peer.py": 120,
     "test_broken_first_run.py": 120,
     "test_containerd_store.py": 45,
@@ -106,6 +107,7 @@ TESTS: dict[str, float] = {
     "test_hardened_cluster.py": 15,
     "test_loaded_cluster.py": 180,
     "test_loaded_images.py": 25,
+    "test_ansible_versions.py": 6,
     "test_loading_playbooks.py": 5,
     "test_long_pause.py": 270,
     "test_lost_members.py": 210,

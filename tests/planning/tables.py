@@ -78,6 +78,7 @@ _GUARD = "test_endpoints.py*the_guard"
 _RUNBOOK_GUARD = "test_maintenance.py*the_guard"
 _UPGRADES = "test_runbook_upgrades.py*{}"
 _RESTORES = "test_runbook_restores.py*{}"
+_ANSIBLE = ("test_ansible_versions.py",)
 _PLUGIN = "test_network_plugin.py*{}"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
@@ -85,6 +86,11 @@ _LOST = "test_controller_drills.py*control_plane_lost"
 # these, a changed drill asks for DRILL_TESTS, and a changed test file for its own tests.
 CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/endpoints/": (_GUARD,),
+    "kubedrill/runbooks/ansible_image.py": _ANSIBLE,
+    "kubedrill/runbooks/assets/ansible.toml": _ANSIBLE,
+    "kubedrill/runbooks/assets/callback.py": _ANSIBLE,
+    "kubedrill/runbooks/assets/install_ansible.sh": _ANSIBLE,
+    "kubedrill/runbooks/assets/load.py": _ANSIBLE,
     "kubedrill/runbooks/": (
         "test_loading_playbooks.py",
         "test_newer_nftables.py",

@@ -69,7 +69,7 @@ class AnsibleReader:
             variables |= get_vars_from_path(self._loader, self._directory, [host], "task")
         except AnsibleError as error:
             # Only record the error. It matters only if kubedrill maps a node to this host.
-            return {**summary, "error": error.message}
+            return {**summary, "error": _describe_error(error)}
         return summary
 
     def read_playbook(self) -> dict[str, Any]:
@@ -200,6 +200,12 @@ def _is_in_rescue(task: Any) -> bool:
     return False
 
 
+def _describe_error(error: Any) -> str:
+    """Return the message with its file and line, which are apart from it since 2.19."""
+    source = getattr(error, "_formatted_source_context", None) or ""
+    return "\n\n".join([error.message, *source.splitlines()[:1]])
+
+
 def _drop_needless_marks(value: Any, *, is_variable: bool = False) -> Any:
     """Keep Ansible's mark "unsafe" only on variables that could be taken for templates.
 
@@ -224,9 +230,7 @@ def main(subject: str, result: str, *arguments: str) -> None:
         reader = AnsibleReader(list(arguments))
         found = reader.read_inventory() if subject == "inventory" else reader.read_playbook()
     except AnsibleError as error:
-        # From 2.19, the message lacks the file and the line.
-        origin = getattr(error, "_formatted_source_context", None) or ""
-        found = {"error": f"{error.message}\n\n{origin}"}
+        found = {"error": _describe_error(error)}
     marked = json.loads(json.dumps(found, cls=AnsibleJSONEncoder, preprocess_unsafe=True))
     Path(result).write_text(json.dumps(_drop_needless_marks(marked)))
 

@@ -114,10 +114,12 @@ def test_a_refusal_names_a_version_that_loads(
 
 
 @each_version
-def test_a_refusal_names_the_line(tmp_path: Path, version: str) -> None:
+def test_a_missing_role_is_named_with_its_line(tmp_path: Path, version: str) -> None:
     with pytest.raises(InvalidSpec) as refusal:
-        load(tmp_path, version, {"a.yml": "- hosts: all\n  tasks:\n    - a.b.c: {}"})
-    assert "in a.yml, line 3" in refusal.value.evidence
+        load(tmp_path, version, {"a.yml": "- hosts: all\n  roles:\n    - patch"})
+    reason, place = refusal.value.evidence
+    assert reason.lower() == "the role 'patch' was not found"
+    assert place == "in a.yml, line 3"
     assert "requirements.yml" in refusal.value.todo[0]
 
 
