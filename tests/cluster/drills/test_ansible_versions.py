@@ -141,7 +141,6 @@ def test_the_callback_logs_and_answers(version: str) -> None:
         labels={TEMPORARY_LABEL: "ansible"},
         archives=[("/", tar_of({path: (text.encode(), 0o644) for path, text in texts.items()}))],
     )
-    print(result.stderr)
 
     assert f"[core {version}." in result.stderr
     assert "is not supported" not in result.stderr
