@@ -216,7 +216,7 @@ class Requirement:
         return "lane" in self.rule
 
 
-OmissionKind = Literal["edit", "unread", "connection", "setting", "node-traffic", "record"]
+OmissionKind = Literal["edit", "unread", "connection", "setting", "node-traffic", "record", "limit"]
 
 
 @dataclass(frozen=True)
@@ -228,7 +228,8 @@ class RunOmission:
             'unread' is a part of the source with such edits that could not be read. 'setting' is
             any other difference from the user's cluster or file. 'connection' is one of the
             runbook's that the firewall blocked, and 'node-traffic' one of the nodes' own.
-            'record' is a node's record of the runbook's work that could not be read.
+            'record' is a node's record of the runbook's work that could not be read. 'limit' is
+            some of the nodes of one role, which the runbook's `--limit` left out.
         name: how `--accept` names it; '' if no claim can rest on it.
         text: what was left out or blocked, as a clause.
     """

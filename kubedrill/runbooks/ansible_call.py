@@ -6,9 +6,9 @@ paths inside the container.
 
 from __future__ import annotations
 
-import argparse
 import posixpath
-from collections.abc import Sequence
+import re
+from collections.abc import Iterator, Mapping, Sequence
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.preparation import HOME
@@ -39,28 +39,112 @@ ENVIRONMENT = (
     f"ANSIBLE_VAULT_IDENTITY_LIST={DUMMY_PASSWORD_FILE}",
 )
 _INVENTORY_FILE_NAME = "kubedrill-inventory.json"
+# The options of `ansible-playbook` that kubedrill reads, each with its spellings. Ansible accepts
+# any abbreviation that is unique, so the long ones are written as REQUIRED[OPTIONAL].
+_SPELLINGS = {
+    "-i": "-i --i[nventory-file]",
+    "-e": "-e --e[xtra-vars]",
+    "-l": "-l --lim[it]",
+    "--vault-id": "--vault-i[d] --vault-p[assword-file] --vault-p[ass-file]",
+    "--private-key": "--p[rivate-key] --k[ey-file]",
+    "--ask-pass": "-k -K -J --ask-p[ass] --ask-b[ecome-pass] --ask-v[ault-password]",
+}
+_CREDENTIAL_OPTIONS = ("--vault-id", "--private-key", "--ask-pass")
+# Short options without a value, to which another option is joined, as in -bi.
+_JOINED_OPTIONS = re.compile(r"(?s)-([vbCDkKJ]+)([ielkKJ].*)")
 
 
-def split_arguments(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
+def _find_option(flag: str) -> str:
+    """Return the key in _SPELLINGS of a flag; '' if it has none."""
+    for option, spellings in _SPELLINGS.items():
+        for spelling in spellings.split():
+            required, _, optional = spelling.rstrip("]").partition("[")
+            if flag.startswith(required) and (required + optional).startswith(flag):
+                return option
+    return ""
+
+
+def _read_options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Yield (key in _SPELLINGS, value) for each such option, and ('', word) for other words."""
+    words = list(arguments)
+    while words:
+        word = words.pop(0)
+        joined = _JOINED_OPTIONS.fullmatch(word)
+        if joined:
+            words[:0] = [*(f"-{letter}" for letter in joined[1]), f"-{joined[2]}"]
+            continue
+        flag = word.partition("=")[0] if word.startswith("--") else word[:2]
+        option = _find_option(flag)
+        if not option:
+            yield "", word
+        elif option == "--ask-pass":
+            yield option, ""
+            if flag != word and not word.startswith("--"):
+                words.insert(0, f"-{word[2:]}")
+        elif flag != word:
+            yield option, word.removeprefix(flag).removeprefix("=")
+        elif words and not words[0].startswith("-"):
+            yield option, words.pop(0)
+        else:
+            raise InvalidSpec(f"in --arguments, {flag} lacks a value", todo=["correct --arguments"])
+
+
+def list_vault_passwords(arguments: Sequence[str]) -> list[str]:
+    """Return the values of the options that name a vault's password. Any words are accepted."""
+    values = []
+    for word, following in zip(arguments, [*arguments[1:], ""], strict=False):
+        flag, equals, value = word.partition("=")
+        if _find_option(flag) == "--vault-id":
+            values.append(value if equals else following)
+    return values
+
+
+def list_inventory_paths(arguments: Sequence[str]) -> list[str]:
+    """Return the values of `-i`, but for lists of hosts, such as `a,b`."""
+    options = _read_options(arguments)
+    return [value for option, value in options if option == "-i" and "," not in value]
+
+
+def list_value_files(arguments: Sequence[str]) -> list[str]:
+    """Return the files of `-e @FILE` and `--limit @FILE`."""
+    files = []
+    for option, value in _read_options(arguments):
+        if option in ("-e", "-l") and value.startswith("@"):
+            files.append(value[1:])
+    return files
+
+
+def list_limit(arguments: Sequence[str]) -> list[str]:
+    """Return only the words of `--limit`."""
+    return [f"--limit={value}" for option, value in _read_options(arguments) if option == "-l"]
+
+
+def split_arguments(
+    arguments: Sequence[str], copies: Mapping[str, str] | None = None
+) -> tuple[list[str], list[str]]:
     """Split the user's arguments for `ansible-playbook` into inventories and other arguments.
 
-    Options for credentials are dropped: the parser consumes them, and their values are ignored.
+    Options for credentials are dropped.
+
+    Args:
+        copies: for each path in the arguments, the path of its copy.
     """
-    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
-    parser.add_argument("-i", "--inventory", "--inventory-file", action="append", default=[])
-    parser.add_argument("--private-key", "--key-file")
-    parser.add_argument("--vault-password-file", "--vault-pass-file", "--vault-id")
-    prompt_flags = ("-k", "--ask-pass", "-K", "--ask-become-pass", "-J", "--ask-vault-pass")
-    parser.add_argument(*prompt_flags, "--ask-vault-password", action="store_true")
-    try:
-        parsed, others = parser.parse_known_args(arguments)
-    except argparse.ArgumentError as error:
-        raise InvalidSpec(f"in --arguments, {error}", todo=["correct --arguments"]) from error
-    return parsed.inventory, others
+    copies = copies or {}
+    inventories = []
+    others = []
+    for option, value in _read_options(arguments):
+        if not option:
+            others.append(value)
+        elif option == "-i":
+            inventories.append(copies.get(value, value))
+        elif option not in _CREDENTIAL_OPTIONS:
+            is_copied = value.startswith("@") and value[1:] in copies
+            others += [option, f"@{copies[value[1:]]}" if is_copied else value]
+    return inventories, others
 
 
 def list_arguments(main: str, inventories: Sequence[str], others: Sequence[str]) -> list[str]:
-    """Return the arguments of `ansible-playbook`. `main` is the playbook's path in FILES_DIR."""
+    """Return the arguments of `ansible-playbook`. `main` is the playbook's relative path."""
     options = [f"--inventory={inventory}" for inventory in inventories]
     return [*options, f"--extra-vars=@{VARIABLES_FILE}", f"./{main}", *others]
 
@@ -72,7 +156,7 @@ def place_inventories(sources: Sequence[str], paths: Sequence[str]) -> list[str]
 
     Args:
         sources: absolute paths of the user's inventories. They need not exist.
-        paths: all files of the playbook's directory, relative to FILES_DIR.
+        paths: all copied files, absolute or relative to FILES_DIR.
     """
     full_paths = [posixpath.join(FILES_DIR, path) for path in paths]
     places = []

@@ -82,11 +82,16 @@ class UserGroup:
 
 @dataclass(frozen=True)
 class UserInventory:
-    """The user's inventory, as Ansible has read it. Some of its `sources` may not exist."""
+    """The user's inventory, as Ansible has read it. Some of its `sources` may not exist.
+
+    Args:
+        within_limit: the hosts that `--limit` selects; None without that option.
+    """
 
     sources: list[str] = field(default_factory=list)
     groups: dict[str, UserGroup] = field(default_factory=dict)
     hosts: dict[str, UserHost] = field(default_factory=dict)
+    within_limit: list[str] | None = None
 
 
 class InventoryMap:
@@ -262,6 +267,7 @@ class InventoryMap:
                 name for name, host_role in self._role_by_host.items() if host_role == role
             ]
             free_hosts = [name for name in role_hosts if name not in self._nodes_from_flag]
+            free_hosts = self._apply_limit(free_hosts)
             if not free_hosts:
                 continue
             free_nodes = [node for node in self._nodes if node.role == role]
@@ -269,6 +275,25 @@ class InventoryMap:
             for index, node in enumerate(free_nodes):
                 hosts[node.key] = free_hosts[min(index, len(free_hosts) - 1)]
         return {node.key: hosts[node.key] for node in self._nodes if node.key in hosts}
+
+    def _apply_limit(self, names: list[str]) -> list[str]:
+        """Return the hosts of one role that nodes may stand for, those within `--limit` first.
+
+        An inventory may hold several clusters. A host outside the limit counts as part of the same
+        cluster if the hosts within the limit have all of its groups.
+        """
+        within_limit = self._inventory.within_limit
+        if not within_limit:
+            return names
+        hosts = self._inventory.hosts
+        limit_groups = {group for name in within_limit for group in hosts[name].groups}
+        selected = [name for name in names if name in within_limit]
+        others = [name for name in names if name not in within_limit]
+        if selected:
+            return selected + [name for name in others if limit_groups >= set(hosts[name].groups)]
+        shared = {name: len(limit_groups.intersection(hosts[name].groups)) for name in others}
+        most_shared = max(shared.values(), default=0)
+        return [name for name in others if shared[name] == most_shared]
 
     def _list_variables(self, node: InventoryNode) -> dict[str, Any]:
         """Return a node's variables: those of its host, with the node's own name and address."""

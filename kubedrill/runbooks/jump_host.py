@@ -181,15 +181,16 @@ class JumpHost:
         else:
             call = self._build_script_call(runbook, loaded)
         reset = running_tasks.build_reset(is_playbook=runbook.is_playbook)
+        start = loaded.files.locate()
         texts = {
             **loaded.texts,
             f"{HOME}/trace.sh": _BASH_TRACE_SCRIPT,
-            f"{HOME}/run.sh": f"set -e\n{reset}\ncd {FILES_DIR}\n{call}\n",
+            f"{HOME}/run.sh": f"set -e\n{reset}\ncd {shlex.quote(start)}\n{call}\n",
         }
         # The user's kubeconfigs were not copied. Put the test cluster's kubeconfig in their place.
         for path, reason in loaded.files.left_out.items():
             if reason == KUBECONFIG:
-                texts[f"{FILES_DIR}/{path}"] = self.read("kubeconfig")
+                texts[loaded.files.locate(path)] = self.read("kubeconfig")
         self.node.write([File(path, text) for path, text in texts.items()])
         self._cursor = OutputCursor()
         # Run in a new session, whose ID is saved so that `list_leftovers` can find its processes.
@@ -232,12 +233,13 @@ class JumpHost:
         if not runbook.on_control_planes:
             traced_call = f"BASH_ENV={HOME}/trace.sh {call_on(self.node)}"
             return f"{_build_task_marker(main)}\n{answers}{traced_call}"
+        start = shlex.quote(loaded.files.locate())
         lines = []
         for control_plane in self._control_planes:
             lines.append(_build_task_marker(f"{main} on {control_plane.name}"))
-            lines.append(f"rsync --archive --delete ./ {control_plane.name}:{FILES_DIR}")
+            lines.append(f"rsync --archive --delete {FILES_DIR}/ {control_plane.name}:{FILES_DIR}")
             remote_call = shlex.join(
-                ["ssh", control_plane.name, f"cd {FILES_DIR} && {call_on(control_plane)}"]
+                ["ssh", control_plane.name, f"cd {start} && {call_on(control_plane)}"]
             )
             lines.append(answers + remote_call)
         return "\n".join(lines)

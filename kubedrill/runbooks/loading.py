@@ -7,15 +7,18 @@ has a host. No running cluster is needed for this.
 from __future__ import annotations
 
 import json
+import posixpath
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.results.run import RunOmission
 from kubedrill.runbooks import ansible_call, ansible_image, offline_ansible, placeholders, work
 from kubedrill.runbooks.files import RunbookFiles
 from kubedrill.runbooks.inventory import InventoryMap, InventoryNode, UserInventory
+from kubedrill.runbooks.layouts import limits, script_syntax
 from kubedrill.runbooks.offline_ansible import LoadedPlay, LoadedTask, OfflineAnsible
 from kubedrill.runbooks.runbook import SEE_THE_GUIDE, Runbook
 from kubedrill.runbooks.work import PlannedWork, Work
@@ -37,6 +40,7 @@ class LoadedRunbook:
         made_groups: patterns for the names of the groups that `group_by` makes.
         notes: messages for the user about what was left out or replaced.
         warnings: why the run may end without a verdict.
+        omissions: what the run will not test. Each is also among the warnings.
     """
 
     files: RunbookFiles
@@ -48,6 +52,7 @@ class LoadedRunbook:
     made_groups: Sequence[str] = ()
     notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    omissions: Sequence[RunOmission] = ()
 
 
 def load(
@@ -73,13 +78,16 @@ def load(
         return load_playbook(runbook, files, nodes, checked_work, ansible)
 
     _require_runnable_script(runbook, files.main, text)
+    notes = _check_syntax(files, text)
     planned_work = list(work.find_in_script(files.main, text))
     return LoadedRunbook(
         files,
         InventoryMap(UserInventory(), nodes, runbook.groups),
         [("/", files.pack(ansible_call.FILES_DIR))],
         users=files.list_users(runbook),
-        warnings=_require_checked(planned_work, checked_work),
+        notes=notes,
+        warnings=[*files.missing, *_require_checked(planned_work, checked_work)],
+        omissions=[RunOmission("setting", "", sentence) for sentence in files.missing],
     )
 
 
@@ -97,13 +105,16 @@ def load_playbook(
     error = ansible.fetch_requirements()
     if error:
         notes.append(f"requirements.yml could not be installed: {error}")
-    sources, other_arguments = ansible_call.split_arguments(runbook.arguments)
+    sources, other_arguments = ansible_call.split_arguments(runbook.arguments, files.named)
+    limit = ansible_call.list_limit(other_arguments)
     texts = {ansible_call.VARIABLES_FILE: json.dumps(dict(runbook.variables))}
-    user_inventory = _read_user_inventory(ansible, files, sources, texts)
+    user_inventory = _read_user_inventory(ansible, files, sources, limit, texts)
 
     inventory = InventoryMap(user_inventory, nodes, runbook.groups)
     _require_readable_hosts(files.main, user_inventory, inventory)
-    inventory_paths = ansible_call.place_inventories(user_inventory.sources, list(files.contents))
+    start = files.locate()
+    paths = [posixpath.normpath(f"{start}/{path}") for path in files.contents]
+    inventory_paths = ansible_call.place_inventories(user_inventory.sources, paths)
     texts |= dict.fromkeys(inventory_paths, json.dumps(inventory.build()))
     arguments = ansible_call.list_arguments(files.main, inventory_paths, other_arguments)
     try:
@@ -113,10 +124,12 @@ def load_playbook(
         evidence = [*refusal.evidence, *notes]
         raise InvalidSpec(refusal.what, evidence=evidence, todo=refusal.todo) from None
 
+    omissions = limits.list_omissions(nodes, playbook.within_limit, user_inventory)
     tasks = [task for play in playbook.plays for task in play.tasks]
     made_groups = [_to_group_pattern(task) for task in tasks if task.module == "group_by"]
     _require_answers(runbook, playbook.plays, tasks)
     warnings = _require_hosts(files.main, playbook.plays, inventory, made_groups)
+    warnings += map(limits.describe, omissions)
     warnings += _list_unused_groups(runbook, files, user_inventory)
     warnings += _require_checked(_list_planned_work(tasks), checked_work)
     notes += _describe_inventory(user_inventory, inventory, playbook.group_variables)
@@ -131,19 +144,22 @@ def load_playbook(
         made_groups=made_groups,
         notes=notes,
         warnings=warnings,
+        omissions=omissions,
     )
 
 
 def _read_user_inventory(
-    ansible: OfflineAnsible, files: RunbookFiles, sources: Sequence[str], texts: Mapping[str, str]
+    ansible: OfflineAnsible,
+    files: RunbookFiles,
+    sources: Sequence[str],
+    limit: Sequence[str],
+    texts: Mapping[str, str],
 ) -> UserInventory:
     """Let Ansible read the user's own inventory. Raise if `sources` name one without hosts."""
-    # The paths must be relative to the copied directory.
-    sources = [source.removeprefix(f"{files.directory}/") for source in sources]
-    arguments = ansible_call.list_arguments(files.main, sources, [])
+    arguments = ansible_call.list_arguments(files.main, sources, limit)
     user_inventory = ansible.read_inventory(arguments, texts)
     if sources and not user_inventory.hosts:
-        todo = [f"name an existing file with hosts, in {files.directory}"]
+        todo = ["name a file that lists its hosts: an inventory has no network here"]
         raise InvalidSpec(f"Ansible finds no host in {', '.join(sources)}", todo=todo)
     return user_inventory
 
@@ -171,6 +187,17 @@ def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
     if prompt and runbook.answer is None:
         line = text.count("\n", 0, prompt.start()) + 1
         raise InvalidSpec(f"{name}:{line} prompts for input", todo=[_ADD_ANSWER])
+
+
+def _check_syntax(files: RunbookFiles, text: str) -> list[str]:
+    """Raise if a script, or a file that it sources, has bad syntax. Return a note if unchecked."""
+    interpreter = script_syntax.find_interpreter(text)
+    if not script_syntax.can_check(interpreter):
+        return [f"the syntax of {files.main} was not checked: no check for {interpreter} is here"]
+    for path in (files.main, *files.sourced):
+        content = files.contents.get(path, b"").decode(errors="replace")
+        script_syntax.require_valid(path, content, interpreter)
+    return []
 
 
 def _require_answers(

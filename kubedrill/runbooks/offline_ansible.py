@@ -36,7 +36,7 @@ _LOADER = f"{HOME}/load.py"
 # The loader's own output goes to stderr, so that what the user's plugins print cannot mix with the
 # JSON result.
 _LOAD_SCRIPT = f"""\
-cd {FILES_DIR}; subject=$1; shift
+cd "$1"; subject=$2; shift 2
 timeout {_TIMEOUT} ansible-python -P {_LOADER} "$subject" /tmp/result "$@" </dev/null >&2 &&
     cat /tmp/result"""
 _REQUIREMENTS_FILE_NAME = re.compile(r"((roles|collections)/)?requirements\.ya?ml")
@@ -80,10 +80,15 @@ class LoadedPlay:
 
 @dataclass(frozen=True)
 class LoadedPlaybook:
-    """The plays of a playbook, and the names of the variables that group_vars gives the nodes."""
+    """The plays of a playbook, and the names of the variables that group_vars gives the nodes.
+
+    Args:
+        within_limit: the names of the nodes that `--limit` selects; None without that option.
+    """
 
     plays: list[LoadedPlay]
     group_variables: list[str]
+    within_limit: list[str] | None = None
 
 
 class OfflineAnsible:
@@ -146,9 +151,10 @@ class OfflineAnsible:
         """Run the loader for `subject` ('inventory' or 'playbook'), and parse its result."""
         texts = {**texts, _LOADER: read_asset("load.py")}
         generated_files = tar_of({path: (text.encode(), 0o644) for path, text in texts.items()})
+        script = ["sh", "-c", _LOAD_SCRIPT, "sh", self._files.locate(), subject, *arguments]
         result, _ = self._docker.run_once(
             self._image,
-            ["env", *ENVIRONMENT, "sh", "-c", _LOAD_SCRIPT, "sh", subject, *arguments],
+            ["env", *ENVIRONMENT, *script],
             host={"cap_drop": ["ALL"]},
             labels={TEMPORARY_LABEL: "ansible"},
             archives=[*self.archives, ("/", generated_files)],

@@ -31,6 +31,7 @@ from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 
 _RESTORING_DRILL = "etcd-disaster"
+_MAX_NAMED = 5
 # A placeholder for node addresses, since the cluster does not exist yet. It is from a range that is
 # reserved for documentation.
 _PLACEHOLDER_ADDRESS = "192.0.2.1"
@@ -52,6 +53,10 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
 
     file_count = several(len(runbook_files.contents), "file")
     lines = [f"the runbook would get {file_count} of {runbook_files.directory}"]
+    outside = [path for path in runbook_files.contents if path.startswith("../")]
+    if outside:
+        more = f" and {len(outside) - _MAX_NAMED} more" if len(outside) > _MAX_NAMED else ""
+        lines.append(f"  of these, from elsewhere: {', '.join(outside[:_MAX_NAMED])}{more}")
     for path, reason in runbook_files.left_out.items():
         lines.append(f"  left out: {path} ({reason})")
     if runbook.is_playbook:
@@ -82,6 +87,10 @@ def _load_runbook(
         loaded = loading.load(
             runbook, runbook_files, _build_inventory(spec), expected_work, console.say
         )
+    except dry_run.Stopped:
+        unchecked = f"{runbook_files.main} was NOT checked, since --dry does not fetch Ansible"
+        _warn(console, [f"{unchecked}; a real run checks it before it makes a cluster"])
+        raise
     except (BuildFailed, DaemonUnavailable, MissingPrerequisite) as error:
         # The problem is this host, not the runbook, so only warn. The drill will meet the same
         # problem, and end as inconclusive.

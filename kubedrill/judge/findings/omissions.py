@@ -29,6 +29,7 @@ _REFUTES: dict[tuple[DrillClaim, OmissionKind], bool] = {
     (DrillClaim.KEEPS_SETTINGS, "unread"): False,
     (DrillClaim.RUNBOOK_HAS_WORKED, "connection"): False,
     (DrillClaim.RUNBOOK_HAS_WORKED, "record"): False,
+    (DrillClaim.RUNBOOK_HAS_WORKED, "limit"): False,
     (DrillClaim.PREPARATION_HAS_WORKED, "connection"): False,
 }
 

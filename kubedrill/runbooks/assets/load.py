@@ -55,7 +55,19 @@ class AnsibleReader:
             children = [child.name for child in group.child_groups]
             groups[name] = {"variables": group.vars, "children": children}
         hosts = {name: self._read_host(host) for name, host in self._inventory.hosts.items()}
-        return {"sources": list(self._inventory._sources), "groups": groups, "hosts": hosts}
+        return {
+            "sources": list(self._inventory._sources),
+            "groups": groups,
+            "hosts": hosts,
+            "within_limit": self._list_hosts_within_limit(),
+        }
+
+    def _list_hosts_within_limit(self) -> list[str] | None:
+        """Return the hosts that --limit selects; None without that option."""
+        if not context.CLIARGS["subset"]:
+            return None
+        self._inventory.subset(context.CLIARGS["subset"])
+        return [host.name for host in self._inventory.get_hosts("all")]
 
     def _read_host(self, host: Any) -> dict[str, Any]:
         """Return a host's groups, and its variables from the inventory and from host_vars."""
@@ -76,11 +88,14 @@ class AnsibleReader:
         """Return the plays and tasks, and the users and variables of the inventory's hosts."""
         if not callback_loader.has_plugin(constants.DEFAULT_STDOUT_CALLBACK):
             raise AnsibleError(f"the callback {constants.DEFAULT_STDOUT_CALLBACK} was not found")
-        # Called for its exception: it raises if --limit matches no host.
-        CLI.get_host_list(self._inventory, context.CLIARGS["subset"])
+        within_limit = self._list_hosts_within_limit()
         playbook = Playbook.load(self._path, variable_manager=self._variables, loader=self._loader)
         plays = [self._read_play(play) for play in playbook.get_plays()]
-        return {"plays": plays, "group_variables": sorted(self._list_group_variables())}
+        return {
+            "plays": plays,
+            "group_variables": sorted(self._list_group_variables()),
+            "within_limit": within_limit,
+        }
 
     def _list_group_variables(self) -> set[str]:
         """Return the names of the variables in the files of group_vars."""

@@ -220,6 +220,8 @@ class RunbookSession:
             lab.note(f"left out of the runbook's directory: {join_first_items(left_out)}")
         for note in loaded.notes:
             lab.note(printable(note))
+        for omission in loaded.omissions:
+            lab.note(printable(omission.text))
 
     def create_preparation(self) -> RunbookSession | None:
         """Return a session for `--prepare` that has begun with this one; None without that flag."""
@@ -443,6 +445,7 @@ class RunbookSession:
         self._note_node_traffic()
         self._note_changed_manifests()
         self._add_omissions(self._list_unread_records())
+        self._add_omissions(self._loaded.omissions if self._loaded else ())
 
     def add_undecided(self, wanted: str, seen: str) -> None:
         """Add an undecided requirement, which keeps the run from passing, unless `seen` is ''.
