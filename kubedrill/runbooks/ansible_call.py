@@ -114,9 +114,13 @@ def list_value_files(arguments: Sequence[str]) -> list[str]:
     return files
 
 
-def list_limit(arguments: Sequence[str]) -> list[str]:
-    """Return only the words of `--limit`."""
-    return [f"--limit={value}" for option, value in _read_options(arguments) if option == "-l"]
+def select_options(arguments: Sequence[str], *names: str) -> list[str]:
+    """Return only some of `--inventory`, `--extra-vars` and `--limit`, each as NAME=VALUE."""
+    options = list(_read_options(arguments))
+    selected = []
+    for name in names:
+        selected += [f"{name}={value}" for key, value in options if key == _find_option(name)]
+    return selected
 
 
 def split_arguments(

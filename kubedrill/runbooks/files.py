@@ -12,7 +12,7 @@ import posixpath
 import re
 import tarfile
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -131,7 +131,8 @@ class RunbookFiles:
         return buffer.getvalue()
 
 
-def collect(runbook: Runbook) -> RunbookFiles:
+def collect(runbook: Runbook, other_arguments: Sequence[str] = ()) -> RunbookFiles:
+    """Return the files to copy. `other_arguments` are only searched for passwords of vaults."""
     try:
         file = runbook.file.resolve()
         roles.require_no_role(file)
@@ -143,7 +144,10 @@ def collect(runbook: Runbook) -> RunbookFiles:
             files = _collect_for_playbook(runbook, file, directory)
         else:
             files = _collect_for_script(runbook, file)
-        _keep_back_vault_passwords(runbook, files)
+        arguments = [*runbook.arguments, *other_arguments]
+        texts = {files.directory / path: content for path, content in files.contents.items()}
+        passwords = vault_passwords.read(arguments, runbook.variables, directory, texts)
+        _keep_back(passwords, files)
     except (OSError, RuntimeError) as error:
         # Path.resolve() raises RuntimeError for a loop of symbolic links.
         message = f"cannot read {runbook.file}"
@@ -227,7 +231,7 @@ class _FileReader:
 
     def add_argument(self, written: str) -> Path:
         """Add a path of the arguments, also a hidden one. Return it as an absolute path."""
-        expanded = os.path.expanduser(written)
+        expanded = Path(written).expanduser()
         candidates = [base / expanded for base in (Path.cwd(), self.files.directory)]
         found = next((path for path in candidates if written and path.exists()), None)
         if found is None:
@@ -275,7 +279,7 @@ class _FileReader:
 
     def _add_sourced_file(self, file: Path) -> str:
         """Return why a file could not be added, as a clause; '' if it was."""
-        if not os.path.isfile(file):
+        if not file.is_file():
             return "does not exist"
         reason = "hidden"
         if not self._is_hidden(file) and not self._is_hidden(file.resolve()):
@@ -325,9 +329,9 @@ class _FileReader:
         self.files.links[path] = os.path.relpath(link.resolve(), link.parent)
 
     def _add_content(self, file: Path) -> None:
-        if not file.is_file():
-            return
         path = self._to_path(file)
+        if path in self._sizes or not file.is_file():
+            return
         self._count(path, file.stat().st_size)
         reason = _find_secret(file.resolve())
         if reason:
@@ -361,7 +365,7 @@ class _FileReader:
 
 
 def _is_environment(directory: Path) -> bool:
-    return any(os.path.exists(directory / marker) for marker in _ENVIRONMENT_MARKERS)
+    return any((directory / marker).exists() for marker in _ENVIRONMENT_MARKERS)
 
 
 def _find_largest(weights: dict[str, int]) -> str:
@@ -376,13 +380,12 @@ def _find_largest(weights: dict[str, int]) -> str:
     return str(max(heavy, key=lambda part: len(part.parts), default=totals.most_common(1)[0][0]))
 
 
-def _keep_back_vault_passwords(runbook: Runbook, files: RunbookFiles) -> None:
+def _keep_back(passwords: set[bytes], files: RunbookFiles) -> None:
     """Remove each file that is a vault's password, and raise if another file contains one.
 
     This is the last step, and it compares contents. So neither the way by which a file came in, nor
     a link or a second copy, can get a password past it.
     """
-    passwords = vault_passwords.read(runbook, files.directory, files.contents)
     searched = [password for password in passwords if len(password) >= _MIN_SEARCHED_PASSWORD]
     for path, content in list(files.contents.items()):
         if content.strip() in passwords:

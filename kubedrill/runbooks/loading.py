@@ -106,7 +106,7 @@ def load_playbook(
     if error:
         notes.append(f"requirements.yml could not be installed: {error}")
     sources, other_arguments = ansible_call.split_arguments(runbook.arguments, files.named)
-    limit = ansible_call.list_limit(other_arguments)
+    limit = ansible_call.select_options(other_arguments, "--limit")
     texts = {ansible_call.VARIABLES_FILE: json.dumps(dict(runbook.variables))}
     user_inventory = _read_user_inventory(ansible, files, sources, limit, texts)
 

@@ -6,14 +6,13 @@ files where the runbook expects them.
 
 from __future__ import annotations
 
-import argparse
+import os
 import posixpath
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.runbooks import files, loading
-from kubedrill.runbooks.ansible_call import FILES_DIR
+from kubedrill.runbooks import ansible_call, files, loading
 from kubedrill.runbooks.files import RunbookFiles
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.loading import LoadedRunbook
@@ -23,11 +22,7 @@ from kubedrill.runbooks.work import Work
 # Where a directory from elsewhere goes, inside the runbook's. No file of the user's is hidden.
 _SUBDIRECTORY = ".prepare"
 # The options of `ansible-playbook` that decide hosts and variables.
-_SHARED_OPTIONS = (
-    ("--inventory", "--inventory-file", "-i"),
-    ("--extra-vars", "-e"),
-    ("--limit", "-l"),
-)
+_SHARED_OPTIONS = ("--inventory", "--extra-vars", "--limit")
 
 
 @dataclass(frozen=True)
@@ -51,13 +46,13 @@ def load(
     if not runbook.prepare.is_file():
         todo = ["name a playbook or a script"]
         raise InvalidSpec(f"--prepare: {runbook.prepare} is no file", todo=todo)
-    # With the runbook's arguments, since they may name the password of a vault.
     arguments = runbook.arguments if runbook.is_playbook else ()
     step = replace(
         runbook, file=runbook.prepare, prepare=None, arguments=arguments, on_control_planes=False
     )
     try:
-        all_files, own_files = _place(files.collect(step), runbook_files)
+        collected = files.collect(replace(step, arguments=()), other_arguments=runbook.arguments)
+        all_files, own_files = _place(collected, runbook_files)
         step = choose_inputs(step, nodes)
         loaded = loading.load(step, all_files, nodes, tuple(Work), say)
     except InvalidSpec as error:
@@ -65,7 +60,7 @@ def load(
         raise InvalidSpec(message, evidence=error.evidence, todo=error.todo) from error
     if own_files:
         # Only this archive has the files' modes.
-        archive = ("/", own_files.pack(f"{FILES_DIR}/{_SUBDIRECTORY}"))
+        archive = ("/", own_files.pack(runbook_files.locate(_SUBDIRECTORY)))
         loaded = replace(loaded, archives=[*loaded.archives, archive])
     return LoadedPreparation(step, loaded, own_files)
 
@@ -73,7 +68,8 @@ def load(
 def choose_inputs(step: Runbook, nodes: Sequence[InventoryNode]) -> Runbook:
     """Give a playbook the runbook's hosts and variables, and a script the names of the nodes."""
     if step.is_playbook:
-        return replace(step, arguments=_select_shared_options(step.arguments))
+        options = ansible_call.select_options(step.arguments, *_SHARED_OPTIONS)
+        return replace(step, arguments=tuple(options))
     planes = [node for node in nodes if node.role == "control-plane"]
     names = {
         "KUBEDRILL_NODES": " ".join(node.name for node in nodes),
@@ -82,30 +78,27 @@ def choose_inputs(step: Runbook, nodes: Sequence[InventoryNode]) -> Runbook:
     return replace(step, arguments=(), variables={**names, **step.variables})
 
 
-def _select_shared_options(arguments: Sequence[str]) -> tuple[str, ...]:
-    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
-    for names in _SHARED_OPTIONS:
-        parser.add_argument(*names, dest=names[0], action="append", default=[])
-    try:
-        parsed, _ = parser.parse_known_args(arguments)
-    except argparse.ArgumentError as error:
-        raise InvalidSpec(f"in --arguments, {error}", todo=["correct --arguments"]) from error
-    return tuple(f"{name}={value}" for name, values in vars(parsed).items() for value in values)
-
-
 def _place(own: RunbookFiles, base: RunbookFiles) -> tuple[RunbookFiles, RunbookFiles | None]:
     """Return the runbook's files with the preparation as `main`, and the files that it adds."""
-    if own.directory.is_relative_to(base.directory):
-        main = (own.directory / own.main).relative_to(base.directory).as_posix()
-        if main in base.contents:
-            return _link_variables(replace(base, main=main), base.main), None
+    needed = [own.directory / path for path in (own.main, *own.sourced)]
+    main, *sourced = [os.path.relpath(file, base.directory) for file in needed]
+    if all(path in base.contents for path in (main, *sourced)):
+        shared = replace(base, main=main, sourced=sourced, missing=own.missing)
+        return _link_variables(shared, base.main), None
     own = _leave_out_as(own, base)
+    start = own.locate(below=_SUBDIRECTORY)
+
+    def move(path: str) -> str:
+        return posixpath.normpath(f"{start}/{path}")
+
     joined = replace(
         base,
-        main=f"{_SUBDIRECTORY}/{own.main}",
-        contents=base.contents | {f"{_SUBDIRECTORY}/{k}": v for k, v in own.contents.items()},
-        links=base.links | {f"{_SUBDIRECTORY}/{k}": v for k, v in own.links.items()},
-        left_out=base.left_out | {f"{_SUBDIRECTORY}/{k}": v for k, v in own.left_out.items()},
+        main=move(own.main),
+        contents=base.contents | {move(path): data for path, data in own.contents.items()},
+        links=base.links | {move(path): target for path, target in own.links.items()},
+        left_out=base.left_out | {move(path): reason for path, reason in own.left_out.items()},
+        sourced=[move(path) for path in own.sourced],
+        missing=own.missing,
     )
     return _link_variables(joined, base.main), own
 
