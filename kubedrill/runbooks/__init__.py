@@ -11,7 +11,7 @@ Terms:
 - task log: the log of when each Ansible task or script line began.
 - work: an upgrade, a package installation or an etcd restore. A runbook that does such work cannot
   pass a drill that does not check it.
-- excuse: a cause of failure that exists only in the test cluster, such as its lack of internet
-  access. It makes the run inconclusive instead of failed. A "mistake" would occur in production
-  too.
+- stop: the end of a runbook that broke off. Its cause is a "mistake" if it would occur in
+  production too, and fails the run. Any other makes the run inconclusive.
+- excuse: a cause of failure that may exist only in the test cluster, such as a missing command.
 """

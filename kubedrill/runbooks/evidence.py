@@ -6,6 +6,7 @@ clock.
 
 from __future__ import annotations
 
+import json
 import math
 import re
 from collections.abc import Iterator, Mapping
@@ -22,22 +23,36 @@ _SHUTDOWN_SECONDS = 5
 
 @dataclass(frozen=True)
 class TaskFailure:
-    """A task that failed on a node. `error` is output of the runbook, and so may hold a secret."""
+    """A task that failed on a node. Its errors are output, and so may hold a secret.
+
+    Args:
+        error: the beginning of the error, for display.
+        full_error: the message and stderr of the task, and of the failed items of its loop.
+    """
 
     task: str
     node: str
     error: str
     is_ignored: bool
+    full_error: str = ""
+    module: str = ""
+    has_retried: bool = False
 
 
 @dataclass
 class TaskLog:
-    """The tasks of a playbook, or the lines of a script. `plays` has each play's name and hosts."""
+    """The tasks of a playbook, or the lines of a script.
+
+    Args:
+        plays: each play's name and hosts.
+        survivors: the hosts that reached the end of the playbook, if only by a `rescue`.
+    """
 
     tasks: list[Phase] = field(default_factory=list)
     failures: list[TaskFailure] = field(default_factory=list)
     plays: list[tuple[str, str]] = field(default_factory=list)
     plays_without_hosts: list[str] = field(default_factory=list)
+    survivors: set[str] = field(default_factory=set)
 
     def describe_moment(self, window: Window) -> str:
         """Name the tasks that ran at some time of a window: 'during the task "Reboot"'."""
@@ -73,10 +88,28 @@ def parse_tasks(text: str, run_start: float, end: float) -> TaskLog:
         elif kind in ("failed", "ignored"):
             failure = TaskFailure(current_task, subject, detail, is_ignored=kind == "ignored")
             log.failures.append(failure)
+        elif kind == "error" and log.failures:  # it follows the line of its failure
+            log.failures[-1] = _add_error(log.failures[-1], detail)
+        elif kind == "survived":
+            log.survivors.add(subject)
     # The log has only the starts. Each task lasts until the next one begins.
     for (start, name), (next_start, _) in pairwise([*task_starts, (end, "")]):
         log.tasks.append(Phase(name, start, max(start, next_start)))
     return log
+
+
+def _add_error(failure: TaskFailure, detail: str) -> TaskFailure:
+    try:
+        error = json.loads(detail)
+    except json.JSONDecodeError:  # the log was read in the middle of this line
+        return failure
+    return replace(
+        failure,
+        task=error["task"],
+        full_error=error["text"],
+        module=error["module"],
+        has_retried=error["retries"],
+    )
 
 
 @dataclass(frozen=True)

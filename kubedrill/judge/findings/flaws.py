@@ -9,6 +9,9 @@ from kubedrill.results.run import Requirement, Run
 
 # The `kind` of these requirements.
 FLAWS_KIND = "flaws"
+# Keys of `Requirement.found`: the step to a decision, and the side of a runbook's stop.
+NEXT_STEP = "next"
+SIDE = "side"
 
 
 @dataclass(frozen=True)
@@ -37,6 +40,21 @@ def require_none(text: str, flaws: Sequence[Flaw], otherwise: str) -> Requiremen
         proven=bool(flaws),
         found={"problems": problems, "cures": cures},
     )
+
+
+def leave_undecided(text: str, obstacle: Flaw) -> Requirement:
+    """Return a requirement that an obstacle kept from being tested."""
+    found = {NEXT_STEP: obstacle.cure}
+    return Requirement(text, obstacle.problem, ok=False, undecided="other", found=found)
+
+
+def list_steps_to_a_decision(run: Run) -> list[str]:
+    undecided = [item for item in run.requirements if item.state == "undecided"]
+    return [item.found[NEXT_STEP] for item in undecided if item.found.get(NEXT_STEP)]
+
+
+def has_runbook_stopped(run: Run) -> bool:
+    return any(SIDE in item.found for item in run.requirements)
 
 
 def find_missed(run: Run) -> Requirement | None:

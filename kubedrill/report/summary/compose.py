@@ -16,6 +16,7 @@ from kubedrill.judge.findings import (
     lost_settings,
     omissions,
 )
+from kubedrill.judge.requirements import ANSWERED, AWAKE
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
@@ -27,7 +28,10 @@ from kubedrill.results.run import Requirement, Run
 
 _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
 _READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
-_REPEAT = NextStep("remove that obstacle, and run the same command again")
+_STEPS_BY_RUN_FLAW = {
+    AWAKE: NextStep("keep your machine awake, and run the same command again"),
+    ANSWERED: NextStep("check the port and the path of that probe, and that its pods are ready"),
+}
 
 
 def summarize(run: Run, context: RunContext) -> RunSummary:
@@ -144,13 +148,17 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
     steps = [diagnosis.step] if diagnosis.step else []
-    steps += _advise_on_omissions(run)
+    steps += map(NextStep, flaws.list_steps_to_a_decision(run))
+    if not flaws.has_runbook_stopped(run):  # no `--accept` lets it run further
+        steps += _advise_on_omissions(run)
     if not run.is_rehearsal and not run.is_cluster_temporary:
         steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
         return steps
     if run.verdict == "inconclusive":
-        return [_REPEAT]
+        kinds = [item.kind for item in sentences.list_unmet(run)]
+        steps = [step for kind, step in _STEPS_BY_RUN_FLAW.items() if kind in kinds]
+        return steps or [_READ_THE_LOGS]
     return [_FIX_AND_REPEAT if has_cause else _READ_THE_LOGS]
 
 

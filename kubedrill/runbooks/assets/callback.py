@@ -20,6 +20,8 @@ _LOG = Path("/var/lib/kubedrill-runbook/tasks")
 _PACKAGE_TASKS = _LOG.with_name("package-tasks")
 _RUNNING = _LOG.with_name("running")
 _PACKAGE_MODULES = ("apt", "package", "dnf", "yum")
+_ERROR_KEYS = ("msg", "stderr", "module_stderr", "failed_when_result")
+_MAX_ERROR = 4000
 # The environment variable that holds the value of `--answer`.
 _ANSWER = "KUBEDRILL_ANSWER"
 # By host: the name of its running task.
@@ -50,6 +52,23 @@ def _write_running_tasks() -> None:
 def _end_task(result: Any) -> None:
     _running_tasks.pop(result._host.get_name(), None)
     _write_running_tasks()
+
+
+def _write_error(result: Any) -> None:
+    """Log all that a failed task says of its error, as JSON. The diagnosis reads it."""
+    parts = [result._result, *result._result.get("results", [])]
+    texts = []
+    for part in parts:
+        if isinstance(part, dict) and (part is result._result or part.get("failed")):
+            texts += [str(part[key])[-_MAX_ERROR:] for key in _ERROR_KEYS if part.get(key)]
+    error = {
+        "task": " ".join(_read_name(result._task).split())[:300],
+        "module": result._task.action.rpartition(".")[2],
+        "text": "\n".join(dict.fromkeys(texts))[-2 * _MAX_ERROR :],
+        "retries": bool(result._task.until or result._result.get("attempts")),
+    }
+    with _LOG.open("a") as log:
+        log.write(f"{time.time():.3f}\terror\t{result._host.get_name()}\t{json.dumps(error)}\n")
 
 
 def _read_name(item: Any) -> str:
@@ -123,5 +142,12 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
         self.v2_runner_on_ok(result)
         error = result._result.get("stderr") or result._result.get("msg", "")
         _write("ignored" if ignore_errors else "failed", result._host.get_name(), error)
+        _write_error(result)
 
     v2_runner_on_unreachable = v2_runner_on_failed
+
+    def v2_playbook_on_stats(self, stats: Any) -> None:
+        """Log the hosts whose failures were all rescued."""
+        for host in stats.processed:
+            if not stats.failures.get(host) and not stats.dark.get(host):
+                _write("survived", host)

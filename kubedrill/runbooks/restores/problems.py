@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks.restores.members import MemberView
 from kubedrill.runbooks.restores.programs import EtcdOutlook
+from kubedrill.runbooks.stops.model import FailedStep, StopCause, StopSide
 
 # The names of the two markers.
 IN_SNAPSHOT = "in-the-snapshot"
@@ -27,6 +28,7 @@ _RESTORE_ALL_ADVICE = (
 )
 _NUMBER_WORDS = {2: "two", 3: "three", 4: "four", 5: "five"}
 _REMOVED_COMMAND = re.compile(r"(?m)^etcdctl\b.*?\b(snapshot (?:restore|status))\b")
+_REFUSED_COMMAND = re.compile(r"unknown (flag|command)|etcdctl snapshot <subcommand>")
 
 
 @dataclass(frozen=True)
@@ -230,11 +232,28 @@ def is_restored(markers: Collection[str] | None) -> bool:
     return markers is not None and IN_SNAPSHOT in markers and AFTER_SNAPSHOT not in markers
 
 
-def list_removed_commands(commands: str, version: str) -> list[str]:
-    """Return the etcdctl subcommands in a command log that etcd 3.6 has removed.
-
-    `version` is that of the cluster's etcd. From 3.6 on, the result is empty.
-    """
-    if not re.match(r"3\.[0-5]\.", version):
-        return []
+def list_removed_commands(commands: str) -> list[str]:
+    """Return the etcdctl subcommands in a command log that etcd 3.6 has removed."""
     return list(dict.fromkeys(_REMOVED_COMMAND.findall(commands)))
+
+
+def describe_removed_command(command: str, version: str) -> str:
+    """Name a removed subcommand and its cure. `version` is that of etcdctl; '' if it is unknown."""
+    ran = f"etcdctl {version}" if version else "the cluster's own etcdctl"
+    return (
+        f"it calls `etcdctl {command}`, which etcd 3.6 has removed; write `etcdutl {command}`. "
+        f"Here {ran} ran; your servers' may differ: Ubuntu 24.04's etcd-client has 3.4"
+    )
+
+
+def explain_removed_command(step: FailedStep, commands: str) -> StopCause | None:
+    """Return a cause if etcdctl refused a subcommand. An older etcdctl in production accepts it."""
+    removed = list_removed_commands(commands)
+    if not removed or not _REFUSED_COMMAND.search(step.error):
+        return None
+    command = removed[-1]
+    return StopCause(
+        StopSide.UNKNOWN,
+        f"this etcdctl no longer has `{command}`",
+        f"write `etcdutl {command}`, without etcdctl's flags for endpoints and certificates",
+    )

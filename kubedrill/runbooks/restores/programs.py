@@ -6,6 +6,7 @@ be read, everything may still change.
 
 from __future__ import annotations
 
+import re
 from enum import Enum
 
 from kubedrill.errors import KubedrillError
@@ -72,3 +73,13 @@ def is_kubelet_stopped(node: Node) -> bool:
 
 def _run(node: Node, *command: str) -> list[str]:
     return node.run(command, check=False, show=False, timeout=30).stdout.split()
+
+
+def read_etcdctl_version(node: Node) -> str:
+    """Return the version of the etcdctl that a runbook finds on a node; '' if it is unknown."""
+    try:
+        output = node.run(["etcdctl", "version"], check=False, show=False, timeout=30).stdout
+    except KubedrillError:  # the node is down
+        return ""
+    version = re.search(r"etcdctl version: ([\d.]+)", output)
+    return version[1] if version else ""

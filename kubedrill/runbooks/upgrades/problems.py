@@ -12,9 +12,9 @@ from dataclasses import dataclass
 
 from kubedrill.config import versions
 from kubedrill.judge.findings.flaws import Flaw
-from kubedrill.runbooks import excuses
 from kubedrill.runbooks.evidence import NodeHistory, ProgramRun, TaskLog
 from kubedrill.runbooks.preparation import PACKAGE_REVISION
+from kubedrill.runbooks.stops.model import StopCause, StopSide
 from kubedrill.runbooks.upgrades import repository
 from kubedrill.runbooks.upgrades.node_packages import NodePackages
 
@@ -35,17 +35,23 @@ _FAILED_API_CALL = re.compile(
 _API_RESTART_SECONDS = 30
 # Errors that the runbook would get in production, too.
 _MISTAKES_BY_PATTERN = {
-    r"Held packages were changed": Flaw(
-        "apt refused to change a held package", "release the package first: apt-mark unhold"
+    r"Held packages were changed": StopCause(
+        StopSide.PRODUCTION,
+        "apt refused to change a held package",
+        "release the package first: apt-mark unhold",
+        "apt",
     ),
-    r"than the kubeadm (minor )?(release|version)": Flaw(
-        "kubeadm is older than the version to apply", "install the new kubeadm first"
+    r"than the kubeadm (minor )?(release|version)": StopCause(
+        StopSide.PRODUCTION,
+        "kubeadm is older than the version to apply",
+        "install the new kubeadm first",
+        "kubeadm",
     ),
-    r"cannot delete DaemonSet-managed": Flaw(
-        "the drain refused the pods of DaemonSets", "add --ignore-daemonsets to kubectl drain"
-    ),
-    r"unknown flag: --delete-local-data": Flaw(
-        "kubectl drain no longer has --delete-local-data", "write --delete-emptydir-data"
+    r"unknown flag: --delete-local-data": StopCause(
+        StopSide.PRODUCTION,
+        "kubectl drain no longer has --delete-local-data",
+        "write --delete-emptydir-data",
+        "drain",
     ),
 }
 
@@ -61,45 +67,46 @@ class UpgradedNode:
     packages: NodePackages
 
 
-@dataclass(frozen=True)
-class FailureCauses:
-    """Why steps of a runbook failed: its own mistakes, and what only this cluster lacks."""
-
-    mistakes: Sequence[Flaw] = ()
-    excuse: str = ""
-
-
-def diagnose(output: str, nodes: Sequence[UpgradedNode], old: str, new: str) -> FailureCauses:
-    """Return the causes that a runbook's output shows, given the nodes on which it failed."""
-    excuse = excuses.find(output)
-    mistakes = [
-        flaw for pattern, flaw in _MISTAKES_BY_PATTERN.items() if re.search(pattern, output)
-    ]
-    missing = _NO_SUCH_VERSION.search(output)
-    if missing:
-        requested = missing[1] or missing[2]
-        apt_mistakes = list(_explain_missing_version(requested, nodes, old, new))
-        if not apt_mistakes:
-            excuse = f"it asks apt for {requested}, and apt has {new}-{PACKAGE_REVISION} here"
-        mistakes = apt_mistakes or mistakes
-    # An excuse overrides all mistakes: what looks like a mistake may be its consequence.
-    return FailureCauses(excuse=excuse) if excuse else FailureCauses(mistakes)
+def explain_error(
+    error: str, nodes: Sequence[UpgradedNode], old: str, new: str
+) -> StopCause | None:
+    """Return the cause of an error of apt, kubeadm or kubectl, given the nodes that had it."""
+    missing = _NO_SUCH_VERSION.search(error)
+    if not missing:
+        mistakes = _MISTAKES_BY_PATTERN.items()
+        return next((cause for pattern, cause in mistakes if re.search(pattern, error)), None)
+    requested = missing[1] or missing[2]
+    flaws = list(_explain_missing_version(requested, nodes, old, new))
+    if flaws:
+        problem = "; ".join(flaw.problem for flaw in flaws)
+        return StopCause(
+            StopSide.PRODUCTION, problem, "; ".join(flaw.cure for flaw in flaws), "apt"
+        )
+    offered = f"{new}-{PACKAGE_REVISION}"
+    return StopCause(
+        StopSide.TEST_CLUSTER,
+        f"it asks apt for {requested}, and apt has {offered} here",
+        f"set the runbook's version to {new} with --variable, and update apt before it installs",
+    )
 
 
-def explain_failed_api_call(output: str, nodes: Sequence[UpgradedNode], ended_at: float) -> str:
-    """Return why the API failed a runbook that ended at `ended_at`; '' if no cause was observed.
+def explain_failed_api_call(
+    error: str, nodes: Sequence[UpgradedNode], ended_at: float
+) -> StopCause | None:
+    """Return why the API failed a runbook that ended at `ended_at`, if a cause was observed.
 
     kubeadm restarts each API server, and a kubelet of a new minor version may restart it again.
-    Whether a task runs into such a restart depends on timing, so this is only an excuse.
+    Whether a task runs into such a restart depends on timing.
     """
-    if not _FAILED_API_CALL.search(output):
-        return ""
+    if not _FAILED_API_CALL.search(error):
+        return None
     for node in nodes:
         for server in _list_runs(node, _API_SERVER):
             # The process may end after the runbook, since a server first closes its port.
             if abs(server.end - ended_at) < _API_RESTART_SECONDS:
-                return f"the API server on {node.name} restarted just then, so let that task retry"
-    return ""
+                problem = f"the API server on {node.name} restarted just then"
+                return StopCause(StopSide.UNKNOWN, problem, "let that task retry")
+    return None
 
 
 def _explain_missing_version(
@@ -173,8 +180,46 @@ def _describe_missing_restart(state: str, moment: str, nodes: Sequence[str]) -> 
     kubelet = f"the kubelet on {', '.join(nodes)}"
     return Flaw(
         f"{kubelet} still {state}: it was installed {moment}, and not restarted",
-        "after the installation, run: systemctl daemon-reload && systemctl restart kubelet",
+        "after the installation, run: systemctl daemon-reload && systemctl restart kubelet; "
+        "only a server with needrestart, as Ubuntu 24.04 has it, does that by itself",
     )
+
+
+def describe_early_kubelets(nodes: Sequence[UpgradedNode], log: TaskLog) -> str:
+    """Warn of kubelets that were installed while their API servers were older; '' if none was."""
+    control_planes = {node.address: node for node in nodes if node.role == "control-plane"}
+    early = [node for node in nodes if _was_installed_early(node, control_planes)]
+    if not early:
+        return ""
+    first_at = min(node.packages.written[_KUBELET] for node in early)
+    return (
+        f"the kubelet on {', '.join(node.name for node in early)} was installed before its API "
+        f"servers were upgraded, first {log.describe_moment((first_at, first_at))}. On Ubuntu, "
+        "needrestart restarts it at once, and it is then newer than they are; "
+        "install each kubelet after `kubeadm upgrade` on its node"
+    )
+
+
+def _was_installed_early(node: UpgradedNode, control_planes: Mapping[str, UpgradedNode]) -> bool:
+    installed_at = node.packages.written.get(_KUBELET)
+    version = node.packages.installed.get(_KUBELET)
+    kubelets = _list_runs(node, _KUBELET)
+    if installed_at is None or not version or not kubelets:
+        return False
+    for control_plane in _list_reachable(kubelets[-1], control_planes):
+        for server in _list_runs(control_plane, _API_SERVER):
+            is_older = _read_minor_version(server) < versions.number(version)[:2]
+            if is_older and installed_at < server.end:
+                return True
+    return False
+
+
+def _list_reachable(
+    kubelet: ProgramRun, control_planes: Mapping[str, UpgradedNode]
+) -> list[UpgradedNode]:
+    if kubelet.server in control_planes:
+        return [control_planes[kubelet.server]]
+    return list(control_planes.values())  # a load balancer leads to all of them
 
 
 def list_skews(nodes: Sequence[UpgradedNode], log: TaskLog) -> list[Flaw]:
@@ -196,11 +241,7 @@ def _find_skews(
 ) -> Iterator[tuple[float, str]]:
     """Yield the start and a description of each time a node's kubelet was newer than its server."""
     for kubelet in _list_runs(node, _KUBELET):
-        if kubelet.server in control_planes:
-            reachable = [control_planes[kubelet.server]]
-        else:  # the address of a load balancer, which leads to all of them
-            reachable = list(control_planes.values())
-        for control_plane in reachable:
+        for control_plane in _list_reachable(kubelet, control_planes):
             for server in _list_runs(control_plane, _API_SERVER):
                 overlap_start = max(kubelet.start, server.start)
                 overlaps = overlap_start < min(kubelet.end, server.end)

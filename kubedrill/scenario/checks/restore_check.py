@@ -27,10 +27,12 @@ from kubedrill.runbooks.restores import members, problems, programs
 from kubedrill.runbooks.restores.members import MemberView
 from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT, RestoreTrace
 from kubedrill.runbooks.runbook import Runbook
+from kubedrill.runbooks.stops import diagnosis, known_errors
+from kubedrill.runbooks.stops.model import FailedStep, StopCause
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline, prepare_step, recovery
-from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
+from kubedrill.scenario.checks.runbook_session import RunbookSession
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system import live_line
 from kubedrill.system.wait import CheckResult
@@ -127,11 +129,12 @@ class RestoreCheck:
         self._began_at = self._lab.now()
         session.run()
         session.await_background_jobs()
-        if session.has_broken_off:
-            reasons = filter(None, [session.problem, session.find_excuse()])
-            session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
+        session.judge_stop(self._explain_stop)
         session.flag_unchecked_work(session.list_unchecked_work())
         session.flag_unknown_groups()
+
+    def _explain_stop(self, step: FailedStep) -> StopCause | None:
+        return problems.explain_removed_command(step, self._session.read_commands())
 
     def require_working_cluster(self) -> None:
         """Require the snapshot's data, one etcd, and a cluster that acts on a new write."""
@@ -181,7 +184,8 @@ class RestoreCheck:
             self._add_met(_HAS_MEMBERS, several(len(self._members), "member"))
             self._add_met(_SERVERS_AGREE, "they do")
             return True
-        excuse = self._session.find_excuse()
+        session = self._session
+        excuse = session.describe_block() or known_errors.find_excuse(session.output)
         if excuse and not self._read_traces() and not good_news:
             excused = Flaw(f"nothing was restored, but {excuse}", "")
             self._add_undecided(_Miss(_HAS_DATA, [excused]))
@@ -236,6 +240,9 @@ class RestoreCheck:
     def _add_undecided(self, miss: _Miss, excuse: str = "") -> None:
         # Its kind tells the runner not to wait for a healthy cluster.
         requirement = replace(self._build_requirement(miss), proven=False)
+        if not self._session.has_broken_off:  # a stop has its own next step
+            found = {**requirement.found, flaws.NEXT_STEP: diagnosis.SUPPLY_THE_LACK}
+            requirement = replace(requirement, found=found)
         self._lab.add_requirement(rules.mark_undecided(requirement, excuse))
 
     def _build_requirement(self, miss: _Miss) -> Requirement:
@@ -342,10 +349,10 @@ class RestoreCheck:
             )
 
     def _note_removed_commands(self) -> None:
-        version = next((member.version for member in self._members if member.version), "")
-        for command in problems.list_removed_commands(self._session.read_commands(), version):
-            removal = f"etcd {version} accepts `etcdctl {command}`, but 3.6 has removed it"
-            self._lab.note(f"warning: {removal}; write `etcdutl {command}`")
+        commands = problems.list_removed_commands(self._session.read_commands())
+        version = programs.read_etcdctl_version(self._etcd_nodes[0]) if commands else ""
+        for command in commands:
+            self._lab.note(f"warning: {problems.describe_removed_command(command, version)}")
 
 
 def _find_first(*candidates: _Miss) -> _Miss | None:

@@ -26,10 +26,11 @@ from kubedrill.probes import manifest
 from kubedrill.results.run import Requirement, Window
 from kubedrill.runbooks import evidence, work
 from kubedrill.runbooks.runbook import Runbook
+from kubedrill.runbooks.stops.diagnosis import SUPPLY_THE_LACK
 from kubedrill.runbooks.upgrades import add_ons
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario.checks import prepare_step, recovery, wholeness
-from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
+from kubedrill.scenario.checks.runbook_session import RunbookSession
 from kubedrill.scenario.checks.upgrade_check import UpgradeCheck
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line
@@ -138,13 +139,10 @@ class RunbookCheck:
                 f"{Work.RESTORE.advice}"
             )
         session.flag_unchecked_work(unchecked)
-        if not session.has_broken_off:
-            return
         if self._upgrade:
-            self._upgrade.judge_aborted_runbook()
+            session.judge_stop(self._upgrade.explain_stop)
         else:
-            reasons = filter(None, [session.problem, session.find_excuse()])
-            session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
+            session.judge_stop()
 
     def _judge_unhealthy_cluster(self, timeout: TimedOut, wait_began: float) -> None:
         lab = self._lab
@@ -257,6 +255,8 @@ class RunbookCheck:
             session.add_undecided(
                 "the runbook changes something",
                 "nothing was rebooted, restarted, drained or renewed",
+                "if its tasks were skipped, set what they depend on with --variable, "
+                "or create it with --prepare FILE",
             )
 
     def sum_up(self) -> None:
@@ -351,7 +351,9 @@ class RunbookCheck:
         whole = Requirement(_IS_WHOLE, seen, not damage, rule, proven=is_damage_certain)
         hindrance = self._session.find_hindrance()
         if damage and hindrance:
-            whole = rules.mark_undecided(replace(whole, proven=False), hindrance)
+            # A stop has its own next step.
+            found = {} if self._session.has_broken_off else {flaws.NEXT_STEP: SUPPLY_THE_LACK}
+            whole = rules.mark_undecided(replace(whole, proven=False, found=found), hindrance)
         self._lab.add_requirement(whole, [waited] if waited else ())
 
     def _record_histories(self) -> None:

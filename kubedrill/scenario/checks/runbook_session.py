@@ -12,19 +12,17 @@ from typing import TypeVar
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.judge import requirements as rules
-from kubedrill.judge.findings import omissions
+from kubedrill.judge.findings import flaws, omissions
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.results.run import FaultSpan, Requirement, RunOmission
+from kubedrill.results.run import FaultSpan, RunOmission
 from kubedrill.runbooks import (
     ansible_image,
     blocked,
     evidence,
-    excuses,
     files,
     jump_host,
     loading,
@@ -35,7 +33,7 @@ from kubedrill.runbooks import (
     work,
 )
 from kubedrill.runbooks.ansible_versions import installed, releases
-from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
+from kubedrill.runbooks.evidence import NodeHistory, TaskLog
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.jump_host import JumpHost
 from kubedrill.runbooks.loading import LoadedRunbook
@@ -44,6 +42,8 @@ from kubedrill.runbooks.manifests import Manifests
 from kubedrill.runbooks.preparing import prepare_file
 from kubedrill.runbooks.preparing.prepare_file import LoadedPreparation
 from kubedrill.runbooks.runbook import Runbook
+from kubedrill.runbooks.stops import diagnosis, known_errors, steps
+from kubedrill.runbooks.stops.model import FailedStep, StopCause, StopContext
 from kubedrill.runbooks.upgrades import images, offer, repository
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
 from kubedrill.runbooks.work import Work
@@ -57,8 +57,6 @@ T = TypeVar("T")
 
 # The longest time for which a runbook may run.
 MAX_MINUTES = 60
-# The text of a requirement in the report.
-RUNS_TO_ITS_END = "the runbook runs to its end"
 # Seconds in which a runbook's background jobs must end.
 _BACKGROUND_TIMEOUT = 180
 # Seconds. Shorter tasks are left out of the report's timeline: a script's loops produce thousands.
@@ -78,7 +76,7 @@ class RunbookSession:
     Attributes:
         offer: the old and the new version of `--upgrade-to`; None without that flag.
         output: the end of what the runbook printed. It may hold secrets.
-        problem: why the runbook did not run to its end; '' if it did.
+        problem: where the runbook broke off; '' if it ran to its end.
         start_timestamp: the start of the run on the nodes' clock.
         ended_at: when the runbook and its background jobs had ended, in seconds of the run.
         servers: the nodes that the runbook may manage.
@@ -114,6 +112,8 @@ class RunbookSession:
         # By node and kind of record: the last read failed, though the node was running.
         self._unread: set[tuple[str, str]] = set()
         self.problem = ""
+        # The step that failed, or the cause of a stop without one.
+        self._stop: FailedStep | StopCause | None = None
         self.start_timestamp = 0.0
         self.ended_at = 0.0
         self._began_at = 0.0
@@ -262,9 +262,11 @@ class RunbookSession:
         self._read_jump_host_logs()
         if status is None:
             self.end()
-            self.problem = f"it did not end within {MAX_MINUTES} minutes"
+            moment = self.log.describe_moment((self.ended_at, self.ended_at))
+            self.problem = f"it did not end within {MAX_MINUTES} minutes, and was stopped {moment}"
+            self._stop = diagnosis.OUT_OF_TIME
         elif status != 0:
-            self.problem = self._describe_failure(status)
+            self._record_failure(status)
         reason = f": {self.problem}" if self.has_broken_off else ""
         lab.say(f"{self._subject} has ended{reason}")
 
@@ -338,6 +340,7 @@ class RunbookSession:
         if leftovers:
             jobs = join_first_items(leftovers)
             self.problem = f"it left {jobs}, still pending after {_BACKGROUND_TIMEOUT} s"
+            self._stop = diagnosis.JOBS_LEFT
 
     def _list_background_jobs(self) -> list[str]:
         jobs = [] if self._is_ended else self.jump_host.list_leftovers()
@@ -377,9 +380,24 @@ class RunbookSession:
         unaccepted = sorted({*self.list_blocked_targets()} - {*self._lab.accepted_omissions})
         return f"the firewall kept it from {join_first_items(unaccepted)}" if unaccepted else ""
 
-    def find_excuse(self) -> str:
-        """Return why the runbook may have failed here, and not in production; '' for no reason."""
-        return self.describe_block() or excuses.find(self.output)
+    def judge_stop(
+        self, explain: Callable[[FailedStep], StopCause | None] = lambda _: None
+    ) -> None:
+        """If the runbook broke off, record where, on whose side, and what leads on.
+
+        Args:
+            explain: returns a cause that only this drill knows.
+        """
+        cause = self._stop
+        if isinstance(cause, FailedStep):
+            targets = sorted({target for targets in self._blocked.values() for target in targets})
+            accepted = list(self._lab.accepted_omissions)
+            context = StopContext(
+                self.runbook, self._files.contents, self.output, targets, accepted
+            )
+            cause = diagnosis.diagnose(cause, context, explain(cause))
+        if cause:
+            self._lab.add_requirement(diagnosis.build_requirement(self.problem, cause))
 
     def find_hindrance(self) -> str:
         """Return why the runbook is not to blame for the state that it has left; '' if it is.
@@ -388,7 +406,7 @@ class RunbookSession:
         """
         if self.has_broken_off:
             return "the runbook broke off"
-        return self.describe_block() or excuses.find_lack(self.output)
+        return self.describe_block() or known_errors.find_lack(self.output)
 
     def read_commands(self) -> str:
         """Return the nodes' logs of kubeadm, apt and etcd commands. They may hold secrets."""
@@ -410,13 +428,6 @@ class RunbookSession:
             for group in inventory.list_unknown_groups(hosts, made_groups):
                 unknown.append((play, group))
         return unknown
-
-    def find_failure(self) -> TaskFailure | None:
-        """Return the task at which a playbook broke off."""
-        for failure in reversed(self.log.failures):
-            if not failure.is_ignored:
-                return failure
-        return None
 
     def read_histories(self) -> None:
         for node in self.servers:
@@ -447,22 +458,21 @@ class RunbookSession:
         self._add_omissions(self._list_unread_records())
         self._add_omissions(self._loaded.omissions if self._loaded else ())
 
-    def add_undecided(self, wanted: str, seen: str) -> None:
-        """Add an undecided requirement, which keeps the run from passing, unless `seen` is ''.
+    def add_undecided(self, wanted: str, seen: str, next_step: str) -> None:
+        """Add an undecided requirement, which keeps the run from passing.
 
         Args:
             wanted: the text of the requirement.
             seen: what was observed instead.
         """
-        if seen:
-            self._lab.add_requirement(rules.mark_undecided(Requirement(wanted, seen, False), ""))
+        self._lab.add_requirement(flaws.leave_undecided(wanted, Flaw(seen, next_step)))
 
     def flag_unchecked_work(self, unchecked: Sequence[Work]) -> None:
         """Keep the run from passing if the runbook did work that nobody has checked."""
         if unchecked:
             kind = unchecked[0]
             self.add_undecided(
-                "all of the runbook's work is checked", f"it {kind.value}; {kind.advice}"
+                "all of the runbook's work is checked", f"it {kind.value}", kind.advice
             )
 
     def flag_unknown_groups(self) -> None:
@@ -470,7 +480,8 @@ class RunbookSession:
         for play, group in self.list_unknown_groups():
             self.add_undecided(
                 f'the play "{play}" finds its hosts',
-                f"no node is in {group}; {loading.advise_on_group(group)}",
+                f"no node is in {group}",
+                loading.advise_on_group(group),
             )
 
     def note_skipped_parts(self) -> None:
@@ -527,16 +538,15 @@ class RunbookSession:
         elif line:
             self._console.line(f"           | {printable(line)}")
 
-    def _describe_failure(self, status: int) -> str:
-        failure = self.find_failure()
-        if failure is None:
-            where = f' in the task "{self.log.tasks[-1].name}"' if self.log.tasks else ""
-            return f"it ended with status {status}{where}; its output tells why"
-        failed = f'the task "{failure.task}" failed on {failure.node}'
-        self._show_output_line(f"{failed}: {failure.error}")
-        if self.runbook.reports_output:
-            return f"{failed}: {failure.error}"
-        return f"{failed}; its error is above"
+    def _record_failure(self, status: int) -> None:
+        self._stop = steps.find(self.log, status, self.output, self._files.contents)
+        self.problem = self._stop.place
+        failures = steps.list_final_failures(self.log)
+        if failures:
+            first = failures[0]
+            self._show_output_line(f'the task "{first.task}" failed on {first.node}: {first.error}')
+            if self.runbook.reports_output:
+                self.problem += f" ({first.error})"
 
 
 def _list_jobs(node: Node) -> list[str]:

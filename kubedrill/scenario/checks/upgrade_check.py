@@ -14,11 +14,14 @@ from kubedrill.judge.findings import flaws
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.providers.base import KUBERNETES_ROLES
 from kubedrill.providers.nodes import filter_by_role
+from kubedrill.runbooks.stops import known_errors
+from kubedrill.runbooks.stops.diagnosis import SUPPLY_THE_LACK
+from kubedrill.runbooks.stops.model import FailedStep, StopCause, StopSide
 from kubedrill.runbooks.upgrades import node_packages, problems
 from kubedrill.runbooks.upgrades.node_packages import NodePackages
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
-from kubedrill.runbooks.upgrades.problems import FailureCauses, UpgradedNode
-from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
+from kubedrill.runbooks.upgrades.problems import UpgradedNode
+from kubedrill.scenario.checks.runbook_session import RunbookSession
 from kubedrill.scenario.checks.settings_check import SettingsCheck
 from kubedrill.scenario.lab import Lab
 
@@ -33,26 +36,12 @@ class UpgradeCheck:
         self._settings = SettingsCheck(lab)
         self._settings.ignore_own_patches()
 
-    def judge_aborted_runbook(self) -> None:
-        """Judge a runbook that stopped with an error: fail it only for a mistake of its own."""
-        session = self._session
-        failure = session.find_failure()
+    def explain_stop(self, step: FailedStep) -> StopCause | None:
+        """Return the cause of a failed step, if it is one that only an upgrade has."""
         nodes = self._read_nodes()
-        api_restart = problems.explain_failed_api_call(session.output, nodes, session.ended_at)
-        if failure:
-            nodes = [node for node in nodes if node.name == failure.node]
-            place = f'the task "{failure.task}" failed on {failure.node}'
-        else:
-            moment = session.log.describe_moment((session.ended_at, session.ended_at))
-            place = f"it broke off {moment}"
-        causes = self._diagnose(nodes)
-        if causes.mistakes:
-            first, *others = causes.mistakes
-            located_mistakes = [Flaw(f"{place}: {first.problem}", first.cure), *others]
-            self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, located_mistakes, ""))
-        else:
-            reasons = filter(None, [session.problem, api_restart, causes.excuse])
-            session.add_undecided(RUNS_TO_ITS_END, "; ".join(reasons))
+        failed_nodes = [node for node in nodes if node.name in step.nodes or not step.nodes]
+        cause = problems.explain_error(step.error, failed_nodes, self._offer.old, self._offer.new)
+        return cause or problems.explain_failed_api_call(step.error, nodes, self._session.ended_at)
 
     def require_upgraded(self, *, is_healthy: bool) -> None:
         """Require the new version everywhere, reached in the right order, with no setting lost.
@@ -67,12 +56,15 @@ class UpgradeCheck:
         text = "no kubelet is ever newer than its API servers"
         block = session.describe_block()
         if skews and block:  # the blocked step may have been the upgrade of that server
-            session.add_undecided(text, f"{skews[0].problem}, but {block}")
+            session.add_undecided(text, f"{skews[0].problem}, but {block}", SUPPLY_THE_LACK)
         else:
             lab.add_requirement(flaws.require_none(text, skews, "none was"))
         if is_healthy and not session.has_broken_off:
             self._require_new_version(nodes)
             self._require_settings(nodes)
+        early_kubelets = problems.describe_early_kubelets(nodes, session.log)
+        if early_kubelets:
+            lab.note(f"warning: {early_kubelets}")
         self._warn_of_unheld_packages(nodes)
 
     def _warn_of_unheld_packages(self, nodes: list[UpgradedNode]) -> None:
@@ -92,17 +84,22 @@ class UpgradeCheck:
         not_restarted, outdated = problems.list_old_programs(
             nodes, self._offer.new, self._session.log
         )
-        causes = self._diagnose(nodes) if outdated else FailureCauses()
-        block = self._session.describe_block()
-        if not_restarted and block:
-            self._session.add_undecided(text, f"{not_restarted[0].problem}, but {block}")
+        session = self._session
+        # The runbook went on after each error, so any part of its output may tell the cause.
+        cause = problems.explain_error(session.output, nodes, self._offer.old, self._offer.new)
+        block = session.describe_block()
         # Nothing that the nodes lack keeps a runbook from restarting a kubelet.
-        elif causes.excuse and not not_restarted:
-            self._session.add_undecided(text, f"{outdated[0].problem}, but {causes.excuse}")
+        excuse = block if not_restarted else block or known_errors.find_excuse(session.output)
+        old_programs = [*not_restarted, *outdated]
+        if old_programs and excuse:
+            session.add_undecided(text, f"{old_programs[0].problem}, but {excuse}", SUPPLY_THE_LACK)
+        elif outdated and not not_restarted and cause and cause.side is not StopSide.PRODUCTION:
+            session.add_undecided(text, f"{outdated[0].problem}, but {cause.problem}", cause.cure)
         else:
-            all_flaws = [*not_restarted, *causes.mistakes, *outdated]
-            text_if_met = "all their programs do"
-            self._lab.add_requirement(flaws.require_none(text, all_flaws, text_if_met))
+            is_explained = outdated and cause and cause.side is StopSide.PRODUCTION
+            mistakes = [Flaw(cause.problem, cause.cure)] if cause and is_explained else []
+            all_flaws = [*not_restarted, *mistakes, *outdated]
+            self._lab.add_requirement(flaws.require_none(text, all_flaws, "all their programs do"))
 
     def _require_settings(self, nodes: list[UpgradedNode]) -> None:
         """Require that no setting was lost. For lost ones, note which task rewrote the file."""
@@ -118,12 +115,6 @@ class UpgradeCheck:
                     self._lab.note(
                         f"the settings of {component} on {node.name} were written anew {moment}"
                     )
-
-    def _diagnose(self, nodes: list[UpgradedNode]) -> FailureCauses:
-        block = self._session.describe_block()
-        if block:
-            return FailureCauses(excuse=block)
-        return problems.diagnose(self._session.output, nodes, self._offer.old, self._offer.new)
 
     def _read_nodes(self) -> list[UpgradedNode]:
         """Return each node with its history and packages. kubeadm upgrades no external etcd."""

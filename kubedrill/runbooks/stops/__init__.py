@@ -1,0 +1,1 @@
+"""Diagnose a runbook that broke off: where, on whose side, and what leads on."""
