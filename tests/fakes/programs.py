@@ -45,6 +45,7 @@ etcdctl member add --peer-urls=
 etcdctl member list --consistency=
 etcdctl member remove
 etcdctl snapshot save
+etcdctl version
 kubeadm certs renew --config=
 kubeadm config images list --kubernetes-version=
 kubeadm config validate --config=

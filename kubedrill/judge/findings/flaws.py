@@ -44,8 +44,18 @@ def require_none(text: str, flaws: Sequence[Flaw], otherwise: str) -> Requiremen
 
 def leave_undecided(text: str, obstacle: Flaw) -> Requirement:
     """Return a requirement that an obstacle kept from being tested."""
-    found = {NEXT_STEP: obstacle.cure}
-    return Requirement(text, obstacle.problem, ok=False, undecided="other", found=found)
+    found = {"problems": [obstacle.problem], NEXT_STEP: obstacle.cure}
+    # JUnit and pytest show only `measured`, so it includes the next step.
+    measured = f"{obstacle.problem}; {obstacle.cure}"
+    return Requirement(text, measured, ok=False, undecided="other", found=found)
+
+
+def describe_obstacle(item: Requirement) -> str:
+    """Return the sentence for a requirement of `leave_undecided`; '' for any other."""
+    if item.kind or NEXT_STEP not in item.found:
+        return ""
+    (problem,) = item.found["problems"]
+    return problem if SIDE in item.found else f"expected: {item.text}; saw: {problem}"
 
 
 def list_steps_to_a_decision(run: Run) -> list[str]:

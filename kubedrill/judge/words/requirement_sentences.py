@@ -352,6 +352,9 @@ def _describe_other_kind(run: Run, item: Requirement) -> str:
         return item.measured
     if item.kind == EXPECTATION:
         return plain_reasons.reword_reason(item.measured)
+    obstacle = flaws.describe_obstacle(item)
+    if obstacle:
+        return obstacle
     controller_observations = controllers.read_observations([item])
     if controller_observations:
         return controller_observations[0].describe()

@@ -241,7 +241,7 @@ def describe_removed_command(command: str, version: str) -> str:
     """Name a removed subcommand and its cure. `version` is that of etcdctl; '' if it is unknown."""
     ran = f"etcdctl {version}" if version else "the cluster's own etcdctl"
     return (
-        f"it calls `etcdctl {command}`, which etcd 3.6 has removed; write `etcdutl {command}`. "
+        f"it calls `etcdctl {command}`, and etcd 3.6 has removed it; write `etcdutl {command}`. "
         f"Here {ran} ran; your servers' may differ: Ubuntu 24.04's etcd-client has 3.4"
     )
 

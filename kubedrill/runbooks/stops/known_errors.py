@@ -109,7 +109,7 @@ _MISSING_THINGS = (
             rf"(?:Destination|directory|Path|Source) {_PATH} (?:does not exist|not found)",
             rf"file \({_PATH}\) is absent",
             rf"[Ff]ile not found: {_PATH}",
-            r"No such file or directory|Unable to change directory|can't cd to",
+            r"No such file or directory|can't cd to",
         ),
         r"",
         "creates it",
@@ -260,10 +260,7 @@ def _find_foreign_kubeconfig(step: FailedStep, _: StopContext) -> StopCause | No
             "or add --prepare FILE, with a script that runs kubectl config rename-context"
         )
         return StopCause(StopSide.TEST_CLUSTER, "the kubeconfig has no such context", cure)
-    missing = (
-        r"Invalid kube-config file|Could not find or access '\S*(kube|\.conf\b)(?s:.*)kubeconfig"
-        r"|error: stat \S+: no such file|localhost:8080 was refused"
-    )
+    missing = r"Invalid kube-config file|error: stat \S+: no such file|localhost:8080 was refused"
     is_module_without_file = step.module.startswith(("k8s", "helm")) and re.search(
         r"Could not find or access '\S*(kube|\.conf'|config')", step.error
     )

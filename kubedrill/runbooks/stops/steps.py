@@ -56,11 +56,16 @@ def _merge(failures: list[TaskFailure]) -> FailedStep:
     later = f" (later, {'; '.join(places[1:])})" if places[1:] else ""
     return FailedStep(
         places[0] + later,
-        "\n".join(failure.full_error or failure.error for failure in first_group),
+        "\n".join(map(_read_error, first_group)),
         sorted(failure.node for failure in first_group),
         first_group[0].module,
         first_group[0].has_retried,
     )
+
+
+def _read_error(failure: TaskFailure) -> str:
+    """Return an error without the lines of the playbook that Ansible quotes."""
+    return (failure.full_error or failure.error).partition("The error appears to be in")[0]
 
 
 def _read_line(task: str, files: Mapping[str, bytes]) -> str:

@@ -262,8 +262,8 @@ class RunbookSession:
         self._read_jump_host_logs()
         if status is None:
             self.end()
-            moment = self.log.describe_moment((self.ended_at, self.ended_at))
-            self.problem = f"it did not end within {MAX_MINUTES} minutes, and was stopped {moment}"
+            task = f', and was in the task "{self.log.tasks[-1].name}"' if self.log.tasks else ""
+            self.problem = f"it did not end within {MAX_MINUTES} minutes{task}"
             self._stop = diagnosis.OUT_OF_TIME
         elif status != 0:
             self._record_failure(status)

@@ -115,5 +115,4 @@ def test_commands_that_the_next_etcd_lacks() -> None:
         "etcdctl snapshot save a\netcdctl --data-dir b snapshot restore a\n"
         "etcdutl snapshot status a"
     )
-    assert problems.list_removed_commands(commands, "3.5.30") == ["snapshot restore"]
-    assert problems.list_removed_commands(commands, "3.6.5") == []
+    assert problems.list_removed_commands(commands) == ["snapshot restore"]

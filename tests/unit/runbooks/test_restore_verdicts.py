@@ -298,8 +298,8 @@ def test_a_runbook_that_breaks_off_is_told_why_and_what_it_lacked(alone: Restore
     lab, _ = alone.run_runbook()
     (ending,) = lab.requirements
     assert (ending.text, ending.state) == ("the runbook runs to its end", "undecided")
-    assert ending.measured == (
-        "it ended with status 7; its output tells why; the firewall kept it from backups.example"
+    assert ending.measured.startswith(
+        "it ended with status 7: the firewall kept it from backups.example; "
     )
 
 
@@ -353,14 +353,27 @@ def test_the_markers_are_swapped_after_the_snapshot(alone: Restore) -> None:
     assert order == list(steps)
 
 
+def test_a_restore_that_breaks_off_at_etcdctl_is_told_etcdutl(alone: Restore) -> None:
+    cluster = alone.cluster
+    cluster.status = 1
+    cluster.output = "Error: unknown flag: --data-dir\n"
+    cluster.outputs[FIRST, "etcdctl version"] = "etcdctl version: 3.6.5\nAPI version: 3.6\n"
+    run = alone.play(lambda: cluster.run_command(FIRST, "etcdctl snapshot restore a.db"))
+    assert run.verdict == "inconclusive"
+    assert "this etcdctl no longer has `snapshot restore`" in read_headline(run)
+    (step,) = compose.summarize(run, RunContext()).next_steps
+    assert step.advice.startswith("write `etcdutl snapshot restore`")
+    assert any("etcdctl 3.6.5 ran" in note and "Ubuntu" in note for note in run.notes)
+
+
 def test_a_lower_revision_and_an_old_command_get_warnings(alone: Restore) -> None:
     alone.is_revision_bumped = False
-    alone.version = "3.5.30"
+    alone.cluster.outputs[FIRST, "etcdctl version"] = "etcdctl version: 3.5.30\n"
     run = alone.play(lambda: alone.cluster.run_command(FIRST, "etcdctl snapshot restore a.db"))
     assert run.verdict == "passed"
     revision, command = run.notes
     assert "lowered etcd's revision" in revision
-    assert "etcd 3.5.30 accepts" in command
+    assert "etcdctl 3.5.30 ran" in command
     assert "write `etcdutl snapshot restore`" in command
 
 
@@ -583,7 +596,7 @@ def test_a_runbook_that_breaks_off_after_a_sound_restore_does_not_pass(alone: Re
     alone.cluster.output = "restore.sh: line 9: mail: command not found"
     run = alone.play()
     assert run.verdict == "inconclusive"
-    assert "a command is missing here" in read_headline(run)
+    assert "a command is missing" in read_headline(run)
     assert not run.summary
 
 

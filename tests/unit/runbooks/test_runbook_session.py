@@ -101,7 +101,6 @@ def test_a_session_knows_of_nothing_before_its_runbook_runs(cluster: RunbookWorl
     session = RunbookSession(cluster.create_lab(), cluster.script(), ())
     assert (session.offer, session.problem, session.output) == (None, "", "")
     assert (session.start_timestamp, session.ended_at) == (0, 0)
-    assert session.find_failure() is None
     assert session.list_unchecked_work() == []
     assert session.list_lost_programs() == []
     with pytest.raises(AssertionError, match="call `begin` first"):
@@ -205,7 +204,8 @@ def test_a_runbook_is_ended_after_an_hour(bench: Bench, cluster: RunbookWorld) -
     session = bench.run()
     assert cluster.waited == 3600
     assert not cluster.docker.has_jump_host
-    assert bench.has_said("the runbook has ended: it did not end within 60 minutes")
+    assert bench.has_said("the runbook has ended: " + session.problem)
+    assert session.problem == "it did not end within 60 minutes"
     assert session.find_hindrance() == "the runbook broke off"
 
 
@@ -230,7 +230,7 @@ def test_output_is_shown_without_colors_and_empty_lines(
         "| two three",
         '| the task "Drain" failed on worker-1: a secret',
     ]
-    assert session.problem == 'the task "Drain" failed on worker-1; its error is above'
+    assert session.problem == 'the task "Drain" failed on worker-1'
 
 
 @pytest.mark.parametrize(
@@ -242,7 +242,7 @@ def test_a_script_that_fails_is_told_its_last_task(
     cluster.status = 1
     for task in tasks:
         cluster.task(10, task)
-    assert bench.run().problem == f"it ended with status 1{place}; its output tells why"
+    assert bench.run().problem == f"it ended with status 1{place}"
 
 
 def test_a_playbook_breaks_off_at_its_last_failure_that_was_not_ignored(

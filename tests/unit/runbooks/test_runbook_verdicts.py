@@ -19,6 +19,8 @@ from kubedrill.judge.findings import flaws
 from kubedrill.judge.requirements import CLUSTER_INTACT
 from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.probes import manifest
+from kubedrill.report.summary import compose
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Run, RunOmission
 from kubedrill.runbooks.upgrades import repository
 
@@ -487,7 +489,30 @@ def test_a_runbook_that_was_hindered_is_not_failed_for_what_it_left(
 def test_a_runbook_that_broke_off_is_told_the_block(play: Drill, cluster: RunbookWorld) -> None:
     cluster.status = 7
     run = play(partial(cluster.block, "worker-1", ADDRESS))
-    assert f"its output tells why; the firewall kept it from {ADDRESS}" in run.reason
+    assert f'"Reboot": the firewall kept it from {ADDRESS}' in run.reason
+    (step,) = compose.summarize(run, RunContext()).next_steps  # `--accept` alone would not help
+    assert step.advice.startswith("no flag opens the firewall")
+
+
+@pytest.mark.parametrize(
+    ("error", "verdict", "advice"),
+    [
+        ("cannot delete DaemonSet-managed Pods", "failed", "add --ignore-daemonsets"),
+        ("chown failed: failed to look up user etcd", "inconclusive", "add --prepare FILE"),
+        ("something else", "inconclusive", "read the error above"),
+    ],
+)
+def test_a_stop_names_all_its_nodes_and_a_next_step(
+    play: Drill, cluster: RunbookWorld, error: str, verdict: str, advice: str
+) -> None:
+    cluster.status = 2
+    nodes = ("lab-worker-1", "lab-control-plane-1")
+    run = play(*(partial(cluster.task, 11, node, "failed", error) for node in nodes))
+    summary = compose.summarize(run, RunContext())
+    assert run.verdict == verdict
+    assert summary.sentence.startswith('the task "Reboot" failed on control-plane-1, worker-1: ')
+    (step,) = summary.next_steps
+    assert advice in step.advice
 
 
 # Upgrades
@@ -608,15 +633,16 @@ def test_an_upgrade_that_broke_off_fails_only_as_in_production(
     play: Drill, cluster: RunbookWorld, source: str, is_blocked: bool, verdict: str
 ) -> None:
     cluster.status = 2
-    cluster.output = f"{SECRET}: no available installation candidate for kubeadm=1.34.1-1.1\n"
+    error = f"{SECRET}: no available installation candidate for kubeadm=1.34.1-1.1"
     if is_blocked:
         cluster.block("control-plane-1", ADDRESS)
     for node, version in {"control-plane-1": source, "worker-1": OLD}.items():
         set_packages(cluster, node, f"source '{repository.url_for_version(version)}InRelease'")
-    run = play(partial(cluster.task, 11, "lab-control-plane-1", "failed"), upgrade_to="1.34")
+    run = play(partial(cluster.task, 11, "lab-control-plane-1", "failed", error), upgrade_to="1.34")
     assert run.verdict == verdict
     assert SECRET not in repr(run)
     cause = (
         'the task "Reboot" failed on lab-control-plane-1: apt\'s source on lab-control-plane-1 is'
     )
-    assert (cause in run.reason) == (verdict == "failed")
+    assert (cause in run.reason) == (source == OLD)
+    assert ("but the firewall kept it" in run.reason) == is_blocked

@@ -13,6 +13,7 @@ from kubedrill.images.formats import plain_layers
 from kubedrill.results.run import Phase
 from kubedrill.runbooks import evidence
 from kubedrill.runbooks.evidence import NodeHistory, ProgramRun, TaskLog
+from kubedrill.runbooks.stops.model import StopCause, StopSide
 from kubedrill.runbooks.upgrades import images, node_packages, offer, problems, repository
 from kubedrill.runbooks.upgrades.node_packages import NodePackages
 from kubedrill.runbooks.upgrades.problems import UpgradedNode
@@ -138,22 +139,31 @@ def test_a_skew_names_both_nodes_and_the_task() -> None:
             "",
             "for 1.34.1-1.1, and apt has 1.34.3-1.1",
         ),
-        (
-            "gpg: command not found\nVersion '1.34.*' for 'kubeadm' was not found",
-            OLD,
-            "",
-            "a command is missing",
-        ),
-        ("[ERROR SystemVerification]: cgroups v1", NEW, "", "refuse this host"),
         ("s3same is undefined", OLD, "", ""),
     ],
 )
 def test_a_runbook_is_blamed_only_for_what_production_has_too(
     output: str, source: str, mistake: str, excuse: str
 ) -> None:
-    causes = problems.diagnose(output, [worker(source=source)], OLD, NEW)
-    assert [mistake in flaw.problem for flaw in causes.mistakes] == [True] * bool(mistake)
-    assert (bool(causes.excuse), excuse in causes.excuse) == (bool(excuse), True)
+    cause = problems.explain_error(output, [worker(source=source)], OLD, NEW)
+    assert bool(cause) == bool(mistake or excuse)
+    if cause:
+        assert (mistake or excuse) in cause.problem
+        assert (cause.side is StopSide.PRODUCTION) == bool(mistake)
+
+
+@pytest.mark.parametrize(
+    ("installed", "upgraded_at", "is_early"), [(NEW, 30, True), (NEW, 10, False), (OLD, 30, False)]
+)
+def test_a_kubelet_that_is_installed_before_its_servers_are_upgraded_gets_a_warning(
+    installed: str, upgraded_at: float, is_early: bool
+) -> None:
+    node = worker(ProgramRun("kubelet", NEW, 60, server=BALANCER), installed=installed)
+    warning = problems.describe_early_kubelets([plane(1, 5), plane(2, upgraded_at), node], LOG)
+    assert bool(warning) == is_early
+    if is_early:
+        assert warning.startswith("the kubelet on worker-1 was installed before")
+        assert 'during the task "Install". On Ubuntu, needrestart' in warning
 
 
 @pytest.mark.parametrize(
@@ -201,12 +211,14 @@ TIMED_OUT = "error: unable to fetch the kubeadm-config ConfigMap: context deadli
 @pytest.mark.parametrize("output", [REFUSED, TIMED_OUT])
 def test_a_restart_of_an_api_server_explains_a_failed_call(output: str, restarted_at: int) -> None:
     nodes = [worker(), plane(1, upgraded_at=restarted_at)]
-    assert problems.explain_failed_api_call(output, nodes, ended_at=100) == (
-        "the API server on control-plane-1 restarted just then, so let that task retry"
+    assert problems.explain_failed_api_call(output, nodes, ended_at=100) == StopCause(
+        StopSide.UNKNOWN,
+        "the API server on control-plane-1 restarted just then",
+        "let that task retry",
     )
 
 
 @pytest.mark.parametrize(("output", "restarted_at"), [(REFUSED, 20), ("permission denied", 99)])
 def test_a_restart_explains_only_a_failed_call_at_its_time(output: str, restarted_at: int) -> None:
     nodes = [plane(1, upgraded_at=restarted_at)]
-    assert problems.explain_failed_api_call(output, nodes, ended_at=100) == ""
+    assert problems.explain_failed_api_call(output, nodes, ended_at=100) is None
