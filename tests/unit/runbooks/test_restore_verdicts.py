@@ -139,6 +139,8 @@ class Restore:
             return Result(0, member.files, "")
         if call.line.endswith("/cmdline"):
             return Result(0, "etcd\0", "") if member.has_other_flags else node.command_line(call)
+        if call.argv == ("etcdctl", "version"):
+            return Result(0, f"etcdctl version: {self.version}\n", "")
         if call.argv[0] != "etcdctl" and not call.line.endswith("/members"):
             return None
         if member.keys is None and not self._is_before_runbook:
@@ -357,7 +359,7 @@ def test_a_restore_that_breaks_off_at_etcdctl_is_told_etcdutl(alone: Restore) ->
     cluster = alone.cluster
     cluster.status = 1
     cluster.output = "Error: unknown flag: --data-dir\n"
-    cluster.outputs[FIRST, "etcdctl version"] = "etcdctl version: 3.6.5\nAPI version: 3.6\n"
+    alone.version = "3.6.5"
     run = alone.play(lambda: cluster.run_command(FIRST, "etcdctl snapshot restore a.db"))
     assert run.verdict == "inconclusive"
     assert "this etcdctl no longer has `snapshot restore`" in read_headline(run)
@@ -368,7 +370,7 @@ def test_a_restore_that_breaks_off_at_etcdctl_is_told_etcdutl(alone: Restore) ->
 
 def test_a_lower_revision_and_an_old_command_get_warnings(alone: Restore) -> None:
     alone.is_revision_bumped = False
-    alone.cluster.outputs[FIRST, "etcdctl version"] = "etcdctl version: 3.5.30\n"
+    alone.version = "3.5.30"
     run = alone.play(lambda: alone.cluster.run_command(FIRST, "etcdctl snapshot restore a.db"))
     assert run.verdict == "passed"
     revision, command = run.notes
