@@ -183,6 +183,30 @@ def test_a_runbook_that_does_nothing_has_no_verdict(play: Play, tmp_path: Path) 
     assert "nothing was rebooted, restarted, drained or renewed" in run.reason
 
 
+def test_a_preparation_serves_the_runbook_and_earns_it_nothing(play: Play, tmp_path: Path) -> None:
+    preparing = """
+    for node in $KUBEDRILL_NODES; do
+        ssh $node 'useradd site-owner; systemctl restart kubelet; apt-get install kubelet || true'
+        ssh $node 'getent hosts preparation.invalid || true'
+    done
+    touch site.conf"""
+    using = """
+    test -e site.conf
+    for node in $(kubectl get nodes --output name); do ssh ${node#*/} id site-owner; done"""
+    (tmp_path / "ops").mkdir()
+    (tmp_path / "elsewhere").mkdir()
+    run = play(
+        write_script(tmp_path / "ops", using),
+        accepted=("preparation.invalid",),
+        prepare=write_script(tmp_path / "elsewhere", preparing),
+    )
+    assert run.verdict == "inconclusive"
+    missed = [item.text for item in run.requirements if not item.ok]
+    assert missed == ["the runbook changes something"]
+    blocked = [item.text for item in run.omissions if item.kind == "connection"]
+    assert blocked == ["the firewall kept the preparation from preparation.invalid"]
+
+
 @pytest.mark.parametrize(
     ("command", "advice"),
     [
