@@ -12,7 +12,7 @@ import posixpath
 import re
 import tarfile
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -131,8 +131,8 @@ class RunbookFiles:
         return buffer.getvalue()
 
 
-def collect(runbook: Runbook, other_arguments: Sequence[str] = ()) -> RunbookFiles:
-    """Return the files to copy. `other_arguments` are only searched for passwords of vaults."""
+def collect(runbook: Runbook, beside: tuple[Runbook, RunbookFiles] | None = None) -> RunbookFiles:
+    """Return the files to copy. The vault passwords that `beside` names stay behind, too."""
     try:
         file = runbook.file.resolve()
         roles.require_no_role(file)
@@ -144,9 +144,10 @@ def collect(runbook: Runbook, other_arguments: Sequence[str] = ()) -> RunbookFil
             files = _collect_for_playbook(runbook, file, directory)
         else:
             files = _collect_for_script(runbook, file)
-        arguments = [*runbook.arguments, *other_arguments]
-        texts = {files.directory / path: content for path, content in files.contents.items()}
-        passwords = vault_passwords.read(arguments, runbook.variables, directory, texts)
+        passwords = _read_passwords(runbook, files, directory)
+        if beside:
+            other, other_files = beside
+            passwords |= _read_passwords(other, other_files, other_files.directory)
         _keep_back(passwords, files)
     except (OSError, RuntimeError) as error:
         # Path.resolve() raises RuntimeError for a loop of symbolic links.
@@ -161,6 +162,11 @@ def collect(runbook: Runbook, other_arguments: Sequence[str] = ()) -> RunbookFil
             message = f"{written} must stay on your machine: it counts as {files.left_out[path]}"
             raise InvalidSpec(message, todo=["in --arguments, name a copy without secrets"])
     return files
+
+
+def _read_passwords(runbook: Runbook, files: RunbookFiles, directory: Path) -> set[bytes]:
+    texts = {files.directory / path: content for path, content in files.contents.items()}
+    return vault_passwords.read(runbook.arguments, runbook.variables, directory, texts)
 
 
 def _collect_for_playbook(runbook: Runbook, file: Path, directory: Path) -> RunbookFiles:

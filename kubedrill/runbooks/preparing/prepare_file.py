@@ -51,7 +51,8 @@ def load(
         runbook, file=runbook.prepare, prepare=None, arguments=arguments, on_control_planes=False
     )
     try:
-        collected = files.collect(replace(step, arguments=()), other_arguments=runbook.arguments)
+        collected = files.collect(replace(step, arguments=()), beside=(runbook, runbook_files))
+        _require_no_password_in(runbook_files, files.collect(runbook, beside=(step, collected)))
         all_files, own_files = _place(collected, runbook_files)
         step = choose_inputs(step, nodes)
         loaded = loading.load(step, all_files, nodes, tuple(Work), say)
@@ -85,7 +86,6 @@ def _place(own: RunbookFiles, base: RunbookFiles) -> tuple[RunbookFiles, Runbook
     if all(path in base.contents for path in (main, *sourced)):
         shared = replace(base, main=main, sourced=sourced, missing=own.missing)
         return _link_variables(shared, base.main), None
-    own = _leave_out_as(own, base)
     start = own.locate(below=_SUBDIRECTORY)
 
     def move(path: str) -> str:
@@ -103,16 +103,11 @@ def _place(own: RunbookFiles, base: RunbookFiles) -> tuple[RunbookFiles, Runbook
     return _link_variables(joined, base.main), own
 
 
-def _leave_out_as(own: RunbookFiles, base: RunbookFiles) -> RunbookFiles:
-    """Leave out what the runbook does: the preparation's directory may contain the runbook's."""
-    reasons = {base.directory / path: reason for path, reason in base.left_out.items()}
-    contents = dict(own.contents)
-    left_out = dict(own.left_out)
-    for path in own.contents:
-        if own.directory / path in reasons and path != own.main:
-            del contents[path]
-            left_out[path] = reasons[own.directory / path]
-    return replace(own, contents=contents, left_out=left_out)
+def _require_no_password_in(runbook_files: RunbookFiles, safe_files: RunbookFiles) -> None:
+    """Raise if only the preparation reveals that a file of the runbook is a vault's password."""
+    for path in runbook_files.contents.keys() - safe_files.contents.keys():
+        todo = ["move that file out of the runbook's directory"]
+        raise InvalidSpec(f"it names {path} as the password of a vault", todo=todo)
 
 
 def _link_variables(placed: RunbookFiles, runbook_main: str) -> RunbookFiles:

@@ -42,7 +42,7 @@ def run(lab: Lab, session: RunbookSession) -> None:
 
 
 def _run_step(lab: Lab, step: RunbookSession) -> None:
-    name = step.runbook.file.name
+    name = step.name
     lab.fact("preparation", name)
     manifests_before = [manifests.read(node) for node in step.servers]
     step.run()

@@ -72,6 +72,7 @@ class RunbookSession:
     Args:
         checked_work: the work that the drill checks.
         values: the drill's own placeholders for the runbook's arguments, such as {snapshot}.
+        collected: the runbook's files, if they are known already.
 
     Attributes:
         offer: the old and the new version of `--upgrade-to`; None without that flag.
@@ -88,6 +89,7 @@ class RunbookSession:
         runbook: Runbook,
         checked_work: Collection[Work],
         values: Mapping[str, str] | None = None,
+        collected: files.RunbookFiles | None = None,
     ) -> None:
         self._lab = lab
         self._console = Console()
@@ -95,7 +97,7 @@ class RunbookSession:
         self._loaded: LoadedRunbook | None = None  # set by `begin`
         self._preparation: LoadedPreparation | None = None  # set by `begin`
         self._subject = "the runbook"
-        self._files = files.collect(runbook)
+        self._files = collected or files.collect(runbook)
         self.runbook = placeholders.fill(runbook, {**self._list_addresses(), **(values or {})})
         self.name = self._files.main
         self.jump_host = JumpHost(lab.cluster)
@@ -227,8 +229,10 @@ class RunbookSession:
         """Return a session for `--prepare` that has begun with this one; None without that flag."""
         if self._preparation is None:
             return None
-        session = RunbookSession(self._lab, self._preparation.runbook, ())
-        session._loaded = self._preparation.loaded
+        loaded = self._preparation.loaded
+        session = RunbookSession(self._lab, self._preparation.runbook, (), collected=loaded.files)
+        session.name = session.runbook.file.name
+        session._loaded = loaded
         session._subject = "the preparation"
         own_files = self._preparation.own_files
         if own_files and own_files.left_out:

@@ -100,6 +100,22 @@ def test_a_directory_around_the_runbook_brings_no_secret_along(tmp_path: Path) -
     assert not [archive for _, archive in loaded.archives if b"s3same" in archive]
 
 
+def test_a_password_that_only_the_other_side_names_is_not_copied(tmp_path: Path) -> None:
+    texts = {
+        "test/users.sh": "true\n",
+        "test/word": "s3same",
+        "ops/site.yml": "[]",
+        "ops/ansible.cfg": "[defaults]\nvault_password_file = ../test/word\n",
+    }
+    write(tmp_path, texts)
+    runbook = Runbook(tmp_path / "ops/site.yml", prepare=tmp_path / "test/users.sh")
+    assert not [archive for _, archive in load(runbook).loaded.archives if b"s3same" in archive]
+
+    write(tmp_path, {"test/users.sh": "x --vault-password-file ../ops/word\n", "ops/word": "other"})
+    with pytest.raises(InvalidSpec, match="it names word as the password of a vault"):
+        load(runbook)
+
+
 # Running
 
 
