@@ -217,8 +217,12 @@ def _is_in_rescue(task: Any) -> bool:
 
 def _describe_error(error: Any) -> str:
     """Return the message with its file and line, which are apart from it since 2.19."""
-    source = getattr(error, "_formatted_source_context", None) or ""
-    return "\n\n".join([error.message, *source.splitlines()[:1]])
+    cause = error
+    while cause is not None:
+        if source := getattr(cause, "_formatted_source_context", None):
+            return f"{error.message}\n\n{source.splitlines()[0]}"
+        cause = cause.__cause__
+    return str(error.message)
 
 
 def _drop_needless_marks(value: Any, *, is_variable: bool = False) -> Any:
