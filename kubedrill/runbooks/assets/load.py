@@ -221,7 +221,7 @@ def _describe_error(error: Any) -> str:
     while cause is not None:
         if source := getattr(cause, "_formatted_source_context", None):
             return f"{error.message}\n\n{source.splitlines()[0]}"
-        cause = cause.__cause__
+        cause = cause.__cause__ or cause.__context__
     return str(error.message)
 
 

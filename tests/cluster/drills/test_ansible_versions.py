@@ -86,9 +86,10 @@ def test_the_example_loads(version: str) -> None:
 
 
 @each_version
-def test_an_encrypted_file_is_named(tmp_path: Path, version: str) -> None:
-    texts = {"a.yml": "- {hosts: all, vars_files: [v.yml]}", "v.yml": VAULT}
-    with pytest.raises(InvalidSpec, match=r"needs v\.yml, which is encrypted"):
+@pytest.mark.parametrize("path", ["v.yml", "group_vars/all/vault"])
+def test_an_encrypted_file_is_named(tmp_path: Path, version: str, path: str) -> None:
+    texts = {"a.yml": "- {hosts: all, vars_files: [v.yml]}", "v.yml": "a: b", path: VAULT}
+    with pytest.raises(InvalidSpec, match=f"needs {path}, which is encrypted"):
         load(tmp_path, version, texts)
 
 
