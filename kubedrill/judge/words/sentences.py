@@ -9,7 +9,7 @@ from functools import partial
 from itertools import chain
 
 from kubedrill.judge import quorum
-from kubedrill.judge.findings import controllers, failovers, lost_agents, omissions
+from kubedrill.judge.findings import controllers, failovers, flaws, lost_agents, omissions
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import ANSWERED, AWAKE, EXPECTATION
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
@@ -117,6 +117,8 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     items = [item for item in missed if item.kind not in (AWAKE, ANSWERED)]
     # Skip an `Unmet`, too, if a doubt repeats it.
     items = [item for item in items if item.kind != EXPECTATION or item.measured not in reason]
+    # Skip the obstacle with which the drill has ended itself.
+    items = [item for item in items if not reason or flaws.describe_obstacle(item) != reason]
     # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         lines = [f"this precondition does not hold: {reason}"]

@@ -7,13 +7,15 @@ end before the baseline, or a late reboot would count as the runbook's work.
 from __future__ import annotations
 
 import contextlib
+from dataclasses import replace
 
 from kubedrill.errors import TimedOut
-from kubedrill.judge.findings import omissions
+from kubedrill.judge.findings import flaws, omissions
+from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.results.run import RunOmission
-from kubedrill.runbooks import manifests, work
+from kubedrill.runbooks import loading, manifests, work
 from kubedrill.runbooks.preparing import records
 from kubedrill.scenario.checks import wholeness
 from kubedrill.scenario.checks.runbook_session import RunbookSession, join_first_items
@@ -25,6 +27,7 @@ from kubedrill.system.wait import CheckResult
 _HEALTH_TIMEOUT = 180
 # Seconds within which a kubelet reads its manifests again, by default.
 _MANIFEST_SECONDS = 20
+_LEAVE_IT_WORKING = "let the preparation start again what it stops, and uncordon what it cordons"
 
 
 def run(lab: Lab, session: RunbookSession) -> None:
@@ -46,9 +49,14 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
     lab.fact("preparation", name)
     manifests_before = [manifests.read(node) for node in step.servers]
     step.run()
+    has_ended_well = not step.has_broken_off
     step.await_background_jobs()
     lab.tasks = []
-    problem = _find_problem(lab, step)
+    if has_ended_well and step.has_broken_off:
+        cure = "let it wait for its jobs, and install a program that must keep running as a service"
+        problem: Flaw | None = Flaw(step.problem, cure)
+    else:
+        problem = _find_problem(lab, step)
     if not problem:
         step.jump_host.extend_life()
         problem = _await_health(lab, step)
@@ -57,7 +65,10 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
         lab.hold(_MANIFEST_SECONDS)
         problem = _await_health(lab, step)
     if problem:
-        raise Inconclusive(f"the preparation {name} failed, so the runbook did not run: {problem}")
+        reason = f"the preparation {name} failed, so the runbook did not run: {problem.problem}"
+        missed = flaws.leave_undecided("the preparation succeeds", Flaw(reason, problem.cure))
+        lab.add_requirement(replace(missed, found={**missed.found, flaws.SIDE: "preparation"}))
+        raise Inconclusive(reason)
     records.reset_jump_host(step.jump_host.node)
     for node in step.servers:
         records.reset_server(node)
@@ -66,21 +77,28 @@ def _run_step(lab: Lab, step: RunbookSession) -> None:
     lab.from_now()
 
 
-def _find_problem(lab: Lab, step: RunbookSession) -> str:
-    """Return why the nodes may not be as the user wants them; '' if the preparation has worked."""
+def _find_problem(lab: Lab, step: RunbookSession) -> Flaw | None:
+    """Return why the nodes may not be as the user wants them."""
     block = _judge_connections(lab, step)
-    if step.has_broken_off or block:
-        return "; ".join(filter(None, [step.problem, block]))
+    if step.has_broken_off and block:
+        cure = "it has no network: put what it needs into its directory"
+        return Flaw(f"{step.problem}; {block.problem}", cure)
+    if step.has_broken_off:
+        cure = f"correct {step.name}; its output is above"
+        return Flaw(step.problem, cure)
+    if block:
+        return block
     for play, group in step.list_unknown_groups():
-        return f'no node is in {group}, which the play "{play}" names; map it with --group'
+        problem = f'no node is in {group}, which the play "{play}" names'
+        return Flaw(problem, loading.advise_on_group(group))
     if step.runbook.upgrade_to:
         for kind in step.list_unchecked_work():
             if kind in work.UPGRADE_WORK:
-                return f"it {kind.value}; leave that to the runbook"
-    return ""
+                return Flaw(f"it {kind.value}", "leave that to the runbook")
+    return None
 
 
-def _judge_connections(lab: Lab, step: RunbookSession) -> str:
+def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
     """Record the blocked connections that the user has accepted, and describe the others."""
     targets = step.list_blocked_targets()
     accepted = [
@@ -93,15 +111,15 @@ def _judge_connections(lab: Lab, step: RunbookSession) -> str:
         lab.add_requirement(requirement)
     others = [target for target in targets if target not in lab.accepted_omissions]
     if not others:
-        return ""
-    return (
-        f"the firewall kept it from {join_first_items(others)}; "
-        f"put what it needs beside it, or add --accept {others[0]} if that does not matter"
+        return None
+    return Flaw(
+        f"the firewall kept it from {join_first_items(others)}",
+        f"put what it needs into its directory; if that does not matter, add --accept {others[0]}",
     )
 
 
-def _await_health(lab: Lab, step: RunbookSession) -> str:
-    """Return what stays wrong with the cluster, for which the runbook would be blamed; or ''."""
+def _await_health(lab: Lab, step: RunbookSession) -> Flaw | None:
+    """Return what stays wrong with the cluster, for which the runbook would be blamed."""
     since = step.start_timestamp + lab.now()
 
     def check_health() -> CheckResult:
@@ -120,6 +138,10 @@ def _await_health(lab: Lab, step: RunbookSession) -> str:
         with live_line.waiting_for("the cluster to be healthy after the preparation"):
             lab.expect_quietly(check_health, lambda result: result, within=_HEALTH_TIMEOUT, every=2)
     except TimedOut as error:
-        return f"the cluster was not healthy {_HEALTH_TIMEOUT} s later; {'; '.join(error.evidence)}"
+        state = "; ".join(error.evidence)
+        problem = f"the cluster was not healthy {_HEALTH_TIMEOUT} s later; {state}"
+        return Flaw(problem, _LEAVE_IT_WORKING)
     cordoned = list(wholeness.list_cordoned(lab))
-    return f"it left {join_first_items(cordoned)} cordoned" if cordoned else ""
+    if cordoned:
+        return Flaw(f"it left {join_first_items(cordoned)} cordoned", _LEAVE_IT_WORKING)
+    return None

@@ -16,6 +16,9 @@ from runbook_world import RunbookWorld
 from kubedrill.api import Lab, RestoreCheck, RunbookCheck
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.verdict import Inconclusive
+from kubedrill.judge.words import sentences
+from kubedrill.report.summary import compose
+from kubedrill.report.summary.stored import RunContext
 from kubedrill.runbooks import files
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.preparation import HOME
@@ -163,7 +166,7 @@ def fail_a_task(cluster: RunbookWorld) -> None:
     ("effect", "reason"),
     [
         (fail_a_task, '"Add users" failed on lab-worker-1'),
-        (lambda cluster: cluster.block(WORKER, "example.org"), "add --accept example.org"),
+        (lambda cluster: cluster.block(WORKER, "example.org"), "kept it from example.org"),
         (lambda cluster: cluster.leave_job(WORKER, "sleep"), "it left sleep on lab-worker-1"),
         (lambda cluster: cluster.stop(WORKER, "kubelet", 10), "not healthy .*kubelet"),
         (lambda cluster: cluster.unready.add(WORKER), "not healthy .*worker-1"),
@@ -180,11 +183,26 @@ def test_a_failed_preparation_ends_the_run(
     assert not cluster.docker.has_jump_host
 
 
+def test_the_verdict_on_a_failed_preparation_has_a_next_step(cluster: RunbookWorld) -> None:
+    runbook = cluster.script()
+
+    def drill(lab: Lab) -> None:
+        with RunbookCheck(lab, replace(runbook, prepare=runbook.file)):
+            pytest.fail("the runbook would run")
+
+    run = cluster.play(drill, lambda: fail_a_task(cluster))
+    assert run.verdict == "inconclusive"
+    assert run.reason.startswith("the preparation mine.sh failed")
+    assert sentences.list_details(run) == []
+    next_steps = compose.summarize(run, RunContext()).next_steps
+    assert [step.advice for step in next_steps] == ["correct mine.sh; its output is above"]
+
+
 def test_a_preparation_may_not_do_the_upgrade(cluster: RunbookWorld) -> None:
     def upgrade(cluster: RunbookWorld) -> None:
         cluster.run_command(WORKER, "kubeadm upgrade node")
 
-    with pytest.raises(Inconclusive, match=f"{FAILED}.*leave that to the runbook"):
+    with pytest.raises(Inconclusive, match=f"{FAILED}it calls kubeadm upgrade"):
         enter(cluster, upgrade, upgrade_to="1.34")
 
 
