@@ -113,6 +113,21 @@ def test_an_inventory_may_be_named_by_its_full_path(tmp_path: Path) -> None:
     assert loaded.inventory.hosts == {"control-plane-1": "anna", "worker-1": "bert"}
 
 
+def test_ansible_resolves_the_limit_in_an_inventory_from_elsewhere(tmp_path: Path) -> None:
+    texts = {
+        "plays/a.yml": "- hosts: '{{ target }}'",
+        "prod/hosts.ini": HOSTS + "[workers]\ncarl\n",
+        "prod/host_vars/carl.yml": "ansible_user: boss",
+        "values.yml": "target: all",
+    }
+    arguments = (f"-i{tmp_path}/prod/hosts.ini", f"-e@{tmp_path}/values.yml", "-l", "workers:!b*")
+    loaded = load(tmp_path, texts, arguments=arguments)
+    assert loaded.inventory.hosts["worker-1"] == "carl"
+    assert "boss" in loaded.users
+    (warning,) = loaded.warnings
+    assert warning.startswith("--limit leaves out control-plane-1;")
+
+
 def test_the_users_code_has_no_network_and_is_not_on_the_host(tmp_path: Path) -> None:
     script = f"""#!/bin/sh
 mkdir -p {tmp_path} && touch {tmp_path}/ran

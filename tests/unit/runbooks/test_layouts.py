@@ -6,10 +6,13 @@ import io
 import shutil
 import tarfile
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
 
+from kubedrill.cli.commands import runbook as runbook_command
+from kubedrill.config import spec_loader
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.findings import omissions
 from kubedrill.runbooks import ansible_call, files, loading
@@ -17,6 +20,7 @@ from kubedrill.runbooks.inventory import InventoryMap, InventoryNode, UserHost, 
 from kubedrill.runbooks.layouts import limits
 from kubedrill.runbooks.preparing import prepare_file
 from kubedrill.runbooks.runbook import Runbook
+from kubedrill.system import dry_run
 
 PLAY = "- hosts: all\n"
 NODES = [
@@ -235,6 +239,18 @@ def test_a_limit_to_a_part_of_a_role_cannot_pass_unaccepted(
     assert f"leaves out {left_out}" in omission.text
     required = omissions.list_requirements(omissions.DrillClaim.RUNBOOK_HAS_WORKED, [omission])
     assert omissions.list_open(required) == (["limit"] if needs_accept else [])
+
+
+def test_a_dry_run_without_ansible_says_that_it_checked_nothing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(loading, "load", Mock(side_effect=dry_run.Stopped("fetch Ansible", ())))
+    runbook = write({"a.yml": PLAY})
+    console = Mock()
+    spec = spec_loader.load(None, {})
+    with pytest.raises(dry_run.Stopped):
+        runbook_command._load_runbook(console, runbook, files.collect(runbook), spec, ())
+    assert "a.yml was NOT checked" in console.say.call_args.args[0]
 
 
 def test_a_limit_without_nodes_is_refused() -> None:

@@ -314,6 +314,16 @@ def test_a_running_node_that_cannot_be_read_prevents_a_pass(
     assert (requirement.state, requirement.rule["name"]) == ("undecided", "unread:worker-1")
 
 
+def test_nodes_outside_the_limit_are_named_and_prevent_a_pass(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change_loaded(monkeypatch, omissions=[RunOmission("limit", "limit", "leaves out worker-2")])
+    bench.run().record_histories()
+    assert bench.lab.notes == ["leaves out worker-2"]
+    (requirement,) = bench.lab.requirements
+    assert (requirement.state, requirement.rule["name"]) == ("undecided", "limit")
+
+
 def test_a_later_read_makes_up_for_one_that_failed(bench: Bench, cluster: RunbookWorld) -> None:
     session = bench.run(lambda: bench.refuse(WORKER, "lookout.log"))
     cluster.node(WORKER).refused = []
