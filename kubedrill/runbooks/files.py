@@ -49,7 +49,7 @@ _VAULT_PASSWORD = "the password of a vault"
 # A shorter password may be a common word, so it is not searched for within other files.
 _MIN_SEARCHED_PASSWORD = 12
 # Directories that are marked by one of these entries stay behind.
-_ENVIRONMENT_MARKERS = ("pyvenv.cfg", "conda-meta", "bin/activate_this.py")
+_ENVIRONMENT_MARKERS = ("pyvenv.cfg", "conda-meta")
 # Files that scripts source, and that the runbook's container and the nodes have.
 _SYSTEM_FILES = ("/etc/os-release", "/etc/profile", "/etc/environment")
 _USER_NAME = re.compile(r"[a-z_][a-z0-9_.-]{0,31}")
