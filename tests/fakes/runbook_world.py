@@ -127,7 +127,11 @@ class FakeDownloads:
         self.done.add(f"{host.name} offers {upgrade.new} to {cluster.spec.name}")
         return self.unchanged_components
 
-    def serve_packages(self, host: FakeNode, nodes: Sequence[FakeNode], upgrade: Any) -> None:
+    def serve_packages(self, host: FakeNode, upgrade: Any) -> None:
+        self._served = (host, upgrade)
+
+    def configure_apt(self, host: FakeNode, nodes: Sequence[FakeNode], upgrade: Any) -> None:
+        assert self._served == (host, upgrade)
         self.done.add(f"{host.name} serves {upgrade.new} to {len(nodes)} nodes")
 
 
@@ -242,6 +246,7 @@ class RunbookWorld:
         monkeypatch.setattr(images, "fetch", self.downloads.fetch_images)
         monkeypatch.setattr(images, "offer_to_kubeadm", self.downloads.offer_images)
         monkeypatch.setattr(repository, "serve", self.downloads.serve_packages)
+        monkeypatch.setattr(repository, "configure_apt", self.downloads.configure_apt)
         monkeypatch.setattr(Caretaker, "keep_logs", lambda *_: None)
         # The fake monitor has one probe, and no history of writes.
         figures = dict.fromkeys(("api-read", "api-write"), run_world.FIGURES)

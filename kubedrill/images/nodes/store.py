@@ -459,11 +459,27 @@ def _image_of_binaries(
 
 @old_parameters(engine="docker")
 def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
-    """Return the base layers 'firewall' and 'diagnosis', collected from a rootfs."""
+    """Return the base layers 'firewall' and 'diagnosis', collected from a rootfs.
+
+    They are cached, since each upgrade needs them again.
+    """
     return {
-        "firewall": collect(docker, rootfs_image, FIREWALL),
-        "diagnosis": collect(docker, rootfs_image, DIAGNOSIS),
+        "firewall": _collect_once(docker, rootfs_image, FIREWALL),
+        "diagnosis": _collect_once(docker, rootfs_image, DIAGNOSIS),
     }
+
+
+def _collect_once(docker: Docker, rootfs_image: str, wanted: Sequence[str]) -> bytes:
+    # With the rootfs's content address in its name, `prune` keeps the file as long as the rootfs.
+    _, _, tag = rootfs_image.rpartition(":")
+    address = digest.content_address(_read_collect_script(), *wanted)
+    file = paths.cache() / "packages" / f"layer-{tag}-{address}.tar"
+    cache.ensure(file, lambda draft: draft.write_bytes(collect(docker, rootfs_image, wanted)))
+    return file.read_bytes()
+
+
+def _read_collect_script() -> bytes:
+    return (paths.repository() / "images" / "collect.sh").read_bytes()
 
 
 @old_parameters(engine="docker")
@@ -473,7 +489,7 @@ def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
     Args:
         wanted: names of programs, and patterns of directories.
     """
-    script = (paths.repository() / "images" / "collect.sh").read_bytes()
+    script = _read_collect_script()
     result, fetched = docker.run_once(
         image,
         ["/bin/sh", "/collect.sh", *wanted],

@@ -12,6 +12,7 @@ import tarfile
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from pathlib import PurePosixPath
 
 import yaml
@@ -36,16 +37,24 @@ def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
     """Load the new version's images into all nodes. Call this before the firewall is set up."""
     nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
     present = _list_digests(nodes[0])
-    with cache.locked_temporary_directory(paths.cache()) as directory:
-        # `bundle.images` are built from local files. `bundle.pulled` come from a registry.
-        for name, image in offer.bundle.images.items():
-            if name.startswith(f"{_REGISTRY}/") and name not in present:
-                archive = directory / "image.tar"
-                base = image.base and with_directories(image.base)
-                oci.archive(replace(image, base=base), processor.node_architecture(), archive)
-                load.distribute(load.Archive(archive, (name,)), nodes)
+    # `bundle.images` are built from local files. `bundle.pulled` come from a registry.
+    missing = [
+        image
+        for name, image in offer.bundle.images.items()
+        if name.startswith(f"{_REGISTRY}/") and name not in present
+    ]
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(partial(_load_image, nodes), missing))
     for name in offer.bundle.pulled:
         _run_on_each(nodes, ["crictl", "pull", name])
+
+
+def _load_image(nodes: Sequence[Node], image: oci.Image) -> None:
+    with cache.locked_temporary_directory(paths.cache()) as directory:
+        archive = directory / "image.tar"
+        base = image.base and with_directories(image.base)
+        oci.archive(replace(image, base=base), processor.node_architecture(), archive)
+        load.distribute(load.Archive(archive, (image.name,)), nodes)
 
 
 def with_directories(layer: bytes) -> bytes:
@@ -90,8 +99,9 @@ def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> 
     new_names = _list_kubeadm_images(jump_host, offer.new)
     present_names = list(_list_digests(control_plane))
     aliases = choose_aliases([*old_names, *new_names], present_names)
-    for alias, name in aliases.items():
-        _run_on_each(nodes, [*CTR_IMAGES, "tag", "--local", "--force", name, alias])
+    for name in sorted(set(aliases.values())):
+        its_aliases = [alias for alias in aliases if aliases[alias] == name]
+        _run_on_each(nodes, [*CTR_IMAGES, "tag", "--local", "--force", name, *its_aliases])
     _serve_manifests(control_plane, nodes, jump_host)
 
     # `etcd_tag` and `dns_tag` are set if the cluster runs these components from substitute images.
@@ -139,9 +149,10 @@ def _serve_manifests(source: Node, nodes: Sequence[Node], jump_host: Node) -> No
     Manifests are enough: the nodes already have the layers, and do not request them.
     """
     files = []
-    for name, digest in _list_digests(source).items():
-        command = ["ctr", "--namespace=k8s.io", "content", "get", digest]
-        manifest = source.run(command, show=False, timeout=60).stdout
+    digests = _list_digests(source)
+    manifests = {digest: _read_blob(source, digest) for digest in set(digests.values())}
+    for name, digest in digests.items():
+        manifest = manifests[digest]
         repository, _, tag = name.removeprefix(f"{_REGISTRY}/").rpartition(":")
         for reference in (tag, digest):
             files.append(File(f"/srv/www/v2/{repository}/manifests/{reference}", manifest))
@@ -149,6 +160,11 @@ def _serve_manifests(source: Node, nodes: Sequence[Node], jump_host: Node) -> No
     path = f"/etc/containerd/certs.d/{_REGISTRY}/hosts.toml"
     for node in nodes:
         node.write([File(path, f'server = "http://{jump_host.address}"\n')])
+
+
+def _read_blob(node: Node, digest: str) -> str:
+    command = ["ctr", "--namespace=k8s.io", "content", "get", digest]
+    return node.run(command, show=False, timeout=60).stdout
 
 
 def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:

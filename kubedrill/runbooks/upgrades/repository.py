@@ -6,7 +6,8 @@ nodes are told to trust.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from kubedrill.config import versions
@@ -27,18 +28,32 @@ def url_for_version(version: str) -> str:
     return f"https://{HOST}/core:/stable:/v{versions.minor_of(version)}/deb/"
 
 
-def serve(jump_host: Node, nodes: Sequence[Node], offer: UpgradeOffer) -> None:
-    """Build and start both repositories, and point apt on all machines at the old version's."""
+@contextlib.contextmanager
+def starting(jump_host: Node, offer: UpgradeOffer | None) -> Iterator[None]:
+    """Run `serve` during this context, if there is an upgrade."""
+    with ThreadPoolExecutor() as pool:
+        serving = pool.submit(serve, jump_host, offer) if offer else None
+        yield
+        if serving:
+            serving.result()
+
+
+def serve(jump_host: Node, offer: UpgradeOffer) -> None:
+    """Build and start both repositories."""
     jump_host.write([File(f"{HOME}/serve.py", read_asset("serve.py"))])
     script = read_asset("make_repository.sh")
     jump_host.run(["sh", "-c", script, "sh", HOST, STORES, offer.old, offer.new], timeout=_TIMEOUT)
+
+
+def configure_apt(jump_host: Node, nodes: Sequence[Node], offer: UpgradeOffer) -> None:
+    """Point apt on all machines at the repository of the old version, which `serve` has started."""
     certificate = File(_CERTIFICATE, jump_host.run(["cat", "/srv/work/server.crt"]).stdout)
     keyring = File(f"{HOME}/keyring", jump_host.run(["base64", "/srv/work/keyring.gpg"]).stdout)
     command = ["sh", "-c", read_asset("use_repository.sh"), "sh", url_for_version(offer.old)]
 
-    def configure_apt(node: Node) -> None:
+    def configure_node(node: Node) -> None:
         node.write([certificate, keyring])
         node.run(command, timeout=_TIMEOUT)
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(configure_apt, [*nodes, jump_host]))
+        list(pool.map(configure_node, [*nodes, jump_host]))

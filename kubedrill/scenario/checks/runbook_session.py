@@ -162,7 +162,8 @@ class RunbookSession:
             users = {*self._loaded.users}
             if self._preparation:
                 users.update(self._preparation.loaded.users)
-            preparation.prepare_servers(lab.cluster, programs, secrets, sorted(users))
+            with repository.starting(self.jump_host.node, self.offer):
+                preparation.prepare_servers(lab.cluster, programs, secrets, sorted(users))
             if self.offer:
                 self._serve_upgrade(self.offer)
             # All went well, so cancel the removal of the jump host.
@@ -194,11 +195,11 @@ class RunbookSession:
         """Make the packages and images of the new version available to the nodes."""
         lab = self._lab
         with ThreadPoolExecutor() as pool:
-            serving = pool.submit(repository.serve, self.jump_host.node, self.servers, upgrade)
+            apt = pool.submit(repository.configure_apt, self.jump_host.node, self.servers, upgrade)
             unchanged_components = images.offer_to_kubeadm(
                 lab.cluster, self.jump_host.node, upgrade
             )
-            serving.result()
+            apt.result()
         lab.say(
             f"apt's source is that of {upgrade.old}, "
             f"and {repository.url_for_version(upgrade.new)} has {upgrade.new}"
