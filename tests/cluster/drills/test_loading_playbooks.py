@@ -1,15 +1,22 @@
-"""Ansible itself loads a playbook before a cluster is made, in a container without a network."""
+"""Ansible itself loads or runs a playbook without a cluster, in a container without a network."""
 
 from __future__ import annotations
 
 import json
+import shlex
 from pathlib import Path
 
 import pytest
 
 from kubedrill.errors import InvalidSpec
-from kubedrill.runbooks import files, loading, work
+from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
+from kubedrill.providers.files import tar_of
+from kubedrill.runbooks import ansible_image, files, loading, work
+from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.inventory import InventoryNode
+from kubedrill.runbooks.preparation import HOME
+from kubedrill.runbooks.progress import running_tasks
+from kubedrill.runbooks.progress.output import UNBUFFERED
 from kubedrill.runbooks.runbook import EXAMPLE, Runbook
 
 pytestmark = [pytest.mark.engine, pytest.mark.slow]
@@ -24,6 +31,35 @@ CONFIG = (
     "stdout_callback = yaml\n"
 )
 HOSTS = "[masters]\nanna ansible_host=10.0.0.1 rack=7\n[workers]\nbert\n[databases]\ndb\n"
+# Anna stays in the first task and Bert in the second, until the script ends. Carl skips both.
+ENDLESS_PLAYBOOK = """\
+- hosts: all
+  strategy: free
+  gather_facts: false
+  vars: {secret: hunter2}
+  tasks:
+    - name: Retry {{ secret }}
+      command: "false"
+      when: inventory_hostname == 'anna'
+      register: result
+      until: result is succeeded
+      retries: 100
+      delay: 3
+    - name: Sleep
+      command: sleep {{ item }}
+      loop: [0, 300]
+      when: inventory_hostname == 'bert'
+"""
+WATCH_SCRIPT = f"""\
+cd {HOME}
+export LANG=C.UTF-8 ANSIBLE_DISPLAY_SKIPPED_HOSTS=0 ANSIBLE_CALLBACK_PLUGINS=plugins
+{shlex.join(UNBUFFERED)} ansible-playbook -i anna,bert,carl -c local play.yml >output 2>&1 &
+for _ in $(seq 90); do
+    sleep 1
+    grep -q RETRYING output && grep -q item=0 output && ! grep -q carl running && break
+done
+{running_tasks.SCRIPT}; cat output
+"""
 
 
 def load(directory: Path, texts: dict[str, str], **flags: object) -> loading.LoadedRunbook:
@@ -145,3 +181,19 @@ echo '{{"masters": ["'$(awk -F '[: ]+' 'NR > 2 {{ print $2 }}' /proc/net/dev | g
 def test_the_examples_load(name: str) -> None:
     runbook = Runbook(EXAMPLE.file.with_name(name))
     assert not loading.load(runbook, files.collect(runbook), NODES, list(work.Work), print).warnings
+
+
+def test_tasks_and_retries_are_known_while_they_run() -> None:
+    docker = Docker()
+    texts = {"play.yml": ENDLESS_PLAYBOOK, "plugins/callback.py": read_asset("callback.py")}
+    files = {f"{HOME[1:]}/{name}": (text.encode(), 0o644) for name, text in texts.items()}
+    result, _ = docker.run_once(
+        ansible_image.ensure(docker, print),
+        ["sh", "-c", WATCH_SCRIPT],
+        host={"cap_drop": ["ALL"]},
+        labels={TEMPORARY_LABEL: "test"},
+        archives=[("/", tar_of(files))],
+    )
+    tasks, _, output = result.output.partition("\n")
+    assert running_tasks.parse(tasks) == {"Retry {{ secret }}": ["anna"], "Sleep": ["bert"]}, output
+    assert "RETRYING" in output
