@@ -50,12 +50,15 @@ def leave_undecided(text: str, obstacle: Flaw) -> Requirement:
     return Requirement(text, measured, ok=False, undecided="other", found=found)
 
 
+def read_obstacle(item: Requirement) -> str:
+    """Return the problem of a requirement of `leave_undecided`; '' for any other."""
+    return "" if item.kind or NEXT_STEP not in item.found else str(item.found["problems"][0])
+
+
 def describe_obstacle(item: Requirement) -> str:
-    """Return the sentence for a requirement of `leave_undecided`; '' for any other."""
-    if item.kind or NEXT_STEP not in item.found:
-        return ""
-    (problem,) = item.found["problems"]
-    return problem if SIDE in item.found else f"expected: {item.text}; saw: {problem}"
+    problem = read_obstacle(item)
+    is_sentence = not problem or SIDE in item.found
+    return problem if is_sentence else f"expected: {item.text}; saw: {problem}"
 
 
 def list_steps_to_a_decision(run: Run) -> list[str]:

@@ -117,8 +117,9 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     items = [item for item in missed if item.kind not in (AWAKE, ANSWERED)]
     # Skip an `Unmet`, too, if a doubt repeats it.
     items = [item for item in items if item.kind != EXPECTATION or item.measured not in reason]
-    # Skip the obstacle with which the drill has ended itself.
-    items = [item for item in items if not reason or flaws.describe_obstacle(item) != reason]
+    # The same goes for an obstacle at which the drill has ended.
+    if run.has_stopped_early:
+        items = [item for item in items if not _is_told(flaws.read_obstacle(item), reason)]
     # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         lines = [f"this precondition does not hold: {reason}"]
@@ -129,6 +130,10 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
         items.remove(earlier)
         lines = [describe_requirement(run, earlier), f"also: {lines[0]}", *lines[1:]]
     return [*lines, *(f"also: {describe_requirement(run, item)}" for item in items)]
+
+
+def _is_told(problem: str, reason: str) -> bool:
+    return bool(problem) and problem in reason
 
 
 def _is_obstacle(run: Run, item: Requirement) -> bool:

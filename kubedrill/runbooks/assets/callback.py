@@ -20,7 +20,7 @@ _LOG = Path("/var/lib/kubedrill-runbook/tasks")
 _PACKAGE_TASKS = _LOG.with_name("package-tasks")
 _RUNNING = _LOG.with_name("running")
 _PACKAGE_MODULES = ("apt", "package", "dnf", "yum")
-_ERROR_KEYS = ("msg", "stderr", "module_stderr", "failed_when_result")
+_ERROR_KEYS = ("msg", "stderr", "module_stderr")
 _MAX_ERROR = 4000
 # The environment variable that holds the value of `--answer`.
 _ANSWER = "KUBEDRILL_ANSWER"
@@ -54,13 +54,23 @@ def _end_task(result: Any) -> None:
     _write_running_tasks()
 
 
+def _has_failed(item: dict[str, Any]) -> bool:
+    """From 2.19 on, a callback sees no `failed` in the results of a loop."""
+    return bool(item.get("failed") or item.get("exception"))
+
+
 def _write_error(result: Any) -> None:
     """Log all that a failed task says of its error, as JSON. The diagnosis reads it."""
     parts = [result._result, *result._result.get("results", [])]
     texts = []
     for part in parts:
-        if isinstance(part, dict) and (part is result._result or part.get("failed")):
+        if isinstance(part, dict) and (part is result._result or _has_failed(part)):
             texts += [str(part[key])[-_MAX_ERROR:] for key in _ERROR_KEYS if part.get(key)]
+    # From 2.19 on, the cause of a message is only in this chain.
+    event = getattr(getattr(result, "exception", None), "event", None)
+    while event and "censored" not in result._result:  # the chain ignores no_log
+        texts.append(str(event.msg)[-_MAX_ERROR:])
+        event = getattr(event.chain, "event", None)
     error = {
         "task": " ".join(_read_name(result._task).split())[:300],
         "module": result._task.action.rpartition(".")[2],

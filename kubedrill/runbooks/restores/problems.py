@@ -11,10 +11,11 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from kubedrill.config import versions
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks.restores.members import MemberView
 from kubedrill.runbooks.restores.programs import EtcdOutlook
-from kubedrill.runbooks.stops.model import FailedStep, StopCause, StopSide
+from kubedrill.runbooks.stops.model import StopCause, StopSide
 
 # The names of the two markers.
 IN_SNAPSHOT = "in-the-snapshot"
@@ -28,7 +29,6 @@ _RESTORE_ALL_ADVICE = (
 )
 _NUMBER_WORDS = {2: "two", 3: "three", 4: "four", 5: "five"}
 _REMOVED_COMMAND = re.compile(r"(?m)^etcdctl\b.*?\b(snapshot (?:restore|status))\b")
-_REFUSED_COMMAND = re.compile(r"unknown (flag|command)|etcdctl snapshot <subcommand>")
 
 
 @dataclass(frozen=True)
@@ -246,14 +246,16 @@ def describe_removed_command(command: str, version: str) -> str:
     )
 
 
-def explain_removed_command(step: FailedStep, commands: str) -> StopCause | None:
-    """Return a cause if etcdctl refused a subcommand. An older etcdctl in production accepts it."""
-    removed = list_removed_commands(commands)
-    if not removed or not _REFUSED_COMMAND.search(step.error):
+def explain_removed_restore(commands: Sequence[str], version: str) -> StopCause | None:
+    """Return a cause if a runbook has restored with an etcdctl that cannot.
+
+    Without flags, that etcdctl only prints its help, so a later step may be the one that fails.
+    An older etcdctl in production would have restored.
+    """
+    if "snapshot restore" not in commands or not version or versions.number(version) < (3, 6):
         return None
-    command = removed[-1]
     return StopCause(
         StopSide.UNKNOWN,
-        f"this etcdctl no longer has `{command}`",
-        f"write `etcdutl {command}`, without etcdctl's flags for endpoints and certificates",
+        f"etcdctl {version} no longer has `snapshot restore`",
+        "write `etcdutl snapshot restore`, without the flags for endpoints and certificates",
     )

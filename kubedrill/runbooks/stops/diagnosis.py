@@ -49,6 +49,8 @@ def diagnose(
     step: FailedStep, context: StopContext, drill_cause: StopCause | None = None
 ) -> StopCause:
     """Return why a step failed. `drill_cause` is what the drill's own checks make of its error."""
+    if drill_cause and drill_cause.side is not StopSide.PRODUCTION:
+        return drill_cause
     obstacle = known_errors.find_obstacle(step, context)
     if obstacle:
         return obstacle

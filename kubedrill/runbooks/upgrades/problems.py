@@ -98,7 +98,8 @@ def explain_failed_api_call(
     kubeadm restarts each API server, and a kubelet of a new minor version may restart it again.
     Whether a task runs into such a restart depends on timing.
     """
-    if not _FAILED_API_CALL.search(error):
+    # Without a kubeconfig, kubectl calls localhost:8080.
+    if not _FAILED_API_CALL.search(error) or "localhost:8080" in error:
         return None
     for node in nodes:
         for server in _list_runs(node, _API_SERVER):

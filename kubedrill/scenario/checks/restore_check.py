@@ -28,7 +28,7 @@ from kubedrill.runbooks.restores.members import MemberView
 from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT, RestoreTrace
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.stops import diagnosis, known_errors
-from kubedrill.runbooks.stops.model import FailedStep, StopCause
+from kubedrill.runbooks.stops.model import StopCause
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline, prepare_step, recovery
@@ -129,12 +129,17 @@ class RestoreCheck:
         self._began_at = self._lab.now()
         session.run()
         session.await_background_jobs()
-        session.judge_stop(self._explain_stop)
+        session.judge_stop(lambda _: self._explain_removed_restore())
         session.flag_unchecked_work(session.list_unchecked_work())
         session.flag_unknown_groups()
 
-    def _explain_stop(self, step: FailedStep) -> StopCause | None:
-        return problems.explain_removed_command(step, self._session.read_commands())
+    def _explain_removed_restore(self) -> StopCause | None:
+        return problems.explain_removed_restore(*self._read_removed_commands())
+
+    def _read_removed_commands(self) -> tuple[list[str], str]:
+        """Return the removed commands of etcdctl that the runbook called, and etcdctl's version."""
+        commands = problems.list_removed_commands(self._session.read_commands())
+        return commands, programs.read_etcdctl_version(self._etcd_nodes[0]) if commands else ""
 
     def require_working_cluster(self) -> None:
         """Require the snapshot's data, one etcd, and a cluster that acts on a new write."""
@@ -186,7 +191,12 @@ class RestoreCheck:
             return True
         session = self._session
         excuse = session.describe_block() or known_errors.find_excuse(session.output)
-        if excuse and not self._read_traces() and not good_news:
+        is_untouched = not self._read_traces() and not good_news
+        removed = self._explain_removed_restore() if is_untouched else None
+        if removed:
+            excused = Flaw(f"nothing was restored: {removed.problem}", removed.cure)
+            self._add_undecided(_Miss(_HAS_DATA, [excused]), next_step=removed.cure)
+        elif excuse and is_untouched:
             excused = Flaw(f"nothing was restored, but {excuse}", "")
             self._add_undecided(_Miss(_HAS_DATA, [excused]))
         else:
@@ -237,11 +247,13 @@ class RestoreCheck:
         requirement = replace(self._build_requirement(miss), proven=miss.is_certain)
         self._lab.add_requirement(requirement, [(waited_since, self._lab.now())])
 
-    def _add_undecided(self, miss: _Miss, excuse: str = "") -> None:
+    def _add_undecided(
+        self, miss: _Miss, excuse: str = "", next_step: str = diagnosis.SUPPLY_THE_LACK
+    ) -> None:
         # Its kind tells the runner not to wait for a healthy cluster.
         requirement = replace(self._build_requirement(miss), proven=False)
         if not self._session.has_broken_off:  # a stop has its own next step
-            found = {**requirement.found, flaws.NEXT_STEP: diagnosis.SUPPLY_THE_LACK}
+            found = {**requirement.found, flaws.NEXT_STEP: next_step}
             requirement = replace(requirement, found=found)
         self._lab.add_requirement(rules.mark_undecided(requirement, excuse))
 
@@ -349,8 +361,7 @@ class RestoreCheck:
             )
 
     def _note_removed_commands(self) -> None:
-        commands = problems.list_removed_commands(self._session.read_commands())
-        version = programs.read_etcdctl_version(self._etcd_nodes[0]) if commands else ""
+        commands, version = self._read_removed_commands()
         for command in commands:
             self._lab.note(f"warning: {problems.describe_removed_command(command, version)}")
 

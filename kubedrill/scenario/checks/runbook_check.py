@@ -134,10 +134,9 @@ class RunbookCheck:
         unchecked = session.list_unchecked_work()
         # Even a correct restore loses the quorum and some writes, so this drill would fail it.
         if Work.RESTORE in unchecked:
-            raise Inconclusive(
-                f"the runbook {Work.RESTORE.value}, which this drill cannot judge; "
-                f"{Work.RESTORE.advice}"
-            )
+            problem = f"the runbook {Work.RESTORE.value}, which this drill cannot judge"
+            session.add_undecided("the drill fits the runbook", problem, Work.RESTORE.advice)
+            raise Inconclusive(f"{problem}; {Work.RESTORE.advice}")
         session.flag_unchecked_work(unchecked)
         if self._upgrade:
             session.judge_stop(self._upgrade.explain_stop)

@@ -395,10 +395,13 @@ class RunbookSession:
         """
         cause = self._stop
         if isinstance(cause, FailedStep):
-            targets = sorted({target for targets in self._blocked.values() for target in targets})
             accepted = list(self._lab.accepted_omissions)
             context = StopContext(
-                self.runbook, self._files.contents, self.output, targets, accepted
+                self.runbook,
+                self._files.contents,
+                self.output,
+                self.list_blocked_targets(),
+                accepted,
             )
             cause = diagnosis.diagnose(cause, context, explain(cause))
         if cause:

@@ -355,14 +355,15 @@ def test_the_markers_are_swapped_after_the_snapshot(alone: Restore) -> None:
     assert order == list(steps)
 
 
-def test_a_restore_that_breaks_off_at_etcdctl_is_told_etcdutl(alone: Restore) -> None:
+@pytest.mark.parametrize("status", [0, 1])
+def test_a_restore_with_a_new_etcdctl_is_told_etcdutl(alone: Restore, status: int) -> None:
     cluster = alone.cluster
-    cluster.status = 1
-    cluster.output = "Error: unknown flag: --data-dir\n"
+    cluster.status = status
+    alone.members[FIRST].keys = [AFTER_SNAPSHOT]
     alone.version = "3.6.5"
     run = alone.play(lambda: cluster.run_command(FIRST, "etcdctl snapshot restore a.db"))
     assert run.verdict == "inconclusive"
-    assert "this etcdctl no longer has `snapshot restore`" in read_headline(run)
+    assert "etcdctl 3.6.5 no longer has `snapshot restore`" in read_headline(run)
     (step,) = compose.summarize(run, RunContext()).next_steps
     assert step.advice.startswith("write `etcdutl snapshot restore`")
     assert any("etcdctl 3.6.5 ran" in note and "Ubuntu" in note for note in run.notes)

@@ -85,6 +85,8 @@ def test_a_real_error_has_a_side_and_a_next_step(version: str, task: str) -> Non
     context = replace(PLAYBOOK, runbook=replace(PLAYBOOK.runbook, ansible=version))
     cause = diagnosis.diagnose(find_step(fail(task, "a", **ERRORS[version, task])), context)
     side, problem, cure = EXPECTED[task]
+    if (version, task) == ("2.22", "loop"):  # the error of an item lacks its cause
+        problem = "a command is missing"
     assert (cause.side, problem in cause.problem, cure in cause.cure) == (side, True, True), cause
 
 
