@@ -5,12 +5,18 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+import run_world
+import runbook_world as worlds
 
+from kubedrill.api import RunbookCheck
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks import offline_ansible
 from kubedrill.runbooks.ansible_versions import installed
 from kubedrill.runbooks.ansible_versions.releases import RELEASES
 from kubedrill.runbooks.runbook import from_flags
+
+world = run_world.world  # a fixture
+runbook_world = worlds.runbook_world  # a fixture
 
 
 @pytest.mark.parametrize(("flag", "version"), [(None, "2.18"), ("2.16", "2.16")])
@@ -111,3 +117,23 @@ def test_a_refusal_names_the_versions_that_may_help(error: str, chosen: str, fla
     todo = offline_ansible.as_refusal("a.yml", error, chosen).todo
     advice = [line.partition("add ")[2] for line in todo if "--ansible" in line]
     assert "".join(advice) == flags
+
+
+@pytest.mark.parametrize(("script", "core"), [("ansible all -m ping", "2.16."), ("true", "")])
+def test_a_run_names_its_ansible_if_it_uses_one(
+    runbook_world: worlds.RunbookWorld,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    script: str,
+    core: str,
+) -> None:
+    (tmp_path / "lib/python3/dist-packages/ansible_core-2.21.3.dist-info").mkdir(parents=True)
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin" / "ansible-playbook").touch(mode=0o755)
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=":")
+    runbook = runbook_world.script(ansible="2.16")
+    runbook.file.write_text(script)
+    lab = runbook_world.create_lab()
+    with RunbookCheck(lab, runbook):
+        assert lab.facts.get("ansible-core", "")[:5] == core
+        assert any("add --ansible 2.22" in note for note in lab.notes) == bool(core)
