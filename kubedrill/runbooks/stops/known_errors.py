@@ -256,8 +256,8 @@ def _find_other_ansible(step: FailedStep, context: StopContext) -> StopCause | N
 def _find_foreign_kubeconfig(step: FailedStep, _: StopContext) -> StopCause | None:
     if re.search(r"""context (was not found|"\S+" does not exist)|no context exists""", step.error):
         cure = (
-            "pass the context kubernetes-admin@kubernetes with --variable, "
-            "or add --prepare FILE, with a script that runs kubectl config rename-context"
+            "add --prepare FILE, with a script that runs: "
+            'kubectl config rename-context "$(kubectl config current-context)" YOUR_CONTEXT'
         )
         return StopCause(StopSide.TEST_CLUSTER, "the kubeconfig has no such context", cure)
     missing = r"Invalid kube-config file|error: stat \S+: no such file|localhost:8080 was refused"
