@@ -120,8 +120,7 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     # The same goes for an obstacle at which the drill has ended.
     if run.has_stopped_early:
         items = [item for item in items if not _is_told(flaws.read_obstacle(item), reason)]
-    # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
-    if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
+    if has_unmet_precondition(run):
         lines = [f"this precondition does not hold: {reason}"]
     else:
         lines = plain_reasons.reword_reason(reason).splitlines() or ["no reason was recorded"]
@@ -130,6 +129,12 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
         items.remove(earlier)
         lines = [describe_requirement(run, earlier), f"also: {lines[0]}", *lines[1:]]
     return [*lines, *(f"also: {describe_requirement(run, item)}" for item in items)]
+
+
+def has_unmet_precondition(run: Run) -> bool:
+    # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
+    reason = notes.read_bare_reason(run)
+    return run.verdict == "inconclusive" and any(step.text == reason for step in run.steps)
 
 
 def _is_told(problem: str, reason: str) -> bool:

@@ -28,6 +28,8 @@ from kubedrill.results.run import Requirement, Run
 
 _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
 _READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
+_READ_THE_TIMELINE = NextStep("read in the report's timeline what happened before that")
+_MEET_THE_PRECONDITION = NextStep("run the drill on a cluster that meets this precondition")
 _STEPS_BY_RUN_FLAW = {
     AWAKE: NextStep("keep your machine awake, and run the same command again"),
     ANSWERED: NextStep("check the port and the path of that probe, and that its pods are ready"),
@@ -156,10 +158,20 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     if steps or run.verdict == "passed":
         return steps
     if run.verdict == "inconclusive":
-        kinds = [item.kind for item in sentences.list_unmet(run)]
-        steps = [step for kind, step in _STEPS_BY_RUN_FLAW.items() if kind in kinds]
-        return steps or [_READ_THE_LOGS]
+        return _advise_on_doubt(run)
     return [_FIX_AND_REPEAT if has_cause else _READ_THE_LOGS]
+
+
+def _advise_on_doubt(run: Run) -> list[NextStep]:
+    """Return the steps for an inconclusive run whose requirements name none."""
+    kinds = [item.kind for item in sentences.list_unmet(run)]
+    steps = [step for kind, step in _STEPS_BY_RUN_FLAW.items() if kind in kinds]
+    if steps:
+        return steps
+    if sentences.has_unmet_precondition(run):
+        return [_MEET_THE_PRECONDITION]
+    # Of a cluster that kubedrill did not create, no logs are kept.
+    return [_READ_THE_TIMELINE if run.cluster.get("context") else _READ_THE_LOGS]
 
 
 def _advise_on_omissions(run: Run) -> list[NextStep]:

@@ -173,7 +173,7 @@ def find_mistake(step: FailedStep) -> StopCause | None:
 def find_prompt(step: FailedStep, context: StopContext) -> StopCause | None:
     """Return a cause if nobody answered a prompt."""
     runbook = context.runbook
-    has_tool_asked = re.search(r"the user didn't answer|(?m:\bAbort\.$)", step.error)
+    has_tool_asked = re.search(r"won't proceed|(?m:\bAbort\.$)", step.error)
     if has_tool_asked and (runbook.is_playbook or runbook.answer is not None):
         cure = "add --yes to that command"
         return StopCause(StopSide.UNKNOWN, "a command asked for a confirmation", cure)
@@ -181,7 +181,7 @@ def find_prompt(step: FailedStep, context: StopContext) -> StopCause | None:
     has_read = re.search(r"(^|[;&|])\s*read\b[^<]*$", step.command or "")
     if runbook.answer is None and (has_tool_asked or has_paused or has_read):
         cure = "add --answer yes, or what else you would type"
-        return StopCause(StopSide.UNKNOWN, "a prompt got no answer", cure)
+        return StopCause(StopSide.UNKNOWN, "a prompt got no input", cure)
     return None
 
 
