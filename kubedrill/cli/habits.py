@@ -311,6 +311,8 @@ def build_unknown_flag_error(flag: str, command: str, flags: Collection[str]) ->
         advice = ["to create a cluster: invoke up"]
     if command == "exec" and flag in ("-i", "-t"):
         advice = ["it needs none for input or a terminal. For a shell: invoke shell NODE"]
+    if command == "scenario" and flag in ("--limit", "--tags", "--inventory", "--extra-vars"):
+        advice = [f'to pass it to a playbook, write: --arguments="{flag} VALUE"']
     if flag == "--dry-run":
         return build_refusal("--dry-run takes no value", "write it alone: --dry-run")
     if guesses == ["--json"] and flag in _OUR_FLAG_BY_FOREIGN_FLAG:

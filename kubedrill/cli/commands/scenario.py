@@ -118,6 +118,8 @@ def choose_other_cluster(flags: Elsewhere) -> Elsewhere | None:
     for name, value in asdict(flags).items():
         if value:
             todo = ["name the context of that cluster, even the current one"]
+            if name == "image":
+                todo.append('if you meant -i for an inventory, write: --arguments="-i FILE"')
             raise InvalidSpec(f"--{name.replace('_', '-')} needs --context", todo=todo)
     return None
 

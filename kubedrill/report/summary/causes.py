@@ -36,6 +36,18 @@ class CauseAndCure:
     step: NextStep | None = None
 
 
+_DRAIN_FIRST = NextStep(
+    "drain each node before it goes down, one at a time, and without --disable-eviction"
+)
+_DNS_WAS_DOWN = CauseAndCure(
+    "pods call it by name, and DNS lookups failed at the same times",
+    NextStep(
+        "keep a pod of CoreDNS running: both may be on one node, so drain each node before it "
+        "goes down, and give CoreDNS a PodDisruptionBudget (here with --prepare FILE)"
+    ),
+)
+
+
 def explain(
     run: Run,
     missed: Requirement,
@@ -48,10 +60,14 @@ def explain(
     samples_in_window = outages.select(samples.get(probe, ()), window)
     failed = outages.select_failed(samples_in_window)
     pods = [pod for pod in history.pods if probe in pod.probes]
+    has_runbook = "runbook" in run.facts
+    if has_runbook and probe == "pod-service" and _has_dns_failed_with(run, failed):
+        return _DNS_WAS_DOWN
     cause = _blame_pods(run, pods, failed, history) if failed else ""
     if cause:
         counts = Counter(map(failures.kind_of, failed))
-        return CauseAndCure(f"{cause} ({failures.describe(counts)})")
+        step = _DRAIN_FIRST if has_runbook and _lacked_a_drain(pods, failed, history) else None
+        return CauseAndCure(f"{cause} ({failures.describe(counts)})", step)
     # The judge may have found a cause already, such as the loss of etcd's quorum.
     explanation = missed.found.get("explanation")
     if explanation:
@@ -91,6 +107,25 @@ def _list_cluster_flags(run: Run) -> Sequence[str]:
         if key in run.cluster:
             return [f"--{key}", str(run.cluster[key])]
     return ()
+
+
+def _has_dns_failed_with(run: Run, failed: Sequence[Sample]) -> bool:
+    """Return whether each of some failed requests overlaps an outage of DNS."""
+    dns_outages = [
+        window for figures in run.figures if figures.lane == "pod-dns" for window in figures.windows
+    ]
+    times = [(sample.start, sample.end) for sample in failed]
+    return bool(times) and all(windows.overlap(dns_outages, [time]) for time in times)
+
+
+def _lacked_a_drain(
+    pods: Sequence[ObservedPod], failed: Sequence[Sample], history: ClusterHistory
+) -> bool:
+    """Return whether a ready pod's node was down amid the failures, or no pod was ready."""
+    halfway = (failed[0].start + failed[-1].start) / 2
+    ready = [pod for pod in pods if outages.is_within(halfway, pod.ready)]
+    failing_times = [(failed[0].start, failed[-1].end)]
+    return not ready or any(_was_down(pod.node, failing_times, history) for pod in ready)
 
 
 def _blame_pods(

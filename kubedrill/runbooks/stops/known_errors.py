@@ -24,6 +24,7 @@ _MISSING_COMMAND = r"command not found|sh: \d+: \S+: not found"
 _MISSING_PACKAGE = r"Unable to locate package|No package matching"
 _MISSING_IMAGE = r"ERROR ImagePull|failed to (pull|resolve) (image|reference)"
 _REFUSED_HOST = r"ERROR (SystemVerification|Swap|NumCPU|Mem)"
+_API_IS_DOWN = r"server \S+:6443 was refused|:6443: connect: connection refused"
 _LACKS_BY_PATTERN = {
     _REFUSED_HOST: "kubeadm's checks refuse this host",
     _MISSING_IMAGE: "the nodes lack an image",
@@ -138,6 +139,7 @@ def find_obstacle(step: FailedStep, context: StopContext) -> StopCause | None:
         _find_other_ansible,
         _find_foreign_kubeconfig,
         _find_unfit_cluster,
+        _find_missing_object,
         _find_missing_thing,
     ]
     return next(filter(None, (find(step, context) for find in finders)), None)
@@ -167,6 +169,15 @@ def find_mistake(step: FailedStep) -> StopCause | None:
     if "unknown flag: --delete-local-data" in step.error:
         problem = "this version of kubectl drain no longer has --delete-local-data"
         return StopCause(StopSide.UNKNOWN, problem, "write --delete-emptydir-data")
+    if re.search(r"unknown (shorthand )?flag|flag provided but not defined", step.error):
+        cure = (
+            "if your servers have another version of that program, install it with "
+            "--prepare FILE; otherwise correct the flag"
+        )
+        return StopCause(StopSide.UNKNOWN, "the version of a program here lacks a flag", cure)
+    if re.search(_API_IS_DOWN, step.error):
+        cure = "after a reboot or a restart, wait for the API server, or let that step retry"
+        return StopCause(StopSide.UNKNOWN, "the API server did not respond at that moment", cure)
     return None
 
 
@@ -287,16 +298,26 @@ def _find_unfit_cluster(step: FailedStep, _: StopContext) -> StopCause | None:
             "or add --prepare FILE, with a playbook or script that imports the image with ctr"
         )
         return StopCause(StopSide.TEST_CLUSTER, "an image is missing", cure)
-    if "Error from server (NotFound)" in step.error:
-        cure = (
-            "if that is a node, take its name from the inventory or from kubectl; "
-            "otherwise add --prepare FILE, with a playbook or script that creates the object"
-        )
-        return StopCause(StopSide.UNKNOWN, "kubectl did not find an object", cure)
     if re.search(r"Could not find or access '(?s:.*)on the Ansible Controller", step.error):
         cure = "put it into the runbook's directory; --dry lists the files that stay behind"
         return StopCause(StopSide.UNKNOWN, "a file is missing in the runbook's container", cure)
     return None
+
+
+def _find_missing_object(step: FailedStep, context: StopContext) -> StopCause | None:
+    missing = re.search(rf'Error from server \(NotFound\): (?:(\w+)\S* "{_NAME}")?', step.error)
+    if not missing:
+        return None
+    if missing[1] == "nodes":
+        # Ansible expands the template for each host.
+        value = "{{ inventory_hostname }}" if context.runbook.is_playbook else "NODE"
+        cure = f"nodes have other names here; if a variable holds it, add --variable 'NAME={value}'"
+        return StopCause(StopSide.UNKNOWN, "kubectl did not find a node of that name", cure)
+    kind, name = missing.groups()
+    may_show = name and _is_spelled_out(rf"kubectl.*[ /=]{re.escape(name)}(?![\w-])", context)
+    problem = f"kubectl did not find {kind}/{name}" if may_show else "an object is missing"
+    cure = "if your cluster has it, add --prepare FILE, with a playbook or script that creates it"
+    return StopCause(StopSide.UNKNOWN, problem, cure)
 
 
 def _find_missing_thing(step: FailedStep, context: StopContext) -> StopCause | None:

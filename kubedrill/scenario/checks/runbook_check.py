@@ -44,6 +44,12 @@ _TAINT_DELAY = 0.5
 # A smaller etcd has no quorum while any member restarts.
 _FEWEST_MEMBERS = 3
 _IS_WHOLE = "the cluster is whole afterwards"
+_RESTART_STATIC_PODS = (
+    "after the renewal, move each such manifest away until its pod has stopped, and back; "
+    "a restart of the kubelet restarts no pod"
+)
+_UNCORDON = "let the runbook uncordon each node once it is back"
+_START_AGAIN = "let the runbook start that program again, or enable its service"
 
 
 class RunbookCheck:
@@ -70,8 +76,6 @@ class RunbookCheck:
     def __enter__(self) -> RunbookCheck:
         self._session.begin()
         prepare_step.run(self._lab, self._session)
-        if not self._session.offer:
-            self._lab.note("no package was really changed: apt has no sources here")
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -123,7 +127,7 @@ class RunbookCheck:
             self._judge_unhealthy_cluster(error, began)
         else:
             if self._lost_for_good:
-                self._require_programs(self._lost_for_good)
+                self._report_flaws(self._lost_for_good)
             else:
                 self._judge_healthy_cluster()
         self._record_histories()
@@ -151,30 +155,28 @@ class RunbookCheck:
         # A node that is down has lost all its programs, which says nothing new.
         lost = [] if self._list_down_nodes() else self._session.list_lost_programs()
         if lost:
-            self._require_programs(lost, waited)
+            self._report_flaws(lost, waited)
         else:
             damage.append(f"{last_state}, even {_HEALTH_TIMEOUT} s later")
         if damage:
             self._require_whole(damage, waited)
 
-    def _require_programs(self, lost: list[Flaw], waited: Window | None = None) -> None:
-        """Record that programs are lost. `waited` is as in `_require_whole`."""
-        if self._session.find_hindrance():
-            self._require_whole([flaw.problem for flaw in lost])
+    def _report_flaws(self, found: list[Flaw], waited: Window | None = None) -> None:
+        """Record damage whose cures are known. `waited` is as in `_require_whole`."""
+        if not found or self._session.find_hindrance():
+            self._require_whole([flaw.problem for flaw in found])
             return
-        requirement = replace(flaws.require_none(_IS_WHOLE, lost, ""), proven=not waited)
+        requirement = replace(flaws.require_none(_IS_WHOLE, found, ""), proven=not waited)
         self._lab.add_requirement(requirement, [waited] if waited else ())
 
     def _judge_healthy_cluster(self) -> None:
         """Look for damage that a health check does not show, and wait for the last samples."""
         lab = self._lab
         self._is_healthy = True
-        damage = [
-            *self._list_stale_servers(),
-            *self._list_cordoned(),
-            *wholeness.list_stopped_balancers(lab),
-        ]
-        self._require_whole(damage)
+        found = [Flaw(problem, _RESTART_STATIC_PODS) for problem in self._list_stale_servers()]
+        found += [Flaw(problem, _UNCORDON) for problem in self._list_cordoned()]
+        found += [Flaw(problem, _START_AGAIN) for problem in wholeness.list_stopped_balancers(lab)]
+        self._report_flaws(found)
         replaced_pods = self._pods_before - self._list_pods()
         if replaced_pods:
             self._changes.append("replaced or restarted pods")
@@ -263,6 +265,8 @@ class RunbookCheck:
         lab = self._lab
         session = self._session
         session.note_skipped_parts()
+        if not session.offer and session.has_used_apt():
+            lab.note("no package was really changed: apt has no sources here")
         if self._harm_windows:
             first_harm = min(self._harm_windows)
             down_nodes = evidence.list_down_together(session.histories, first_harm)

@@ -107,6 +107,7 @@ class RunbookSession:
         self.histories: dict[str, NodeHistory] = {}
         self.output = ""
         self._work: list[Work] = []
+        self._has_package_tasks = False
         # By node, and for the jump host: the targets from which the guard has kept the runbook.
         self._blocked: dict[str, list[str]] = {}
         # By node: the targets of all other traffic that the guard has blocked.
@@ -282,6 +283,7 @@ class RunbookSession:
         )
         self.output = self.jump_host.read_output()
         self._work = self.jump_host.list_work()
+        self._has_package_tasks = bool(self.jump_host.read("package-tasks"))
         self._lab.tasks = [
             task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK
         ]
@@ -425,6 +427,9 @@ class RunbookSession:
         """Return the kinds of work that the runbook did or tried, but the drill does not check."""
         done = {*self._work, *work.find(self.read_commands())}
         return [kind for kind in Work if kind in done and kind not in self._checked_work]
+
+    def has_used_apt(self) -> bool:
+        return self._has_package_tasks or bool(re.search(r"(?m)^apt\b", self.read_commands()))
 
     def list_unknown_groups(self) -> list[tuple[str, str]]:
         """Return (play, group) for each group that a play names and the inventory lacks."""

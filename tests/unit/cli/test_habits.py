@@ -128,6 +128,7 @@ def test_a_habit_works(line: str, command: str, flags: dict[str, Any], ran: Ran)
 @pytest.mark.parametrize(
     ("line", "advice"),
     [
+        ("scenario maintenance --limit prod", '--arguments="--limit VALUE"'),
         ("delete cluster --name shop", "run: kubedrill down --name shop"),
         ("cluster delete shop", "run: kubedrill down --name shop"),
         ("delete --all", "run: kubedrill down --all"),

@@ -173,6 +173,36 @@ class TestTable:
 
 
 class TestCause:
+    def test_a_runbook_that_left_a_pod_serving_is_not_told_to_drain(self) -> None:
+        run, context = web_down_for(1)
+        history = ClusterHistory(
+            pods=(pod("worker-1", (0, 11), (11, 14)), pod("worker-2", (0, 60)))
+        )
+        run = replace(run, facts={"runbook": "patch.yml"})
+        summary = compose.summarize(run, replace(context, history=history))
+        assert summary.causes
+        assert not any("drain each node" in step.advice for step in summary.next_steps)
+
+    @pytest.mark.parametrize(
+        ("dns_outage", "cause", "step"),
+        [
+            ((11.5, 17), "DNS lookups failed at the same times", "CoreDNS"),
+            ((11.5, 13), "ran on worker-2, which was down", "drain each node"),
+        ],
+    )
+    def test_a_runbook_is_told_why_the_service_was_down(
+        self, dns_outage: Window, cause: str, step: str
+    ) -> None:
+        service = replace(WEB, name="pod-service")
+        outages = {service: [(12, 16)], replace(WEB, name="pod-dns"): [dns_outage]}
+        run, context = judged(outages, DRAINED, (service, RequestLimit(DOWNTIME, 0)))
+        hello = replace(pod("worker-2", (0, 30)), probes=(service.name,))
+        history = ClusterHistory(down("worker-2", 11, 40), pods=(hello,))
+        run = replace(run, facts={"runbook": "patch.yml"})
+        summary = compose.summarize(run, replace(context, history=history))
+        assert cause in summary.causes[0]
+        assert step in summary.next_steps[0].advice
+
     @pytest.mark.parametrize(
         ("history", "cause"),
         [

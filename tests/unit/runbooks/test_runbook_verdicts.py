@@ -108,8 +108,15 @@ def test_reboots_in_turn_pass(play: Drill, cluster: RunbookWorld) -> None:
     assert [(fault.injected, fault.healed) for fault in run.faults] == [(11, 34), (35, 58)]
     assert [task.name for task in run.tasks] == ["Drain", "Reboot"]
     assert run.facts["runbook"] == "mine.sh"
+    assert (run.notes, run.omissions) == ((), ())
+
+
+def test_a_runbook_that_calls_apt_is_told_that_nothing_changed(
+    play: Drill, cluster: RunbookWorld
+) -> None:
+    upgrade = partial(cluster.run_command, "worker-1", "apt-get dist-upgrade")
+    run = play(upgrade, reboots(cluster, 1, 11, 31))
     assert run.notes == ("no package was really changed: apt has no sources here",)
-    assert run.omissions == ()
 
 
 def test_a_reboot_before_the_last_etcd_is_back_fails(play: Drill, cluster: RunbookWorld) -> None:
@@ -181,6 +188,7 @@ def test_a_server_must_use_its_certificate_only_if_that_was_renewed(
     assert "renewed 1 certificate;" in run.summary
     is_named = "kube-scheduler on lab-control-plane-1 still has its old certificate" in run.reason
     assert is_named == (verdict == "failed")
+    assert ("restarts no pod" in repr(run.requirements)) == is_named
 
 
 # Before and after

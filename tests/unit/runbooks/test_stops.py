@@ -49,8 +49,9 @@ EXPECTED = {
     **dict.fromkeys(["command", "shell", "bash", "loop"], COMMAND),
     **dict.fromkeys(["kubectl kubeconfig", "kubectl environment"], KUBECONFIG),
     **dict.fromkeys(["module kubeconfig", "drain kubeconfig"], KUBECONFIG),
-    "kubectl context": (HERE, "no such context", "--variable"),
-    **dict.fromkeys(["kubectl object", "kubectl namespace"], (UNKNOWN, "an object", "--prepare")),
+    "kubectl context": (HERE, "no such context", "rename-context"),
+    "kubectl object": (UNKNOWN, "daemonsets/cilium", "--prepare"),
+    "kubectl namespace": (UNKNOWN, "namespaces/rook-ceph", "--prepare"),
     **dict.fromkeys(["hidden", "rescued"], (UNKNOWN, "no known kind", "read the error above")),
     "daemonsets": (THERE, "DaemonSets", "--ignore-daemonsets"),
     "local data": (UNKNOWN, "--delete-local-data", "--delete-emptydir-data"),
@@ -88,6 +89,28 @@ def test_a_real_error_has_a_side_and_a_next_step(version: str, task: str) -> Non
     if (version, task) == ("2.22", "loop"):  # the error of an item lacks its cause
         problem = "a command is missing"
     assert (cause.side, problem in cause.problem, cure in cause.cure) == (side, True, True), cause
+
+
+@pytest.mark.parametrize(
+    ("error", "problem", "cure"),
+    [
+        (
+            'Error from server (NotFound): nodes "pi-1" not found',
+            "a node of that name",
+            "--variable 'NAME={{ inventory_hostname }}'",
+        ),
+        (f'Error from server (NotFound): pods "{SECRET}" not found', "an object is", "--prepare"),
+        (
+            "The connection to the server 172.28.0.11:6443 was refused - did you specify the right",
+            "the API server did not respond",
+            "retry",
+        ),
+        ("Error: unknown flag: --version", "lacks a flag", "another version of that program"),
+    ],
+)
+def test_the_stops_of_public_runbooks_have_a_next_step(error: str, problem: str, cure: str) -> None:
+    cause = diagnosis.diagnose(find_step(fail("A", "a", module="command", text=error)), PLAYBOOK)
+    assert (cause.side, problem in cause.problem, cure in cause.cure) == (UNKNOWN, True, True)
 
 
 def test_all_nodes_are_named_but_not_those_that_were_rescued() -> None:
