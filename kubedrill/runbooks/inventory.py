@@ -117,6 +117,10 @@ class InventoryMap:
         self._role_by_host = self._find_roles()
         self.hosts = self._assign_hosts()
 
+    @property
+    def has_hosts_of_user(self) -> bool:
+        return bool(self._inventory.hosts)
+
     def build(self) -> dict[str, Any]:
         content: dict[str, Any] = {}
         for name, members in self.list_groups().items():

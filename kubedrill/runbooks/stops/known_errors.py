@@ -216,8 +216,11 @@ def _find_missing_group(step: FailedStep, context: StopContext) -> StopCause | N
         return None
     name = missing_key[1]
     if _is_spelled_out(rf"\bgroups(\.|\[\W{{1,2}}){re.escape(name)}\b", context):
-        problem = f"no node is in the group {name}"
-        return StopCause(StopSide.TEST_CLUSTER, problem, loading.advise_on_group(name))
+        cure = loading.advise_on_group(name)
+        if context.has_inventory:
+            cure = f"correct that name; only if production's inventory has the group, {cure}"
+            return StopCause(StopSide.UNKNOWN, f"your inventory has no group {name}", cure)
+        return StopCause(StopSide.TEST_CLUSTER, f"no node is in the group {name}", cure)
     shown = _disclose(name, r"\w(\.|\[\W)", context)
     return StopCause(
         StopSide.UNKNOWN,

@@ -62,6 +62,7 @@ class StopContext:
         output: all that the runbook printed. It can put a cause in doubt, but shows no mistake.
         blocked: the targets from which the firewall kept the runbook.
         accepted: the values of `--accept`.
+        has_inventory: whether the groups are those of the user's own inventory.
     """
 
     runbook: Runbook
@@ -69,3 +70,4 @@ class StopContext:
     output: str = ""
     blocked: Sequence[str] = ()
     accepted: Sequence[str] = ()
+    has_inventory: bool = False

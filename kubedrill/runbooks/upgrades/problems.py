@@ -33,6 +33,9 @@ _FAILED_API_CALL = re.compile(
 )
 # Seconds. An API server that restarts is down for less than this.
 _API_RESTART_SECONDS = 30
+_RETRY_AFTER_RESTART = (
+    "let that task retry: kubeadm restarts the API server, and so may the restart of a new kubelet"
+)
 # Errors that the runbook would get in production, too.
 _MISTAKES_BY_PATTERN = {
     r"Held packages were changed": StopCause(
@@ -106,7 +109,7 @@ def explain_failed_api_call(
             # The process may end after the runbook, since a server first closes its port.
             if abs(server.end - ended_at) < _API_RESTART_SECONDS:
                 problem = f"the API server on {node.name} restarted just then"
-                return StopCause(StopSide.UNKNOWN, problem, "let that task retry")
+                return StopCause(StopSide.UNKNOWN, problem, _RETRY_AFTER_RESTART)
     return None
 
 

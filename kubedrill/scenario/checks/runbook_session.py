@@ -404,6 +404,7 @@ class RunbookSession:
                 self.output,
                 self.list_blocked_targets(),
                 accepted,
+                has_inventory=bool(self._loaded and self._loaded.inventory.has_hosts_of_user),
             )
             cause = diagnosis.diagnose(cause, context, explain(cause))
         if cause:

@@ -113,6 +113,13 @@ def test_the_stops_of_public_runbooks_have_a_next_step(error: str, problem: str,
     assert (cause.side, problem in cause.problem, cure in cause.cure) == (UNKNOWN, True, True)
 
 
+def test_a_group_that_the_users_inventory_lacks_is_no_fault_of_the_test_cluster() -> None:
+    step = find_step(fail("Upgrade", "a", **ERRORS["2.18", "group in a condition"]))
+    cause = diagnosis.diagnose(step, replace(PLAYBOOK, has_inventory=True))
+    assert (cause.side, cause.problem) == (UNKNOWN, "your inventory has no group pis")
+    assert cause.cure.startswith("correct that name")
+
+
 def test_all_nodes_are_named_but_not_those_that_were_rescued() -> None:
     log = fail("Try", "d") + fail("Drain", "b") + fail("Drain", "a") + fail("Reboot", "c")
     step = find_step(f"{log}3.0\tsurvived\td\t\n")

@@ -214,7 +214,8 @@ def test_a_restart_of_an_api_server_explains_a_failed_call(output: str, restarte
     assert problems.explain_failed_api_call(output, nodes, ended_at=100) == StopCause(
         StopSide.UNKNOWN,
         "the API server on control-plane-1 restarted just then",
-        "let that task retry",
+        "let that task retry: kubeadm restarts the API server, "
+        "and so may the restart of a new kubelet",
     )
 
 
