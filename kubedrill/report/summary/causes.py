@@ -42,8 +42,9 @@ _DRAIN_FIRST = NextStep(
 _DNS_WAS_DOWN = CauseAndCure(
     "pods call it by name, and DNS lookups failed at the same times",
     NextStep(
-        "keep a pod of CoreDNS running: both may be on one node, so drain each node before it "
-        "goes down, and give CoreDNS a PodDisruptionBudget (here with --prepare FILE)"
+        "look for CoreDNS in the report's events. It needs a drain before its node goes down, a "
+        "PodDisruptionBudget if both pods share a node, and a controller manager that leads: "
+        "wait for that after a control plane has rebooted"
     ),
 )
 
