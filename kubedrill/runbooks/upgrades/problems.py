@@ -30,6 +30,8 @@ _NO_SUCH_VERSION = re.compile(
 _FAILED_API_CALL = re.compile(
     r"The connection to the server \S+ was refused|connect: connection refused"
     r"|context deadline exceeded"
+    # A new API server refuses even the administrator until it has loaded the roles.
+    r'|User "kubernetes-admin" cannot'
 )
 # Seconds. An API server that restarts is down for less than this.
 _API_RESTART_SECONDS = 30

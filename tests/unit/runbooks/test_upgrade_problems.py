@@ -205,10 +205,11 @@ def test_a_base_layer_becomes_one_that_nodes_can_share() -> None:
 
 REFUSED = "The connection to the server 172.28.0.11:6443 was refused - did you specify the right"
 TIMED_OUT = "error: unable to fetch the kubeadm-config ConfigMap: context deadline exceeded"
+FORBIDDEN = 'nodes "a" is forbidden: User "kubernetes-admin" cannot get resource "nodes"'
 
 
 @pytest.mark.parametrize("restarted_at", [75, 99, 110])
-@pytest.mark.parametrize("output", [REFUSED, TIMED_OUT])
+@pytest.mark.parametrize("output", [REFUSED, TIMED_OUT, FORBIDDEN])
 def test_a_restart_of_an_api_server_explains_a_failed_call(output: str, restarted_at: int) -> None:
     nodes = [worker(), plane(1, upgraded_at=restarted_at)]
     assert problems.explain_failed_api_call(output, nodes, ended_at=100) == StopCause(
