@@ -216,7 +216,9 @@ class Requirement:
         return "lane" in self.rule
 
 
-OmissionKind = Literal["edit", "unread", "connection", "setting", "node-traffic", "record", "limit"]
+OmissionKind = Literal[
+    "edit", "unread", "connection", "setting", "node-traffic", "record", "limit", "sourced"
+]
 
 
 @dataclass(frozen=True)
@@ -229,7 +231,8 @@ class RunOmission:
             any other difference from the user's cluster or file. 'connection' is one of the
             runbook's that the firewall blocked, and 'node-traffic' one of the nodes' own.
             'record' is a node's record of the runbook's work that could not be read. 'limit' is
-            some of the nodes of one role, which the runbook's `--limit` left out.
+            some of the nodes of one role, which the runbook's `--limit` left out. 'sourced' is a
+            file that a script has tried to source, and did not get.
         name: how `--accept` names it; '' if no claim can rest on it.
         text: what was left out or blocked, as a clause.
     """

@@ -257,11 +257,11 @@ class RunbookWorld:
 
     # Running a drill
 
-    def script(self, **options: Any) -> Runbook:
+    def script(self, text: str = "true\n", **options: Any) -> Runbook:
         """Return the runbook `mine.sh`. `options` are its fields, such as `upgrade_to`."""
         file = self._directory / "runbook" / "mine.sh"
         file.parent.mkdir(exist_ok=True)
-        file.write_text("true\n")
+        file.write_text(text)
         return replace(EXAMPLE_RUNBOOK, file=file, **options)
 
     def play(self, drill: Callable[[Lab], None], effects: Callable[[], object]) -> Run:

@@ -30,6 +30,7 @@ _REFUTES: dict[tuple[DrillClaim, OmissionKind], bool] = {
     (DrillClaim.RUNBOOK_HAS_WORKED, "connection"): False,
     (DrillClaim.RUNBOOK_HAS_WORKED, "record"): False,
     (DrillClaim.RUNBOOK_HAS_WORKED, "limit"): False,
+    (DrillClaim.RUNBOOK_HAS_WORKED, "sourced"): False,
     (DrillClaim.PREPARATION_HAS_WORKED, "connection"): False,
 }
 

@@ -36,6 +36,7 @@ from kubedrill.runbooks.ansible_versions import installed, releases
 from kubedrill.runbooks.evidence import NodeHistory, TaskLog
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.jump_host import JumpHost
+from kubedrill.runbooks.layouts import sourced_files
 from kubedrill.runbooks.loading import LoadedRunbook
 from kubedrill.runbooks.lost_programs import LostProgram
 from kubedrill.runbooks.manifests import Manifests
@@ -471,6 +472,9 @@ class RunbookSession:
         self._note_changed_manifests()
         self._add_omissions(self._list_unread_records())
         self._add_omissions(self._loaded.omissions if self._loaded else ())
+        if self._files.missing and sourced_files.has_failed(self.output):
+            text = "the script ran without a file that it sources"
+            self._add_omissions([RunOmission("sourced", "sourced", text)])
 
     def add_undecided(self, wanted: str, seen: str, next_step: str) -> None:
         """Add an undecided requirement, which keeps the run from passing.

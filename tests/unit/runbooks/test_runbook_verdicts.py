@@ -31,6 +31,7 @@ SECRET = "s3same"
 SCHEDULER = "kube-scheduler"
 ADDRESS = "10.20.0.11:22"
 Effect = Callable[[], object]
+NO_LIBRARY = "./mine.sh: line 1: /opt/site/lib.sh: No such file or directory\n"
 
 
 class Drill:
@@ -109,6 +110,22 @@ def test_reboots_in_turn_pass(play: Drill, cluster: RunbookWorld) -> None:
     assert [task.name for task in run.tasks] == ["Drain", "Reboot"]
     assert run.facts["runbook"] == "mine.sh"
     assert (run.notes, run.omissions) == ((), ())
+
+
+@pytest.mark.parametrize(
+    ("output", "accepted", "verdict"),
+    [
+        (NO_LIBRARY, [], "inconclusive"),
+        (NO_LIBRARY, ["sourced"], "passed"),
+        ("", [], "passed"),
+    ],
+)
+def test_a_script_that_went_on_without_its_library_cannot_pass(
+    play: Drill, cluster: RunbookWorld, output: str, accepted: list[str], verdict: str
+) -> None:
+    cluster.output, cluster.accepted = output, accepted
+    run = play(reboots(cluster, 1, 11, 31), text=". /opt/site/lib.sh\n")
+    assert run.verdict == verdict
 
 
 def test_a_runbook_that_calls_apt_is_told_that_nothing_changed(
