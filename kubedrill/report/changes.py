@@ -14,6 +14,7 @@ import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from itertools import pairwise
 
 from kubedrill._renamed import old_parameters
 from kubedrill.config.versions import minor_of
@@ -24,8 +25,8 @@ from kubedrill.results.history import Record
 # The maximum and the minimum number of earlier values for a comparison.
 MAX_EARLIER_VALUES = 30
 MIN_EARLIER_VALUES = 10
-# The age, counted back from its machine's newest run, beyond which a series has ended.
-MAX_SERIES_AGE = timedelta(days=7)
+# A series may always pause this long without having ended.
+MIN_ALLOWED_PAUSE = timedelta(days=7)
 # A change must exceed both this share of the median, and this number of seconds.
 MIN_CHANGE_SHARE = 0.10
 MIN_CHANGE_SECONDS = 0.5
@@ -95,6 +96,13 @@ class Series:
         """Whether the newest value is undisturbed, but there are too few earlier values."""
         return not self.disturbed and len(self.earlier) < MIN_EARLIER_VALUES
 
+    @property
+    def allowed_pause(self) -> timedelta:
+        """Twice the longest recent pause: a weekly or monthly drill may miss one turn."""
+        days = [_to_day(point.at) for point in self.points[-MAX_EARLIER_VALUES:]]
+        doubled_pauses = [2 * (later - earlier) for earlier, later in pairwise(days)]
+        return max([MIN_ALLOWED_PAUSE, *doubled_pauses])
+
 
 @dataclass(frozen=True)
 class Counted:
@@ -121,7 +129,8 @@ class Change:
     """A figure whose newest values lie outside the range of all earlier ones. Times are seconds.
 
     Args:
-        now: the newest value. The other fields describe the earlier values.
+        now: the newest value. The other numbers describe the earlier values.
+        day: the date of the newest value, which may be weeks old.
     """
 
     key: Key
@@ -130,12 +139,14 @@ class Change:
     lowest: float
     highest: float
     runs: int
+    day: str = ""
 
     def __str__(self) -> str:
         word = "slower" if self.now > self.median else "faster"
+        when = f" on {self.day}" if self.day else ""
         return (
             f"{self.key.name} on {self.key.cluster}, Kubernetes {self.key.minor}: "
-            f"{self.key.figure}: {self.now:.1f} s, "
+            f"{self.key.figure}: {self.now:.1f} s{when}, "
             f"{word} than {self.median:.1f} s (median of {self.runs} earlier runs: "
             f"{self.lowest:.1f} to {self.highest:.1f} s)"
         )
@@ -169,14 +180,15 @@ def change_of(trend: Series) -> Change | None:
     is_large = abs(newest[-1] - median) > max(MIN_CHANGE_SHARE * median, MIN_CHANGE_SECONDS)
     if not (is_beyond_all and is_large):
         return None
-    return Change(trend.key, newest[-1], median, min(earlier), max(earlier), len(earlier))
+    day = f"{_to_day(trend.points[-1].at):%Y-%m-%d}"
+    return Change(trend.key, newest[-1], median, min(earlier), max(earlier), len(earlier), day)
 
 
 def select_active(found: Sequence[Series]) -> list[Series]:
     """Return the series that have not ended.
 
-    A series has ended if the last run of its kind did not measure the figure, or if that run is
-    more than MAX_SERIES_AGE older than the newest run on that kind of machine.
+    A series has ended if the last run of its kind did not measure the figure, or if other
+    runs on that kind of machine have gone on for longer than its allowed pause.
     """
     # Times are ISO 8601 strings, which sort chronologically.
     last_run_of_kind: dict[Key, str] = {}
@@ -193,7 +205,7 @@ def select_active(found: Sequence[Series]) -> list[Series]:
         if measured_at != last_run_of_kind[_kind_of_run(trend)]:
             continue
         age = _to_day(last_run_on_machine[trend.key.machine]) - _to_day(measured_at)
-        if age <= MAX_SERIES_AGE:
+        if age <= trend.allowed_pause:
             current.append(trend)
     return current
 
@@ -234,7 +246,7 @@ def count_series(records: Iterable[Record]) -> Counted:
 # Names of earlier releases.
 EARLIER = MAX_EARLIER_VALUES
 FEWEST = MIN_EARLIER_VALUES
-LATELY = MAX_SERIES_AGE
+LATELY = MIN_ALLOWED_PAUSE
 SHARE = MIN_CHANGE_SHARE
 SECONDS = MIN_CHANGE_SECONDS
 going_on = select_active

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
@@ -50,11 +51,38 @@ def test_nor_that_of_a_drill_that_is_not_run_any_more(day: int, named: int) -> N
     assert len(changes.changes([*values(*USUAL, 20, 20), replace(later, machine="another")])) == 1
 
 
+def on_day(day: int, seconds: float, **fields: Any) -> Record:
+    moment = datetime(2025, 1, 1) + timedelta(days=day)
+    return record(0, seconds, at=moment.isoformat(), **fields)
+
+
+@pytest.mark.parametrize("pause", [7, 31, 40])
+@pytest.mark.parametrize(("missed_turns", "is_judged"), [(0, True), (1, True), (2, False)])
+def test_a_rare_drill_is_judged_until_it_has_missed_two_turns(
+    pause: int, missed_turns: int, is_judged: bool
+) -> None:
+    rare = [on_day(turn * pause, seconds) for turn, seconds in enumerate([*USUAL, 20, 20])]
+    eve_of_next_turn = (len(rare) + missed_turns) * pause - 1
+    tonight = on_day(eve_of_next_turn, 5, name="hello")
+    assert bool(changes.changes([*rare, tonight])) is is_judged
+
+
+def test_a_monthly_drill_that_is_repeated_by_hand_keeps_its_rhythm() -> None:
+    monthly = [on_day(31 * month, 10) for month in range(10)]
+    repeated = [on_day(300 + day, 20) for day in range(2)]
+    assert changes.changes([*monthly, *repeated, on_day(330, 5, name="hello")])
+
+
+def test_a_long_pause_is_forgotten_with_the_runs_before_it() -> None:
+    nightly = [on_day(365 + day, seconds) for day, seconds in enumerate([*[10] * 30, 20, 20])]
+    assert not changes.changes([on_day(0, 10), *nightly, on_day(365 + 40, 5, name="hello")])
+
+
 def test_what_is_said() -> None:
     (change,) = changes.changes(values(*SCATTERED, 19, 20))
     assert str(change) == (
-        "ha-failover on 3+2 docker iptables, Kubernetes 1.37: took: 20.0 s, slower than 10.0 s "
-        "(median of 10 earlier runs: 9.0 to 11.0 s)"
+        "ha-failover on 3+2 docker iptables, Kubernetes 1.37: took: 20.0 s on 2026-11-12, "
+        "slower than 10.0 s (median of 10 earlier runs: 9.0 to 11.0 s)"
     )
     (faster,) = changes.changes(values(*SCATTERED, 5, 5))
     assert "faster than 10.0 s" in str(faster)
