@@ -12,6 +12,10 @@ _Choice = TypeVar("_Choice")
 
 # The effect of a command that changes nothing. `--dry` runs such a command.
 READS_ONLY = "only read"
+# Sections in the help of `scenario` whose flags a file of `matrix --config` may not have.
+CLUSTER_SECTION = "Which cluster"
+OTHER_CLUSTER_SECTION = "A cluster that kubedrill did not create"
+SERIES_SECTION = "Repeated runs"
 
 
 class HelpGroup(enum.Enum):

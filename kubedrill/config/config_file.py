@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -56,9 +57,9 @@ class _Loader(yaml.SafeLoader):
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         """Return the mapping, or raise an error if a key appears twice."""
-        keys = [key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)]
+        counts = Counter(key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode))
         for key, _ in node.value:
-            is_repeated = isinstance(key, yaml.ScalarNode) and keys.count(key.value) > 1
+            is_repeated = isinstance(key, yaml.ScalarNode) and counts[key.value] > 1
             if is_repeated and key.value != "<<":  # YAML's merge key may be repeated
                 raise yaml.constructor.ConstructorError(
                     None, None, f"the key '{key.value}' appears twice", key.start_mark
@@ -160,10 +161,10 @@ class ConfigFile:
         """
         line = None
         node = self._root
-        for key in map(_normalize_key, self._find_original_path(path)):
+        for key in map(normalize_key, self._find_original_path(path)):
             children = {}
             for child_key, child_line, child in _list_children(node):
-                children[_normalize_key(child_key)] = (child_line, child)
+                children[normalize_key(child_key)] = (child_line, child)
             if key not in children:
                 break
             line, node = children[key]
@@ -354,6 +355,6 @@ def _list_children(node: yaml.Node | None) -> Iterator[tuple[object, int, yaml.N
                     yield field_value.value, line, item
 
 
-def _normalize_key(key: object) -> str:
+def normalize_key(key: object) -> str:
     """Return the same text for all spellings of a key, such as control_planes and controlPlanes."""
     return re.sub(r"[-_\s]", "", str(key)).lower()

@@ -6,11 +6,14 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import MappingProxyType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix.config import Cell, Table
 from kubedrill.scenario import Scenario
+
+if TYPE_CHECKING:
+    from kubedrill.scenario.request import DrillRequest
 
 # Version of the JSON that `invoke matrix --json` prints.
 SCHEMA = 1
@@ -24,9 +27,12 @@ _NODE_COUNTS = ("controlPlanes", "workers")
 
 @dataclass(frozen=True)
 class Skipped:
+    """A drill that cannot run on a cluster. `entry` is its name in the user's file, if any."""
+
     drill: str
     cell: Cell
     why: str
+    entry: str = ""
 
 
 @dataclass(frozen=True)
@@ -34,11 +40,14 @@ class Group:
     """Drills that share a cluster.
 
     Args:
-        settings: the cluster's settings, in addition to what the drills declare.
+        settings: the cluster's settings, in addition to what the drills declare. In the
+            user's file, these are the values of the axes.
+        request: all that an entry of the user's file asks for. It may hold secrets.
     """
 
     settings: Mapping[str, Any]
     drills: tuple[str, ...]
+    request: DrillRequest | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True)
@@ -48,12 +57,16 @@ class Job:
     Args:
         name: unique, and valid as a file name: '1.37-docker-3-iptables-1'.
         groups: run one after another, each on its own cluster.
+        entry: the name of the job's entry in the user's file; '' in kubedrill's own matrix.
+        upgrade_to: the Kubernetes version to which that entry upgrades its cluster, if any.
     """
 
     name: str
     cell: Cell
     groups: tuple[Group, ...]
     minutes: float
+    entry: str = ""
+    upgrade_to: str = ""
 
     @property
     def drills(self) -> tuple[str, ...]:
@@ -205,6 +218,12 @@ def _estimate_drill_minutes(
         margin_and_slowdown = table.times(cell)
         return table.minutes.drills.get(drill.name, default_minutes) * margin_and_slowdown
     return measured_minutes * table.minutes.margin
+
+
+def estimate_own_job_minutes(table: Table, drill: str, variant: Cell) -> float:
+    """Return the minutes of a job of the user's file, from nothing but what that file says."""
+    drill_minutes = table.minutes.drills.get(drill, table.minutes.drill)
+    return round((max(table.minutes.up.values()) + drill_minutes) * table.times(variant), 1)
 
 
 def _estimate_setup_minutes(table: Table) -> float:

@@ -10,13 +10,12 @@ from contextlib import AbstractContextManager
 
 from kubedrill.clusters import checkpoints, cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config.network_plugin import HOW_TO_INSTALL
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import File, Node
 from kubedrill.scenario import Scenario, support
-from kubedrill.scenario.fitting import pod_nodes, rejections
+from kubedrill.scenario.fitting import new_cluster, rejections
 from kubedrill.scenario.fitting.rejections import Rejection
 from kubedrill.system import dry_run, locks
 from kubedrill.system.locks import lock_cluster
@@ -251,21 +250,16 @@ class Pool:
         name = self._choose_name(platform)
         self._spent.discard(name)  # a removed cluster may have had this name
         spec = drill.spec(name)
-        shortage = drill.explain_too_few_nodes(pod_nodes.predict_nodes(spec))
-        if shortage:
-            raise MissingPrerequisite(
-                f"a cluster with these settings cannot be used for {drill.name}: {shortage}",
-                todo=["give it a further worker without taints: --setting workers=NUMBER"],
-            )
+        new_cluster.require_room_for_pods(drill, spec)
         self._announce(drill, name, passed_over, is_new=True)
         self._check_network(platform, drill, spec)
         missing_on_host = support.list_missing_on_host(platform, spec, drill.kernel, self.console)
         support.require_none_missing(platform, drill, spec, missing_on_host)
 
-        new_cluster = self._bring_up(platform, drill, spec)
-        missing_on_nodes = support.list_missing_on_nodes(new_cluster, drill.kernel)
+        created = self._bring_up(platform, drill, spec)
+        missing_on_nodes = support.list_missing_on_nodes(created, drill.kernel)
         support.require_none_missing(platform, drill, spec, missing_on_nodes)
-        return new_cluster
+        return created
 
     def _bring_up(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> Cluster:
         """Create a cluster with these settings. In a dry run, raise `Stopped` with the plan."""
@@ -297,11 +291,7 @@ class Pool:
 
         Warn if it would get the default, flannel, while a cluster of the user has another plugin.
         """
-        if spec.network == "none":
-            raise MissingPrerequisite(
-                "with `network: none`, a new cluster has no pod network",
-                todo=[f"name your plugin in the file of --config: {HOW_TO_INSTALL}"],
-            )
+        new_cluster.require_pod_network(spec)
         # `like` names the cluster whose settings were copied, including its network.
         was_network_chosen = "network" in drill.needs or bool(spec.imported.like)
         if not spec.has_flannel or was_network_chosen:

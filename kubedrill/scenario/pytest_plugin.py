@@ -182,21 +182,10 @@ class DrillItem(pytest.Item):
         Raises:
             DrillInconclusive: these settings conflict with the drill's needs.
         """
-        from kubedrill.scenario import runbook_drills
+        from kubedrill.scenario.fitting import new_cluster
 
-        request = self.request
-        drill = self.drill
-        settings = drill.read_settings(request.config, self.settings)
-        if request.config:
-            # The cluster must mirror the user's configuration, so drop the settings that the drill
-            # only prefers, such as shorter timers.
-            drill = drill.without_preferred_settings()
-        drill = runbook_drills.choose_cluster(
-            drill,
-            request.runbook,
-            settings,
-            is_new=not request.cluster,
-            has_endpoint=bool(self.endpoint),
+        drill, settings = new_cluster.combine_settings(
+            self.drill, self.request, self.settings, has_endpoint=bool(self.endpoint)
         )
         conflicts = drill.conflicts(settings)
         if conflicts:

@@ -35,6 +35,7 @@ class DrillRequest:
         keep: do not remove new clusters at the end.
         slow: run slow drills, too.
         command_line: the same request as a user would type it.
+        working_directory: where the drills run, and relative paths begin; None for the current one.
     """
 
     names: tuple[str, ...] = ()
@@ -58,6 +59,11 @@ class DrillRequest:
     is_dry: bool = False
     delete_emptydir_data: bool = False
     command_line: CommandLine = field(default_factory=CommandLine, compare=False)
+    working_directory: Path | None = None
+
+    @property
+    def names_existing_cluster(self) -> bool:
+        return bool(self.cluster or self.checkpoint or self.elsewhere)
 
     @property
     def is_series(self) -> bool:

@@ -43,7 +43,7 @@ def read_pairs(pairs: Sequence[str]) -> dict[str, Any]:
     Keys may be written like the flags of `invoke up`. Dots lead to a key below another:
     'extraArgs.etcd.election-timeout=5000'.
     """
-    known_keys = _list_known_keys()
+    known_keys = list_known_keys()
     settings: dict[str, Any] = {}
     problems = []
     for pair in pairs:
@@ -65,7 +65,7 @@ def read_pairs(pairs: Sequence[str]) -> dict[str, Any]:
     return settings
 
 
-def _list_known_keys() -> list[str]:
+def list_known_keys() -> list[str]:
     """Return the top-level keys that `--setting` accepts."""
     only_in_files = ("name", "extra_volumes", "patches", "imported")
     return [

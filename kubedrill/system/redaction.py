@@ -108,6 +108,11 @@ def hide_words(text: str, words: Iterable[str]) -> str:
     return re.sub(pattern, HIDDEN, text) if pattern else text
 
 
+def hide_secrets(text: str, secrets: Iterable[str]) -> str:
+    """Like `hide_words`, but leave words that are so short that they occur in other text."""
+    return hide_words(text, [secret for secret in secrets if len(secret) >= _MIN_SECRET_LENGTH])
+
+
 def without_logins(text: str) -> str:
     """Return a text in which URLs have no names and passwords."""
     return re.sub(r"(?<=://)[^/@\s]+@", "", text)

@@ -1,14 +1,17 @@
-"""The command `matrix`: show the jobs of kubedrill's nightly CI run, or run them."""
+"""The command `matrix`: show the jobs of a night, the user's or our own, or run them."""
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
+import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.cli.task import CommandTask
 from kubedrill.config import node_settings, versions
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
@@ -23,8 +26,8 @@ from kubedrill.matrix.night import Night, Rotation
 from kubedrill.matrix.plan import SCHEMA, DurationLookup, Job, MatrixPlan, Skipped
 from kubedrill.report import combinations
 from kubedrill.results import history
-from kubedrill.scenario import Scenario, discovery
-from kubedrill.system import paths
+from kubedrill.scenario import Scenario, discovery, settings
+from kubedrill.system import dry_run, paths
 from kubedrill.terminal.console import Console, raw
 
 # The value of --night that selects the jobs of all nights.
@@ -34,8 +37,19 @@ _NIGHT_NUMBER_PATTERN = re.compile(r"[0-9]{1,18}")
 _SHARD_PATTERN = re.compile(r"(?P<part>[1-9][0-9]*)/(?P<count>[1-9][0-9]*)")
 
 
-def check_flags(*, plan: str, night: str | None, runs: bool) -> None:
-    """Raise InvalidSpec if --plan, --night and --run conflict. `runs` is whether --run is set."""
+def check_flags(
+    *, plan: str, night: str | None, runs: bool, config: str | None = None, schema: bool = False
+) -> None:
+    """Raise InvalidSpec if the flags that choose jobs conflict. `runs` is whether --run is set."""
+    if schema and runs:
+        raise InvalidSpec("--schema runs nothing", todo=["leave out --schema or --run"])
+    if config == "":  # as from an unset shell variable, which must not start kubedrill's own jobs
+        raise InvalidSpec("--config is empty", todo=["give it your file of drills"])
+    if config and (plan or night is not None):
+        todo = ["to run a part of your file, use --shard or --job"]
+        raise InvalidSpec(
+            "--plan and --night are for kubedrill's own matrix, not --config", todo=todo
+        )
     if plan and not runs:
         todo = ["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"]
         raise InvalidSpec("--plan needs --run", todo=todo)
@@ -65,6 +79,42 @@ def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = 
         console.line(_describe_cycle(Rotation(table, drills)))
         console.line("\nWhat does not run, and why:")
         console.table(("drill", "where", "why"), list_skipped_rows(planned.skipped))
+    return 0
+
+
+def show_file(
+    console: Console, file: str, scenario: CommandTask, *, shard: str, job: str, as_json: bool
+) -> int:
+    """Check the user's file, and print its jobs and the combinations that cannot run; return 0."""
+    # As in a dry run, the checks build nothing. Their warnings must not end up in the JSON.
+    with dry_run.enabled(), contextlib.redirect_stdout(sys.stderr):
+        planned = plan_file(console, file, scenario)
+    jobs = _select_jobs(planned.jobs, shard, job)
+    if as_json:
+        data = plan_as_data(jobs, planned.skipped, _find_go_version(), {})
+        raw(json.dumps(data, indent=1) + "\n")
+        return 0
+    _print_jobs(console, jobs)
+    if planned.skipped and not shard and not job:
+        console.line("\nWhat does not run, and why:")
+        rows = [
+            (skip.entry, " ".join(settings.words(skip.cell)), skip.why) for skip in planned.skipped
+        ]
+        console.table(("drill", "where", "why"), rows)
+    return 0
+
+
+def plan_file(console: Console, file: str, scenario: CommandTask) -> MatrixPlan:
+    """Check the user's whole file, and return its jobs. `scenario` is the task of that name."""
+    from kubedrill.cli.own_night import jobs  # slow to import
+
+    return jobs.build_plan(console, Path(file), scenario)
+
+
+def print_schema(scenario: CommandTask) -> int:
+    from kubedrill.cli.own_night import flags
+
+    raw(json.dumps(flags.build_schema(scenario), indent=1) + "\n")
     return 0
 
 
@@ -113,6 +163,7 @@ def run(
     plan: str = "",
     night: str = "",
     ledger: Ledger | None = None,
+    own: MatrixPlan | None = None,
 ) -> int:
     """Run jobs on this host, and print a table of their results.
 
@@ -122,6 +173,7 @@ def run(
         plan: a file that `invoke matrix --json` printed, perhaps on another host; '' to make the
             plan here.
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
+        own: the plan of the user's file; None for kubedrill's own matrix.
 
     Returns:
         The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is
@@ -129,7 +181,10 @@ def run(
     """
     from kubedrill.cli.commands import matrix_jobs  # slow to import, and `show` needs none of it
 
-    if plan:
+    jobs: Sequence[Job]
+    if own:
+        jobs = own.jobs
+    elif plan:
         jobs = _read_plan(Path(plan))
     elif night:
         jobs = _choose_night(Rotation(*_load_table_and_drills()), night).jobs
@@ -142,7 +197,7 @@ def run(
         raise InvalidSpec(
             f"there is nothing to run{in_part}",
             evidence=[f"jobs: {1 if job else len(jobs)}"],
-            todo=["use fewer parts, or see the jobs: invoke matrix"],
+            todo=[f"use fewer parts, or see the jobs: {_suggest_listing(jobs)}"],
         )
     return matrix_jobs.run_jobs(console, selected_jobs, ledger or Ledger())
 
@@ -160,7 +215,9 @@ def plan_as_data(
     second_minors = {job.name: _find_second_minor(job, further) for job in jobs}
     minors = {str(job.cell["kubernetes"]) for job in jobs}
     minors.update(minor for minor in second_minors.values() if minor)
-    sorted_minors = sorted(minors, key=versions.number)
+    sorted_minors = sorted(
+        minors, key=lambda minor: (versions.number(_resolve_minor(minor)), minor)
+    )
     cache_keys = {minor: compute_cache_key(minor, compiler) for minor in sorted_minors}
     newest = versions.newest_minor()
     builds = [
@@ -171,10 +228,18 @@ def plan_as_data(
         "schema": SCHEMA,
         "jobs": [_job_as_data(job, second_minors[job.name], cache_keys) for job in jobs],
         "builds": builds,
-        "skipped": [
-            {"drill": skip.drill, "cluster": dict(skip.cell), "why": skip.why} for skip in skipped
-        ],
+        "skipped": [_skip_as_data(skip) for skip in skipped],
     }
+
+
+def _resolve_minor(version: str) -> str:
+    """Return the minor of a version as the user's file may have it: '~1.34.3', or 'default'."""
+    return versions.minor_of(versions.FIXED.get(version, version))
+
+
+def _skip_as_data(skip: Skipped) -> dict[str, Any]:
+    entry = {"entry": skip.entry} if skip.entry else {}
+    return {**entry, "drill": skip.drill, "cluster": dict(skip.cell), "why": skip.why}
 
 
 def _job_as_data(job: Job, second_minor: str, cache_keys: Mapping[str, str]) -> dict[str, Any]:
@@ -183,6 +248,8 @@ def _job_as_data(job: Job, second_minor: str, cache_keys: Mapping[str, str]) -> 
     groups = [
         {"settings": dict(group.settings), "drills": list(group.drills)} for group in job.groups
     ]
+    # Groups lack the flags of the user's file, so `--plan` must not find any to run.
+    own = {"entry": job.entry, "variant": groups[0]["settings"]} if job.entry else {}
     return {
         "name": job.name,
         **cluster_settings,
@@ -191,14 +258,14 @@ def _job_as_data(job: Job, second_minor: str, cache_keys: Mapping[str, str]) -> 
         "cache": cache_keys[cluster_settings["kubernetes"]],
         "also": second_minor,
         "also_cache": cache_keys.get(second_minor, ""),
-        "groups": groups,
+        **(own or {"groups": groups}),
     }
 
 
 def compute_cache_key(minor: str, compiler: str) -> str:
     """Return the cache key of a Kubernetes minor's builds: a digest of their inputs and of Go."""
     images = paths.repository() / "images"
-    directories = [*_list_component_directories(images, minor), images / "files"]
+    directories = [*_list_component_directories(images, _resolve_minor(minor)), images / "files"]
     recipes = sorted(path for path in images.iterdir() if path.is_file())
     inputs: list[str | bytes] = [minor, compiler]
     for directory in directories:
@@ -257,6 +324,8 @@ def _find_go_version() -> str:
 
 def _find_second_minor(job: Job, minor_by_drill: Mapping[str, str]) -> str:
     """Return the Kubernetes minor that a job needs built besides its own; '' if there is none."""
+    if job.upgrade_to:
+        return job.upgrade_to
     minors = {minor_by_drill[drill] for drill in job.drills if drill in minor_by_drill}
     minors.discard(str(job.cell["kubernetes"]))
     return max(minors, default="")
@@ -306,12 +375,18 @@ def _choose_night(rotation: Rotation, night_flag: str) -> Night:
     return rotation.night(int(night_flag), _read_durations())
 
 
+def _suggest_listing(jobs: Sequence[Job]) -> str:
+    return "invoke matrix --config FILE" if any(job.entry for job in jobs) else "invoke matrix"
+
+
 def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job]:
     """Return the jobs that --shard and --job select; all jobs if neither flag is given."""
     if job_name:
         names = [job.name for job in jobs]
         if job_name not in names:
-            todo = ["invoke matrix", "each night has jobs of its own: invoke matrix --night N"]
+            todo = [_suggest_listing(jobs)]
+            if not any(job.entry for job in jobs):
+                todo.append("each night has jobs of its own: invoke matrix --night N")
             raise NotFound(
                 f"there is no job '{job_name}'{did_you_mean(job_name, names)}", todo=todo
             )

@@ -30,7 +30,9 @@ def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
 
     If a job fails or crashes, the others still run. A signal ends all of them.
     """
-    change = f"set up your machine, and run {several(len(jobs), 'job')} on temporary clusters"
+    change = f"run {several(len(jobs), 'job')} on temporary clusters"
+    if not all(job.entry for job in jobs):
+        change = f"set up your machine, and {change}"
     dry_run.stop_before_change(change, _describe_plan(jobs))
     # Enter all drills in the ledger first, so that those that never start are reported, too. For
     # each job and each of its groups, keep the positions of the drills in the ledger.
@@ -57,7 +59,7 @@ def _describe_plan(jobs: Sequence[Job]) -> list[str]:
         lines.append(f"{job.name}, about {job.minutes:.0f} minutes:")
         for group in job.groups:
             cluster = " ".join(settings.words(group.settings))
-            lines.append(f"  {', '.join(group.drills)} with {cluster}")
+            lines.append(f"  {', '.join(group.drills)} with {cluster or 'no axis'}")
     return lines
 
 
@@ -69,7 +71,8 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
     """
     provider = job.cell.get("provider", CONTAINERS)
     try:
-        host.setup(console, provider if KINDS[provider].is_vm else CONTAINERS)
+        if not job.entry:  # the user's own night installs as little as `scenario` does
+            host.setup(console, provider if KINDS[provider].is_vm else CONTAINERS)
     except KubedrillError as error:
         fail(error)
         for indexes in indexes_by_group:
@@ -78,7 +81,7 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
     for group, indexes in zip(job.groups, indexes_by_group, strict=True):
         if not group.drills:  # a request without names would run all drills
             continue
-        launch.run_drills(_build_request(group), ledger, indexes, console)
+        launch.run_drills(group.request or _build_request(group), ledger, indexes, console)
         if ledger.is_interrupted:
             raise KeyboardInterrupt
         # A drill that still has no outcome was not found, as in a plan of another version.

@@ -37,13 +37,24 @@ _MAX_NAMED = 5
 _PLACEHOLDER_ADDRESS = "192.0.2.1"
 
 
-def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -> list[str]:
-    """Raise if the runbook cannot run or cannot pass. Return the lines that `--dry` prints."""
-    runbook = request.runbook
-    assert runbook
+def check_flags(runbook: Runbook, drills: Sequence[Scenario]) -> None:
+    """Raise if the runbook's flags do not fit the drills."""
     if not drills or not all(map(runbook_drills.takes_runbook, drills)):
         what = f"--runbook works only with maintenance and {_RESTORING_DRILL}"
         raise InvalidSpec(what, todo=["name one of these drills alone"])
+    _find_expected_work(runbook, drills)
+
+
+def check(
+    console: Console,
+    request: DrillRequest,
+    drills: Sequence[Scenario],
+    *,
+    fetches_upgrade: bool = True,
+) -> list[str]:
+    """Raise if the runbook cannot run or cannot pass. Return the lines that `--dry` prints."""
+    runbook = request.runbook
+    assert runbook
     expected_work = _find_expected_work(runbook, drills)
     runbook_files = files.collect(runbook)
     spec = _find_spec(console, request, runbook_drills.with_runbook(drills[0], runbook))
@@ -64,7 +75,7 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
     try:
         lines += _load_preparation(console, runbook, runbook_files, spec)
         lines += _load_runbook(console, runbook, runbook_files, spec, expected_work)
-        if runbook.upgrade_to:
+        if runbook.upgrade_to and fetches_upgrade:
             _warn(console, _fetch_upgrade_version(console, runbook))
     except dry_run.Stopped as step:
         # In a dry run, the checks stop where they would have to build something. Report that step.

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict, fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -20,13 +20,64 @@ from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.runbooks.runbook import from_flags
 from kubedrill.scenario import Scenario, discovery, runbook_drills
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
 from kubedrill.scenario.request import DrillRequest
+from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import dry_run
+from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console, several
 from kubedrill.twin import saving
+
+
+def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:
+    """Return the request for the arguments of the task `scenario`, which `flags` has by name."""
+    require_values({"--endpoint": flags["endpoint"], "--fault": flags["fault"]})
+    other_cluster = Elsewhere(*(flags[part.name] for part in fields(Elsewhere)))
+    config = flags["config"]
+    return DrillRequest(
+        names=tuple(flags["drill"]),
+        cluster=flags["name"],
+        checkpoint=flags["from_checkpoint"],
+        elsewhere=choose_other_cluster(other_cluster),
+        settings=with_provider(flags["setting"], flags["provider"]),
+        config=Path(config).expanduser().absolute() if config else None,
+        endpoint=flags["endpoint"] or "",
+        fault=flags["fault"] or "",
+        runbook=from_flags(
+            flags["runbook"],
+            flags["arguments"],
+            flags["variable"] or (),
+            flags["group"] or (),
+            flags["on_control_planes"],
+            flags["report_output"],
+            upgrade_to=flags["upgrade_to"],
+            answer=flags["answer"],
+            prepare=flags["prepare"],
+            ansible=flags["ansible"],
+        ),
+        watching=Watching.of(
+            flags["url"] or (),
+            flags["service"] or (),
+            flags["within"] or (),
+            good=flags["good"],
+            headers=flags["header"] or (),
+            host=flags["host"],
+            target=flags["target"],
+            accepted=flags["accept"] or (),
+        ),
+        repeat=flags["repeat"],
+        compare=flags["compare"],
+        fresh=flags["fresh"],
+        keep=flags["keep"],
+        slow=flags["slow"],
+        show_commands=flags["show_commands"],
+        verbose=flags["verbose"],
+        delete_emptydir_data=flags["delete_emptydir_data"],
+        command_line=line,
+    )
 
 
 def run(
@@ -48,7 +99,7 @@ def run(
     _require_known_drills(request, [drill.name for drill in all_drills], everything=everything)
     if like is None:
         return _check_and_run(console, request, ledger, all_drills)
-    if request.config or _names_existing_cluster(request):
+    if request.config or request.names_existing_cluster:
         todo = ["leave out --config, --name, --context and --kubeconfig"]
         raise InvalidSpec("--like describes a cluster that the drill creates", todo=todo)
     with saving.save_temporarily(like, console.say) as directory:
@@ -63,13 +114,15 @@ def _check_and_run(
     like: str = "",
 ) -> int:
     """Check the flags against the named drills, run the drills, and return the exit status."""
-    named_drills = [drill for drill in all_drills if drill.name in request.names]
-    drills = named_drills or all_drills  # with --all, no drill is named
-    _check_cluster_flags(console, request, drills)
-    _check_drill_flags(console, request, all_drills)
+    drills = _select_drills(request, all_drills)
+    check_flags(request, all_drills, console.say)
+    check_plugin(request, drills[0])
+    if request.checkpoint:
+        operations.require_checkpoint(console, request.checkpoint, request.cluster)
+    request.watching.require_good()
     runbook_plan = []
     if request.runbook:
-        runbook_plan = runbooks.check(console, request, drills if request.names else [])
+        runbook_plan = runbooks.check(console, request, drills)
         drills = [runbook_drills.with_runbook(drill, request.runbook) for drill in drills]
 
     runs = 0  # the number of runs in a series; 0 without a series
@@ -98,6 +151,23 @@ def _check_and_run(
     if last_lines:
         console.line("\n".join(["", *last_lines]))
     return outcomes.EXIT_STATUS[ledger.verdict]
+
+
+def _select_drills(request: DrillRequest, all_drills: Sequence[Scenario]) -> Sequence[Scenario]:
+    named_drills = [drill for drill in all_drills if drill.name in request.names]
+    return named_drills or all_drills  # with --all, no drill is named
+
+
+def check_flags(
+    request: DrillRequest, all_drills: Sequence[Scenario], say: Callable[[str], None]
+) -> None:
+    """Raise if flags do not fit each other or the drills. These checks only read files.
+
+    Args:
+        say: prints remarks about the file of `--config`.
+    """
+    _check_cluster_flags(request, _select_drills(request, all_drills), say)
+    _check_drill_flags(request, all_drills)
 
 
 def require_values(flags: Mapping[str, str | None]) -> None:
@@ -150,17 +220,12 @@ def _require_known_drills(
 
 
 def _check_cluster_flags(
-    console: Console,
-    request: DrillRequest,
-    drills: Sequence[Scenario],
+    request: DrillRequest, drills: Sequence[Scenario], say: Callable[[str], None]
 ) -> None:
     """Raise if the flags that select or describe a cluster conflict with each other."""
     if request.config:
         _check_config(request, request.config)
-    settings = drills[0].read_settings(request.config, request.settings, console.say)
-    creates_cluster = not request.cluster and not request.elsewhere
-    if creates_cluster:
-        _check_plugin(drills[0], settings)
+    drills[0].read_settings(request.config, request.settings, say)
     if request.elsewhere:
         _check_context_flags(request, request.elsewhere, drills)
     if request.cluster and request.fresh and not request.checkpoint:
@@ -193,12 +258,8 @@ def _check_context_flags(
     other_cluster.check(request.watching)
 
 
-def _names_existing_cluster(request: DrillRequest) -> bool:
-    return bool(request.cluster or request.checkpoint or request.elsewhere)
-
-
 def _check_config(request: DrillRequest, path: Path) -> None:
-    if _names_existing_cluster(request):
+    if request.names_existing_cluster:
         todo = ["leave out --name and --context"]
         raise InvalidSpec("--config is for a cluster that the drill creates", todo=todo)
     is_stream = path.exists() and not (path.is_file() or path.is_dir())
@@ -207,8 +268,11 @@ def _check_config(request: DrillRequest, path: Path) -> None:
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
 
 
-def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
+def check_plugin(request: DrillRequest, drill: Scenario) -> None:
     """Raise if the settings name a network plugin that cannot be installed in the cluster."""
+    if request.cluster or request.elsewhere:
+        return
+    settings = drill.read_settings(request.config, request.settings)
     # A user-supplied plugin is a mapping; a built-in one is a string.
     if isinstance(settings.get("network"), Mapping):
         from kubedrill.clusters.network_plugin.sources import PluginSource
@@ -218,12 +282,8 @@ def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
         PluginSource(cluster_spec.network).check(cluster_spec)
 
 
-def _check_drill_flags(
-    console: Console,
-    request: DrillRequest,
-    all_drills: Sequence[Scenario],
-) -> None:
-    """Raise if the values of --endpoint, --fault, --from-checkpoint or --url cannot be used."""
+def _check_drill_flags(request: DrillRequest, all_drills: Sequence[Scenario]) -> None:
+    """Raise if --endpoint, --fault or --runbook cannot be used with the drills."""
     named_drills = [drill for drill in all_drills if drill.name in request.names]
     if request.endpoint:
         endpoints.check(
@@ -233,9 +293,8 @@ def _check_drill_flags(
         planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
         setups = [variant.endpoint for variant in planned.variants]
         endpoints.check_fault(request.fault, request.names, setups)
-    if request.checkpoint:
-        operations.require_checkpoint(console, request.checkpoint, request.cluster)
-    request.watching.require_good()
+    if request.runbook:
+        runbooks.check_flags(request.runbook, named_drills)
 
 
 def _plan_series(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -47,6 +48,8 @@ def run(request: object, reply: Callable[[object], None]) -> int:
 
     assert isinstance(request, DrillRequest)
     command_line.remember(request.command_line)  # for messages that repeat the user's command
+    if request.working_directory:
+        os.chdir(request.working_directory)
     _allow_project_imports(request)
     session = CommandSession(request, reply)
     with dry_run.enabled() if request.is_dry else contextlib.nullcontext():

@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
 
 from invoke.context import Context
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
+from kubedrill.cli.declaration import (
+    CLUSTER_SECTION,
+    OTHER_CLUSTER_SECTION,
+    READS_ONLY,
+    SERIES_SECTION,
+    ByFlag,
+    DefaultCluster,
+    HelpGroup,
+)
 from kubedrill.cli.task import (
     ANY_CLUSTER_HELP,
     ANY_CLUSTER_PLACEHOLDERS,
@@ -164,7 +171,7 @@ def _explain_event() -> str:
     },
     sections={
         "Flags": ["list", "all", "slow", "accept"],
-        "Which cluster": [
+        CLUSTER_SECTION: [
             "name",
             "fresh",
             "keep",
@@ -177,7 +184,7 @@ def _explain_event() -> str:
         "Output": ["json", "verbose", "show_commands"],
         "Your application": ["service", "url", "within", "good", "header", "host", "target"],
         "Your data": ["delete_emptydir_data"],
-        "Repeated runs": ["repeat", "compare"],
+        SERIES_SECTION: ["repeat", "compare"],
         "Your load balancer": ["endpoint", "fault"],
         "Your runbook": [
             "runbook",
@@ -191,7 +198,7 @@ def _explain_event() -> str:
             "on_control_planes",
             "report_output",
         ],
-        "A cluster that kubedrill did not create": [
+        OTHER_CLUSTER_SECTION: [
             "context",
             "kubeconfig",
             "allow",
@@ -260,60 +267,15 @@ def scenario(
         invoke scenario maintenance --runbook ops/patch-nodes.yml
         invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
+    flags = locals().copy()  # by name, as a file of `matrix --config` gives them
     from kubedrill.cli.commands import drills
     from kubedrill.cli.commands import scenario as command
     from kubedrill.cli.drill_runs import document
-    from kubedrill.runbooks.runbook import from_flags
-    from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
-    from kubedrill.scenario.request import DrillRequest
-    from kubedrill.scenario.user_services.watching import Watching
 
     if list:
         return drills.list_drills(console(), as_json=json)
     with document.reporting("scenario", as_json=json) as ledger:
-        command.require_values({"--endpoint": endpoint, "--fault": fault})
-        other_cluster = Elsewhere(context, kubeconfig, image, pull_secret, stop_when, allow)
-        request = DrillRequest(
-            names=tuple(drill),
-            cluster=name,
-            checkpoint=from_checkpoint,
-            elsewhere=command.choose_other_cluster(other_cluster),
-            settings=command.with_provider(setting, provider),
-            config=Path(config).expanduser().absolute() if config else None,
-            endpoint=endpoint or "",
-            fault=fault or "",
-            runbook=from_flags(
-                runbook,
-                arguments,
-                variable or (),
-                group or (),
-                on_control_planes,
-                report_output,
-                upgrade_to=upgrade_to,
-                answer=answer,
-                prepare=prepare,
-                ansible=ansible,
-            ),
-            watching=Watching.of(
-                url or (),
-                service or (),
-                within or (),
-                good=good,
-                headers=header or (),
-                host=host,
-                target=target,
-                accepted=accept or (),
-            ),
-            repeat=repeat,
-            compare=compare,
-            fresh=fresh,
-            keep=keep,
-            slow=slow,
-            show_commands=show_commands,
-            verbose=verbose,
-            delete_emptydir_data=delete_emptydir_data,
-            command_line=command_line.recall(),
-        )
+        request = command.build_request(flags, command_line.recall())
         return command.run(console(), request, ledger, everything=all, like=like)
 
 
@@ -653,11 +615,13 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
 
 
 @task(
-    group=HelpGroup.CONTRIBUTORS,
-    rank=3,
+    group=HelpGroup.DRILLS,
+    rank=4,
     cluster=DefaultCluster.NONE,
     effect=ByFlag(READS_ONLY, run="create clusters, run drills on them, and remove them"),
     help={
+        "config": "your file of drills (default: kubedrill's own matrix)",
+        "schema": "print the JSON schema of that file, for editors",
         "json": "print jobs, builds and skipped drills as JSON, for CI; with --run, the results",
         "run": "run the jobs here, one after another, and print a table of results",
         "shard": "only part K of N parts that take about equally long",
@@ -668,7 +632,7 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
         ),
         "night": "only what night N runs, with all its runner hours; 'all' for everything at once",
     },
-    values={"shard": "K/N", "job": "NAME", "plan": "FILE", "night": "N"},
+    values={"config": "FILE", "shard": "K/N", "job": "NAME", "plan": "FILE", "night": "N"},
 )
 def matrix(
     _: Context,
@@ -678,23 +642,35 @@ def matrix(
     job: str = "",
     plan: str = "",
     night: str | None = None,
+    config: str | None = None,
+    schema: bool = False,
 ) -> int:
-    """Show what the nightly run covers, or run it.
+    """Run a file of drills on several kinds of clusters, as each night.
+
+    Without --run, check the file, and list its jobs.
 
     Exit status: 0 passed, 1 failed or an error such as a wrong flag, 2 interrupted, 3 inconclusive.
 
     Examples:
-        invoke matrix
+        invoke matrix --config drills.yaml
+        invoke matrix --config drills.yaml --run
         invoke matrix --run --shard 1/4
     """
     from kubedrill.cli.commands import matrix as command
     from kubedrill.cli.drill_runs import document
 
     if not run:
-        command.check_flags(plan=plan, night=night, runs=False)
+        command.check_flags(plan=plan, night=night, runs=False, config=config)
+        if schema:
+            return command.print_schema(scenario)
+        if config:
+            return command.show_file(
+                console(), config, scenario, shard=shard, job=job, as_json=json
+            )
         return command.show(console(), shard=shard, job=job, as_json=json, night=night or "")
     with document.reporting("matrix", as_json=json) as ledger:
-        command.check_flags(plan=plan, night=night, runs=True)
+        command.check_flags(plan=plan, night=night, runs=True, config=config, schema=schema)
+        own = command.plan_file(console(), config, scenario) if config else None
         return command.run(
-            console(), shard=shard, job=job, plan=plan, night=night or "", ledger=ledger
+            console(), shard=shard, job=job, plan=plan, night=night or "", ledger=ledger, own=own
         )

@@ -1,0 +1,19 @@
+# A night of three drills. Try it: kubedrill matrix --config examples/drills.yaml --run
+# Paths are relative to this file. docs/nightly.md explains the keys.
+
+# To run all drills on a twin of production, save one: kubedrill up --like production --save twin
+# config: twin
+
+axes:
+  kubernetes: ["1.33", "1.34"]
+
+drills:
+  failover:
+    drill: ha-failover
+    endpoint: keepalived             # or the directory with the files of your load balancer
+    only: {kubernetes: ["1.34"]}
+  patch-night:
+    drill: maintenance
+    runbook: runbook/patch-nodes.yml
+    within: [service 2s]
+  empty-a-worker:                    # a drill of your own, in scenarios/

@@ -1,0 +1,203 @@
+"""Check each combination of a file of drills with the checks of `scenario`.
+
+A mistake in the file is told from a combination that cannot run by its reach: if an entry, or a
+value of an axis, is rejected wherever it occurs, then it is a mistake.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from kubedrill.cli.commands import runbook as runbooks
+from kubedrill.cli.commands import scenario as command
+from kubedrill.cli.commands.drills import load_drills
+from kubedrill.cli.own_night import flags
+from kubedrill.cli.task import CommandTask
+from kubedrill.config.spec import ClusterSpec, did_you_mean
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.matrix.drill_file import DrillFile, Entry, FlagValue, Problem
+from kubedrill.scenario import Scenario, discovery
+from kubedrill.scenario import settings as cluster_settings
+from kubedrill.scenario.fitting import new_cluster
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.terminal.command_line import CommandLine
+from kubedrill.terminal.console import Console
+
+
+@dataclass(frozen=True)
+class Runnable:
+    """A combination's request, and the cluster that it will get."""
+
+    request: DrillRequest
+    spec: ClusterSpec
+
+
+@dataclass(frozen=True)
+class Combination:
+    """An entry on a variant. `result` is an error if the drill cannot run there."""
+
+    entry: Entry
+    variant: Mapping[str, str]
+    result: Runnable | KubedrillError
+
+
+class FileCheck:
+    """The check of one file. The current directory must be the file's."""
+
+    def __init__(self, console: Console, file: DrillFile, scenario: CommandTask) -> None:
+        self._console = console
+        self._file = file
+        self._scenario = scenario
+        self._directories = tuple(discovery.folders())
+        self._drills = {drill.name: drill for drill in load_drills(self._directories)}
+
+    def run(self) -> list[Combination]:
+        """Return all combinations, or raise InvalidSpec with the file's mistakes."""
+        problems = []
+        combinations = []
+        for entry in self._file.entries:
+            if entry.drill not in self._drills:
+                problems.append(self._describe_unknown_drill(entry))
+                continue
+            for variant in entry.list_variants():
+                result = self._try(entry, entry.values, variant)
+                combinations.append(Combination(entry, variant, result))
+        problems += self._find_mistakes(combinations)
+        self._file.require_no_problems(problems)
+        self._file.require_no_problems(list(self._check_inputs(combinations)))
+        return combinations
+
+    def _describe_unknown_drill(self, entry: Entry) -> Problem:
+        guess = did_you_mean(entry.drill, list(self._drills))
+        todo = (
+            "name the entry's drill with `drill`; see all drills: invoke scenario --list",
+            f"your own drills belong in {self._file.directory / 'scenarios'}",
+        )
+        return Problem(entry.drill_line, f"there is no drill '{entry.drill}'{guess}", todo=todo)
+
+    def _try(
+        self, entry: Entry, values: Sequence[FlagValue], variant: Mapping[str, str]
+    ) -> Runnable | KubedrillError:
+        """Apply the quick checks to an entry's drill with these flags."""
+        drill = self._drills[entry.drill]
+        try:
+            request = self._build_request(drill, values, variant)
+            command.check_flags(request, list(self._drills.values()), say=lambda _: None)
+            return Runnable(request, new_cluster.predict(drill, request))
+        except KubedrillError as error:
+            return error
+
+    def _build_request(
+        self, drill: Scenario, values: Sequence[FlagValue], variant: Mapping[str, str]
+    ) -> DrillRequest:
+        arguments = flags.collect_arguments(self._scenario, values)
+        arguments["drill"] = [drill.name]
+        arguments["setting"] += cluster_settings.words(variant)
+        # With --config, `scenario` creates a cluster by itself.
+        arguments["fresh"] = not arguments["config"]
+        given_flags = {name: value for name, value in arguments.items() if value}
+        request = command.build_request(arguments, CommandLine("scenario", given_flags))
+        if request.names_existing_cluster or request.keep:
+            raise InvalidSpec("a night breaks only clusters that it has created, and removes them")
+        return replace(
+            request,
+            fresh=True,
+            directories=self._directories,
+            working_directory=self._file.directory,
+        )
+
+    def _find_mistakes(self, combinations: Sequence[Combination]) -> Iterator[Problem]:
+        """Yield a problem for each entry, and each value of an axis, that can run nowhere."""
+        wrong_values = list(self._find_wrong_values(combinations))
+        yield from wrong_values
+        if wrong_values:  # they may be why an entry can run nowhere
+            return
+        for entry in self._file.entries:
+            own = [combination for combination in combinations if combination.entry is entry]
+            if own and not any(isinstance(other.result, Runnable) for other in own):
+                yield self._blame(own[0])
+
+    def _find_wrong_values(self, combinations: Sequence[Combination]) -> Iterator[Problem]:
+        """Yield a problem for each value of an axis with which no cluster can be described."""
+        for axis, lines in self._file.axes.items():
+            for value, line in lines.items():
+                users = [other for other in combinations if other.variant[axis] == value]
+                if not users or any(map(self._has_valid_settings, users)):
+                    continue
+                error = users[0].result
+                assert isinstance(error, KubedrillError)
+                others = {key: text for key, text in users[0].variant.items() if key != axis}
+                if not _is_same(self._try(users[0].entry, users[0].entry.values, others), error):
+                    yield _describe(line, f"{axis} {value}", error)
+
+    def _has_valid_settings(self, combination: Combination) -> bool:
+        if isinstance(combination.result, Runnable):
+            return True
+        drill = self._drills[combination.entry.drill]
+        try:
+            request = self._build_request(drill, combination.entry.values, combination.variant)
+            drill.read_settings(request.config, request.settings)
+        except KubedrillError:
+            return False
+        return True
+
+    def _blame(self, combination: Combination) -> Problem:
+        """Return a combination's error at the line of the flag without which it is gone."""
+        entry = combination.entry
+        error = combination.result
+        assert isinstance(error, KubedrillError)
+        culprit = None
+        for value in reversed(entry.values):
+            others = [other for other in entry.values if other is not value]
+            result = self._try(entry, others, combination.variant)
+            if isinstance(result, Runnable):
+                culprit = value
+                break
+            # Without a flag that others need, such as `runbook`, there is another error.
+            if not _is_same(result, error) and not (culprit and culprit.flag.is_repeatable):
+                culprit = value
+        return _describe(culprit.line if culprit else entry.line, entry.name, error)
+
+    def _check_inputs(self, combinations: Sequence[Combination]) -> Iterator[Problem]:
+        """Run the slow checks, once for all combinations that would give them the same input."""
+        checked: list[object] = []
+        for combination in combinations:
+            if not isinstance(combination.result, Runnable):
+                continue
+            request = combination.result.request
+            spec = combination.result.spec
+            drill = self._drills[combination.entry.drill]
+            nodes = (spec.node_keys(), spec.etcd_keys())
+            inputs = {
+                "url": request.watching.services,
+                "setting": (spec.network, spec.kubernetes),
+                "runbook": request.runbook and (request.runbook, drill.name, nodes),
+            }
+            for flag, flag_input in inputs.items():
+                if not flag_input or (flag, flag_input) in checked:
+                    continue
+                checked.append((flag, flag_input))
+                try:
+                    self._check_input(flag, request, drill)
+                except KubedrillError as error:
+                    entry = combination.entry
+                    lines = [value.line for value in entry.values if value.flag.name == flag]
+                    yield _describe(min(lines, default=entry.line), entry.name, error)
+
+    def _check_input(self, flag: str, request: DrillRequest, drill: Scenario) -> None:
+        if flag == "url":
+            request.watching.require_good()
+        elif flag == "setting":
+            command.check_plugin(request, drill)
+        else:
+            # Another shard may run the upgrade, so its version is not built here.
+            runbooks.check(self._console, request, [drill], fetches_upgrade=False)
+
+
+def _is_same(result: Runnable | KubedrillError, error: KubedrillError) -> bool:
+    return isinstance(result, KubedrillError) and str(result) == str(error)
+
+
+def _describe(line: int, subject: str, error: KubedrillError) -> Problem:
+    return Problem(line, f"{subject}: {error.what}", error.evidence, error.todo)

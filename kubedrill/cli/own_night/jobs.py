@@ -1,0 +1,84 @@
+"""Make the jobs of a file of drills: one for each combination, with a cluster of its own."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import re
+from collections.abc import Collection
+from pathlib import Path
+
+from kubedrill.cli.own_night import flags
+from kubedrill.cli.own_night.combinations import Combination, FileCheck, Runnable
+from kubedrill.cli.task import CommandTask
+from kubedrill.config import versions
+from kubedrill.errors import KubedrillError
+from kubedrill.matrix import config, drill_file
+from kubedrill.matrix.config import Table
+from kubedrill.matrix.plan import Group, Job, MatrixPlan, Skipped, estimate_own_job_minutes
+from kubedrill.scenario import discovery
+from kubedrill.terminal.console import Console
+
+# A job's name is part of file names, which have at most 255 bytes.
+_MAX_NAME_BYTES = 160
+
+
+def build_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixPlan:
+    """Check a whole file, and return its jobs, which depend on neither this host nor its history.
+
+    Args:
+        scenario: the command whose flags the file has.
+    """
+    file = drill_file.read(path, flags.list_flags(scenario), os.environ)
+    # The checks run in the file's directory, as the drills will. So every relative path begins
+    # there, whichever flag, setting or runbook has it.
+    with contextlib.chdir(file.directory):
+        combinations = FileCheck(console, file, scenario).run()
+    built_in_drills = discovery.drills(discovery.built_in_directory())
+    table = config.load(drills=[drill.name for drill in built_in_drills])
+    jobs: list[Job] = []
+    skipped = []
+    for combination in combinations:
+        entry = combination.entry
+        result = combination.result
+        if isinstance(result, KubedrillError):
+            reason = file.mask("; ".join([result.what, *result.evidence]))
+            skipped.append(Skipped(entry.drill, combination.variant, reason, entry.name))
+        else:
+            name = _name_job(combination, {job.name.casefold() for job in jobs})
+            jobs.append(_build_job(name, combination, result, table))
+    return MatrixPlan(tuple(jobs), tuple(skipped))
+
+
+def _name_job(combination: Combination, used_names: Collection[str]) -> str:
+    """Return a name such as 'failover-1.34', with a number if that is taken."""
+    words = "-".join([combination.entry.name, *combination.variant.values()])
+    name = re.sub(r"[^\w.-]+", "_", words).encode()[:_MAX_NAME_BYTES].decode(errors="ignore")
+    names = itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
+    return next(name for name in names if name.casefold() not in used_names)
+
+
+def _build_job(name: str, combination: Combination, runnable: Runnable, table: Table) -> Job:
+    entry = combination.entry
+    spec = runnable.spec
+    cell = {"kubernetes": spec.kubernetes, "provider": spec.provider}
+    return Job(
+        name,
+        cell,
+        (Group(combination.variant, (entry.drill,), runnable.request),),
+        estimate_own_job_minutes(table, entry.drill, combination.variant),
+        entry=entry.name,
+        upgrade_to=_find_upgrade_version(entry.drill, runnable, table),
+    )
+
+
+def _find_upgrade_version(drill: str, runnable: Runnable, table: Table) -> str:
+    """Return the version to which a drill or its runbook upgrades the cluster; '' if none."""
+    runbook = runnable.request.runbook
+    if runbook:
+        return runbook.upgrade_to
+    start = runnable.spec.kubernetes
+    if drill not in table.builds:
+        return ""
+    return versions.next_minor(versions.minor_of(versions.FIXED.get(start, start)))
