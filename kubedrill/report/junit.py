@@ -14,6 +14,7 @@ from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import format_pairs, parse_start_time
 from kubedrill.results import outcomes
+from kubedrill.results.nights import CellResult
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import CellState, ProbeFigures, Run, Step
 from kubedrill.terminal.program_name import adapt_hints
@@ -69,9 +70,7 @@ def build_unfinished_xml(unfinished: Sequence[DrillOutcome]) -> str:
 
     Each is an <error>, unless it was skipped.
     """
-    suites = ElementTree.Element("testsuites")
-    counts = dict.fromkeys(("tests", "failures", "errors", "skipped"), "0")
-    suite = ElementTree.SubElement(suites, "testsuite", {"name": "kubedrill", **counts})
+    suite = _build_empty_suite()
     for outcome in unfinished:
         class_name = f"kubedrill.drills.{outcome.job}" if outcome.job else "kubedrill.drills"
         name = outcome.drill
@@ -81,6 +80,30 @@ def build_unfinished_xml(unfinished: Sequence[DrillOutcome]) -> str:
         state: CellState = "not played" if outcome.verdict == outcomes.SKIPPED else "undecided"
         message = f"{outcome.verdict}: {outcome.reason}" if outcome.reason else outcome.verdict
         _add_case(suite, class_name, name, state, message)
+    return _format_suite(suite)
+
+
+def build_night_xml(results: Sequence[CellResult]) -> str:
+    """Return the JUnit document of a night's part. Each cell is a case, in its variant's class."""
+    suite = _build_empty_suite()
+    states: dict[str, CellState] = {outcomes.PASSED: "ok", outcomes.FAILED: "failed"}
+    for result in results:
+        variant = ",".join(f"{axis}={value}" for axis, value in result.variant.items())
+        class_name = f"kubedrill.night.{variant}" if variant else "kubedrill.night"
+        state = states.get(result.verdict, "undecided")
+        message = f"{result.verdict}: {result.sentence}" if result.sentence else result.verdict
+        _add_case(suite, class_name, result.row, state, message, result.causes)
+    return _format_suite(suite)
+
+
+def _build_empty_suite() -> ElementTree.Element:
+    counts = dict.fromkeys(("tests", "failures", "errors", "skipped"), "0")
+    return ElementTree.Element("testsuite", {"name": "kubedrill", **counts})
+
+
+def _format_suite(suite: ElementTree.Element) -> str:
+    suites = ElementTree.Element("testsuites")
+    suites.append(suite)
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="us-ascii", xml_declaration=True)
     return document.decode() + "\n"

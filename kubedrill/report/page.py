@@ -99,9 +99,12 @@ def render(
 
 def write_static(name: str, file: Path, **values: object) -> Path:
     """Write a page without scripts to `file`, from the template `name`, and return the path."""
-    html = template(name).render(values, style=Markup(asset("style.css")), policy=policy([]))
-    file.write_bytes(html.encode("utf-8", "replace"))
+    file.write_bytes(render_static(name, **values).encode("utf-8", "replace"))
     return file
+
+
+def render_static(name: str, **values: object) -> str:
+    return template(name).render(values, style=Markup(asset("style.css")), policy=policy([]))
 
 
 def policy(scripts: Sequence[str]) -> str:

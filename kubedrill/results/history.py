@@ -1,4 +1,4 @@
-"""Read and write history.jsonl, which has one line for each bring-up and each drill.
+"""Read and write history.jsonl, which has one line for each bring-up, drill and cell of a night.
 
 Figures are comparable only within one *kind* of cluster and of machine.
 """
@@ -11,11 +11,12 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
+from functools import cache
 from hashlib import sha256
 from pathlib import Path
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple
 
-from pydantic import Field, TypeAdapter
+from pydantic import AwareDatetime, Field, TypeAdapter
 
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
@@ -94,6 +95,23 @@ class Record:
         return figures
 
 
+@dataclass(frozen=True)
+class CellRecord:
+    """The verdict of a night's cell. Unlike a `Record`, it exists even if the drill crashed.
+
+    Args:
+        at: when its part of the night began.
+        night: the name of the night's plan.
+    """
+
+    at: AwareDatetime
+    night: str
+    row: str
+    variant: Mapping[str, str]
+    verdict: Annotated[str, Field(pattern="^(passed|inconclusive|failed)$")]
+    kind: Literal["cell"] = "cell"
+
+
 class ParsedHistory(NamedTuple):
     """The parsed content of the history file.
 
@@ -111,14 +129,29 @@ def file() -> Path:
 
 
 def append(record: Record, target: Path | None = None) -> None:
-    line = json.dumps({"schema": SCHEMA, **asdict(record)}) + "\n"
-    with (target or file()).open("a+b", buffering=0) as sink:
+    _append_line(json.dumps({"schema": SCHEMA, **asdict(record)}), target or file())
+
+
+def format_cell(record: CellRecord) -> str:
+    return json.dumps({"schema": SCHEMA, **asdict(record)}, default=datetime.isoformat)
+
+
+def add_missing_lines(lines: Iterable[str]) -> None:
+    """Append those lines that the history does not have yet."""
+    known = set(read_lines())
+    for line in lines:
+        if line not in known:
+            _append_line(line, file())
+
+
+def _append_line(line: str, target: Path) -> None:
+    with target.open("a+b", buffering=0) as sink:
         # A killed process may have left half a line. If so, end that line first.
         sink.seek(max(sink.tell() - 1, 0))
         missing_newline = "" if sink.read(1) in (b"", b"\n") else "\n"
         # The whole line is one write, so lines that other processes append at the same time come
         # before or after it.
-        sink.write((missing_newline + line).encode())
+        sink.write(f"{missing_newline}{line}\n".encode())
 
 
 def read(source: Path | None = None) -> tuple[Record, ...]:
@@ -131,26 +164,49 @@ def read(source: Path | None = None) -> tuple[Record, ...]:
 
 def parse_history(source: Path | None = None) -> ParsedHistory:
     """Return all records, and the number of lines that are no records."""
-    source = source or file()
-    if not source.exists():
-        return ParsedHistory((), 0)
-    lines = [line for line in source.read_text(errors="replace").splitlines() if line.strip()]
-    adapter = TypeAdapter(Record)
-    parsed = {line: _parse(line, adapter) for line in lines}
+    lines = read_lines(source)
+    parsed = {line: parse_run(line) for line in lines}
     records = [record for record in parsed.values() if record]
     records.sort(key=lambda record: record.at)
-    invalid_lines = [line for line in lines if parsed[line] is None]
+    invalid_lines = [line for line in lines if not parsed[line] and not _parse_cell(line)]
     return ParsedHistory(tuple(records), len(invalid_lines))
 
 
-def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
+def read_lines(source: Path | None = None) -> list[str]:
+    source = source or file()
+    if not source.exists():
+        return []
+    return [line for line in source.read_text(errors="replace").splitlines() if line.strip()]
+
+
+def read_cells() -> list[CellRecord]:
+    """Return the verdicts of all nights' cells, oldest first."""
+    records = filter(None, map(_parse_cell, read_lines()))
+    return sorted(records, key=lambda record: record.at)
+
+
+@cache
+def _build_adapter(kind: type) -> TypeAdapter[Any]:
+    return TypeAdapter(kind)
+
+
+def _parse_cell(line: str) -> CellRecord | None:
+    try:
+        content = json.loads(line)
+        record: CellRecord = _build_adapter(CellRecord).validate_python(content)
+    except ValueError:
+        return None
+    return record if content.get("schema") == SCHEMA else None
+
+
+def parse_run(line: str) -> Record | None:
     """Return the record of a line; None if the line is no record.
 
     Fields that a later version may add are ignored.
     """
     try:
         content = json.loads(line)
-        record = adapter.validate_python(content)
+        record: Record = _build_adapter(Record).validate_python(content)
         # A time without an equivalent in UTC, such as late in the year 9999, cannot be drawn.
         moment = datetime.fromisoformat(record.at)
         moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)
@@ -160,16 +216,20 @@ def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
 
 
 def build_run_record(
-    run: Run, made: Sequence[str] = (), taken: TimeAndLoad | None = None
+    run: Run, made: Sequence[str] = (), taken: TimeAndLoad | None = None, entry: str = ""
 ) -> Record:
     """Return the record of a drill: its duration, its waits, and the figures of its probes.
 
     Args:
         made: as in `kind_of_cluster`.
         taken: the host's CPU usage during the run.
+        entry: the run's name in a nightly file. Two entries may run one drill with other runbooks
+            or limits, so each has series of its own.
     """
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
     properties = [*made, f"endpoint={run.endpoint}"] if run.endpoint else made
+    if entry:
+        properties = [*properties, f"entry={entry}"]
     figures = {
         "took": run.duration,
         **_measure_waits(run.steps, spec.name),

@@ -35,6 +35,7 @@ class DrillOutcome:
         job: the job of the test matrix that ran the drill; '' in other commands.
         evidence: lines of detail from the error that kept the drill from starting.
         advice: the suggested remedies for that error.
+        entry: the entry of the user's nightly file that ran the drill, or ''.
     """
 
     drill: str
@@ -49,6 +50,7 @@ class DrillOutcome:
     job: str = ""
     evidence: tuple[str, ...] = ()
     advice: tuple[str, ...] = ()
+    entry: str = ""
 
     @property
     def is_error(self) -> bool:

@@ -52,6 +52,8 @@ class Caretaker:
         self._is_cleanup_stuck = False
         # The user's network plugin with its version, once `prepare` has found one.
         self.plugin = ""
+        # As in `DrillRequest`.
+        self.entry = ""
 
     def settings(self) -> Mapping[str, Any]:
         """Return the cluster's settings for the report."""
@@ -88,7 +90,7 @@ class Caretaker:
 
     def record(self, run: Run, taken: TimeAndLoad) -> None:
         """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""
-        record = history.build_run_record(run, self.cluster.measurement_tags, taken)
+        record = history.build_run_record(run, self.cluster.measurement_tags, taken, self.entry)
         history.append(replace(record, judged=judged_figures.list_figures(run)))
 
     def prepare(self, lab: Lab) -> None:

@@ -209,6 +209,7 @@ class DrillItem(pytest.Item):
                 slow=self.request.slow,
                 parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
                 watching=self.request.watching,
+                entry=self.request.entry,
                 summary=self.shows_result,
                 is_cluster_temporary=self.pool.will_remove(cluster),
             )

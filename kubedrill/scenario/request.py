@@ -36,6 +36,7 @@ class DrillRequest:
         slow: run slow drills, too.
         command_line: the same request as a user would type it.
         working_directory: where the drills run, and relative paths begin; None for the current one.
+        entry: the request's name in the user's nightly file, under which the history keeps it.
     """
 
     names: tuple[str, ...] = ()
@@ -60,6 +61,7 @@ class DrillRequest:
     delete_emptydir_data: bool = False
     command_line: CommandLine = field(default_factory=CommandLine, compare=False)
     working_directory: Path | None = None
+    entry: str = ""
 
     @property
     def names_existing_cluster(self) -> bool:

@@ -145,6 +145,7 @@ def run(
     summary: bool = True,
     cluster_flags: Sequence[str] = (),
     is_cluster_temporary: bool = False,
+    entry: str = "",
 ) -> tuple[Run, Path]:
     """Run a drill whose programs `build` has built.
 
@@ -155,6 +156,7 @@ def run(
         cluster_flags: the flags that select this cluster in suggested commands, unless that is
             `--name`.
         is_cluster_temporary: the cluster is removed afterwards, so no advice may concern it.
+        entry: as in `DrillRequest`.
 
     Returns:
         The run and its directory, which holds report.json, the samples, junit.xml, log.txt and
@@ -176,6 +178,7 @@ def run(
             parts=parts,
             watching=watching,
             is_cluster_temporary=is_cluster_temporary,
+            entry=entry,
         )
         with measuring as measured:
             final_run = replace(
@@ -203,6 +206,7 @@ def measure(
     parts: Parts | None = None,
     watching: Watching | None = None,
     is_cluster_temporary: bool = False,
+    entry: str = "",
 ) -> Iterator[Measured]:
     """Run a drill, and yield the unsaved result. Clean up the cluster after the block.
 
@@ -241,6 +245,7 @@ def measure(
         with live.publish_progress(directory, live_run, read_state) as publish_progress:
             publish_progress()
             caretaker = classes.caretaker(cluster, console)
+            caretaker.entry = entry
             measured = _sample_and_judge(
                 drill,
                 caretaker,

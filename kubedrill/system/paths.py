@@ -94,7 +94,7 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
             return directory
 
 
-def write_atomically(file: Path, text: str) -> None:
+def write_atomically(file: Path, text: str | bytes) -> None:
     """Write a file atomically, and create missing directories.
 
     A full disk leaves the file as it was.
@@ -102,7 +102,10 @@ def write_atomically(file: Path, text: str) -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
     unfinished = file.with_name(f".{file.name}-{os.urandom(4).hex()}")
     try:
-        unfinished.write_text(text)
+        if isinstance(text, bytes):
+            unfinished.write_bytes(text)
+        else:
+            unfinished.write_text(text)
         unfinished.replace(file)
     finally:
         unfinished.unlink(missing_ok=True)

@@ -62,6 +62,19 @@ def check_flags(
         raise InvalidSpec("--night and --plan cannot be combined", todo=todo)
 
 
+def check_night_flags(
+    *, out: str | None, join: str | None, runs: bool, has_other_flag: bool
+) -> None:
+    """Raise InvalidSpec if --out or --join is empty, or does not go with the other flags."""
+    if "" in (out, join):  # as from an unset shell variable
+        flag = "--out" if out == "" else "--join"
+        raise InvalidSpec(f"{flag} names no directory", todo=[f"name one: {flag} night"])
+    if join and (out or runs or has_other_flag):
+        raise InvalidSpec("--join takes no other flag", todo=["invoke matrix --join DIRECTORY"])
+    if out and not runs:
+        raise InvalidSpec("--out needs --run", todo=["add --run"])
+
+
 def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = "") -> int:
     """Print the jobs, their hours, and which drills do not run and why; return 0."""
     if night:
@@ -164,6 +177,8 @@ def run(
     night: str = "",
     ledger: Ledger | None = None,
     own: MatrixPlan | None = None,
+    config: str = "",
+    out: Path | None = None,
 ) -> int:
     """Run jobs on this host, and print a table of their results.
 
@@ -174,12 +189,15 @@ def run(
             plan here.
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
         own: the plan of the user's file; None for kubedrill's own matrix.
+        config: the path of that file.
+        out: the night's directory; None for a new one with `own`, and else for none.
 
     Returns:
         The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is
             inconclusive).
     """
-    from kubedrill.cli.commands import matrix_jobs  # slow to import, and `show` needs none of it
+    # These are slow to import, and `show` needs none of them.
+    from kubedrill.cli.commands import matrix_jobs, matrix_night
 
     jobs: Sequence[Job]
     if own:
@@ -199,7 +217,13 @@ def run(
             evidence=[f"jobs: {1 if job else len(jobs)}"],
             todo=[f"use fewer parts, or see the jobs: {_suggest_listing(jobs)}"],
         )
-    return matrix_jobs.run_jobs(console, selected_jobs, ledger or Ledger())
+    part = None
+    if own:
+        cells = matrix_night.plan_night_of_file(own, Path(config))
+        part = matrix_night.PartRequest(cells, out, shard, job)
+    elif out:
+        part = matrix_night.PartRequest(matrix_night.plan_night(jobs), out, shard, job)
+    return matrix_jobs.run_jobs(console, selected_jobs, ledger or Ledger(), part)
 
 
 def plan_as_data(

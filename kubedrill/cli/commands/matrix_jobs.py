@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import textwrap
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill.cli.commands import host
+from kubedrill.cli.commands import host, matrix_night
 from kubedrill.cli.drill_runs import launch
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import KubedrillError
 from kubedrill.matrix.plan import Group, Job
-from kubedrill.results import outcomes
+from kubedrill.results import nights, outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery, settings
 from kubedrill.scenario.request import DrillRequest
@@ -25,20 +26,45 @@ from kubedrill.terminal.console import Console, fail, several
 _MAX_REASON_LENGTH = 300
 
 
-def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
+def run_jobs(
+    console: Console,
+    jobs: Sequence[Job],
+    ledger: Ledger,
+    part: matrix_night.PartRequest | None = None,
+) -> int:
     """Run jobs, print a table of their drills, and return the exit status.
 
     If a job fails or crashes, the others still run. A signal ends all of them.
+
+    Args:
+        part: where to record the night, whose summary then takes the place of the table.
     """
+    recording: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
+    if part:
+        matrix_night.check_directory(part)
+        recording = matrix_night.recording(console, part, [job.name for job in jobs], ledger)
     change = f"run {several(len(jobs), 'job')} on temporary clusters"
     if not all(job.entry for job in jobs):
         change = f"set up your machine, and {change}"
     dry_run.stop_before_change(change, _describe_plan(jobs))
+    with recording:
+        _run_all(console, jobs, ledger)
+
+    judged = [nights.judge_strictly(outcome) for outcome in ledger.outcomes]
+    if not part:
+        _print_table(console, judged)
+    verdict = outcomes.INTERRUPTED if ledger.is_interrupted else outcomes.combine(judged)
+    return outcomes.EXIT_STATUS[verdict]
+
+
+def _run_all(console: Console, jobs: Sequence[Job], ledger: Ledger) -> None:
     # Enter all drills in the ledger first, so that those that never start are reported, too. For
     # each job and each of its groups, keep the positions of the drills in the ledger.
     indexes_by_job = []
     for job in jobs:
-        indexes_by_job.append([ledger.expect(group.drills, job=job.name) for group in job.groups])
+        indexes_by_job.append(
+            [ledger.expect(group.drills, job=job.name, entry=job.entry) for group in job.groups]
+        )
     try:
         for number, job in enumerate(jobs):
             title = f"job {number + 1} of {len(jobs)}: {job.name}"
@@ -46,11 +72,6 @@ def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
             _run_job(console, job, ledger, indexes_by_job[number])
     except KeyboardInterrupt:
         ledger.is_interrupted = True
-
-    judged = [_judge_strictly(outcome) for outcome in ledger.outcomes]
-    _print_table(console, judged)
-    verdict = outcomes.INTERRUPTED if ledger.is_interrupted else outcomes.combine(judged)
-    return outcomes.EXIT_STATUS[verdict]
 
 
 def _describe_plan(jobs: Sequence[Job]) -> list[str]:
@@ -81,7 +102,8 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
     for group, indexes in zip(job.groups, indexes_by_group, strict=True):
         if not group.drills:  # a request without names would run all drills
             continue
-        launch.run_drills(group.request or _build_request(group), ledger, indexes, console)
+        request = replace(group.request or _build_request(group), entry=job.entry)
+        launch.run_drills(request, ledger, indexes, console)
         if ledger.is_interrupted:
             raise KeyboardInterrupt
         # A drill that still has no outcome was not found, as in a plan of another version.
@@ -97,20 +119,6 @@ def _build_request(group: Group) -> DrillRequest:
         fresh=True,
         command_line=CommandLine("scenario", {"setting": words, "fresh": True}),
     )
-
-
-def _judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
-    """Return an outcome with the stricter verdict that applies in the nightly run.
-
-    An error counts as failed, and so does an inconclusive drill, unless the cause was a busy host.
-    A skipped drill counts as inconclusive. Otherwise nobody would notice a drill that never runs.
-    """
-    must_be_fixed = outcome.verdict == outcomes.INCONCLUSIVE and outcome.cause == "other"
-    if must_be_fixed or outcome.verdict == outcomes.ERROR:
-        return replace(outcome, verdict=outcomes.FAILED)
-    if outcome.verdict == outcomes.SKIPPED:
-        return replace(outcome, verdict=outcomes.INCONCLUSIVE)
-    return outcome
 
 
 def _print_table(console: Console, judged: Sequence[DrillOutcome]) -> None:

@@ -131,6 +131,8 @@ def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
     entry: dict[str, Any] = {"drill": outcome.drill}
     if outcome.job:
         entry["job"] = outcome.job
+    if outcome.entry:
+        entry["entry"] = outcome.entry
     if outcome.run_number:
         entry["run"] = outcome.run_number
     return entry | {

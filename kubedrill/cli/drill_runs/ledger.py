@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -26,34 +26,43 @@ class Ledger:
     Attributes:
         is_interrupted: whether a signal has ended the command, perhaps between two drills.
         comparison: the JSON file with the results of `--repeat` or `--compare`.
+        on_change: is called after each update of an outcome.
     """
 
     def __init__(self) -> None:
         self.outcomes: list[DrillOutcome] = []
         self.is_interrupted = False
         self.comparison: Path | None = None
+        self.on_change: Callable[[], None] = lambda: None
         self._junit_file: Path | None = None
 
-    def expect(self, names: Sequence[str], *, runs: int = 0, job: str = "") -> range:
+    def expect(
+        self, names: Sequence[str], *, runs: int = 0, job: str = "", entry: str = ""
+    ) -> range:
         """Add drills with the verdict "not run", and return their indexes in `outcomes`.
 
         Args:
             runs: how often each drill runs with `--repeat` or `--compare`; 0 if it runs once.
             job: the name of the job in the nightly matrix; '' in other commands.
+            entry: the name of the entry in the user's nightly file, or ''.
         """
         first = len(self.outcomes)
         run_numbers = range(1, runs + 1) if runs else [0]  # a single run has the number 0
         for name in dict.fromkeys(names):
             for number in run_numbers:
-                outcome = DrillOutcome(name, outcomes.NOT_RUN, run_number=number, job=job)
+                outcome = DrillOutcome(
+                    name, outcomes.NOT_RUN, run_number=number, job=job, entry=entry
+                )
                 self.outcomes.append(outcome)
         self._save_junit_file()
         return range(first, len(self.outcomes))
 
     def update(self, index: int, outcome: DrillOutcome) -> None:
         """Replace the outcome of an expected drill."""
-        self.outcomes[index] = replace(outcome, job=self.outcomes[index].job)
+        expected = self.outcomes[index]
+        self.outcomes[index] = replace(outcome, job=expected.job, entry=expected.entry)
         self._save_junit_file()
+        self.on_change()
 
     def add_run(self, run: Run, directory: Path) -> None:
         """Add the outcome of a run that was executed in this process, and not in a child."""

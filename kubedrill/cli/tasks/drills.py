@@ -618,7 +618,11 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
     group=HelpGroup.DRILLS,
     rank=4,
     cluster=DefaultCluster.NONE,
-    effect=ByFlag(READS_ONLY, run="create clusters, run drills on them, and remove them"),
+    effect=ByFlag(
+        READS_ONLY,
+        run="create clusters, run drills on them, and remove them",
+        join="write the page of a night, and add to the history",
+    ),
     help={
         "config": "your file of drills (default: kubedrill's own matrix)",
         "schema": "print the JSON schema of that file, for editors",
@@ -631,8 +635,18 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
             "perhaps on another machine"
         ),
         "night": "only what night N runs, with all its runner hours; 'all' for everything at once",
+        "out": "with --run: write the night's page and reports into this directory",
+        "join": "run nothing, but write one page for all shards in this directory",
     },
-    values={"config": "FILE", "shard": "K/N", "job": "NAME", "plan": "FILE", "night": "N"},
+    values={
+        "config": "FILE",
+        "shard": "K/N",
+        "job": "NAME",
+        "plan": "FILE",
+        "night": "N",
+        "out": "DIRECTORY",
+        "join": "DIRECTORY",
+    },
 )
 def matrix(
     _: Context,
@@ -644,6 +658,8 @@ def matrix(
     night: str | None = None,
     config: str | None = None,
     schema: bool = False,
+    out: str | None = None,
+    join: str | None = None,
 ) -> int:
     """Run a file of drills on several kinds of clusters, as each night.
 
@@ -659,7 +675,13 @@ def matrix(
     from kubedrill.cli.commands import matrix as command
     from kubedrill.cli.drill_runs import document
 
+    has_other_flag = any([json, shard, job, plan, night, config, schema])
     if not run:
+        command.check_night_flags(out=out, join=join, runs=False, has_other_flag=has_other_flag)
+        if join:
+            from kubedrill.cli.commands import matrix_night
+
+            return matrix_night.join(console(), Path(join).expanduser())
         command.check_flags(plan=plan, night=night, runs=False, config=config)
         if schema:
             return command.print_schema(scenario)
@@ -669,8 +691,17 @@ def matrix(
             )
         return command.show(console(), shard=shard, job=job, as_json=json, night=night or "")
     with document.reporting("matrix", as_json=json) as ledger:
+        command.check_night_flags(out=out, join=join, runs=True, has_other_flag=has_other_flag)
         command.check_flags(plan=plan, night=night, runs=True, config=config, schema=schema)
         own = command.plan_file(console(), config, scenario) if config else None
         return command.run(
-            console(), shard=shard, job=job, plan=plan, night=night or "", ledger=ledger, own=own
+            console(),
+            shard=shard,
+            job=job,
+            plan=plan,
+            night=night or "",
+            ledger=ledger,
+            own=own,
+            config=config or "",
+            out=Path(out).expanduser() if out else None,
         )

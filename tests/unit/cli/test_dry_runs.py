@@ -79,7 +79,9 @@ ROWS = {
     ),
     "logs": Row(("", "--out new"), ("--out web.tar", "--out web.tar/x"), (NAME,)),
     "matrix": Row(
-        ("--run",), flags=("--shard x|--shard 1/9", "--job x", "--night x|--night 1", "--plan x")
+        ("--run", "--run --out new"),
+        ("--run --out web.tar", "--join new"),
+        flags=("--shard x|--shard 1/9", "--job x", "--night x|--night 1", "--plan x"),
     ),
     "measure": Row(("",), flags=(NAME, "--for x|--for 1s")),
     "pause": Row(("",), flags=(NAME,)),

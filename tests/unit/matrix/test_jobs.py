@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 import pytest
 from drill_child import FakeChild
 
-from kubedrill.cli.commands import host, matrix_jobs
+from kubedrill.cli.commands import host, matrix_jobs, matrix_night
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.matrix.plan import Group, Job
@@ -123,3 +123,15 @@ def test_a_dry_run_names_the_jobs_and_sets_nothing_up(setups: list[str]) -> None
         run_jobs()
     assert "  a, b with workers=2" in stop.value.details
     assert (setups, list(paths.state().glob("runs/*"))) == ([], [])
+
+
+def test_a_shard_has_its_own_status_and_its_page_that_of_the_night(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    FakeChild(monkeypatch)
+    part = matrix_night.PartRequest(matrix_night.plan_night(JOBS), tmp_path / "night", "1/2")
+    with dry_run.enabled(), pytest.raises(dry_run.Stopped):
+        matrix_jobs.run_jobs(Console(), JOBS[:1], Ledger(), part)
+    assert not (tmp_path / "night").exists()
+    assert matrix_jobs.run_jobs(Console(), JOBS[:1], Ledger(), part) == 0
+    assert "INCOMPLETE: 1 not run, 3 passed" in capsys.readouterr().out

@@ -188,7 +188,7 @@ class TestCommand:
 
     def test_it_runs_a_night(self, monkeypatch: pytest.MonkeyPatch) -> None:
         ran: list[Job] = []
-        monkeypatch.setattr(matrix_jobs, "run_jobs", lambda _, jobs, __: ran.extend(jobs))
+        monkeypatch.setattr(matrix_jobs, "run_jobs", lambda _, jobs, *__: ran.extend(jobs))
         matrix.run(Console(), shard="", job="", night="3")
         assert tuple(ran) == ours().night(3).jobs
 

@@ -140,7 +140,7 @@ class TestOurs:
         file = tmp_path / "matrix.json"
         file.write_text(capsys.readouterr().out)
         ran: list[Job] = []
-        monkeypatch.setattr(matrix_jobs, "run_jobs", lambda _, jobs, __: ran.extend(jobs))
+        monkeypatch.setattr(matrix_jobs, "run_jobs", lambda _, jobs, *__: ran.extend(jobs))
         # Planned anew it would be another: all drills are fast now.
         monkeypatch.setattr(
             matrix.durations, "build_duration_lookup", lambda *_: lambda _drill, _cell: 0.1

@@ -1,0 +1,51 @@
+"""Turn the outcome of a drill into the result of its cell."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import cast
+
+from kubedrill.report.summary import compose, stored
+from kubedrill.report.summary.model import LimitRow, RunSummary
+from kubedrill.results import nights, outcomes
+from kubedrill.results import run as runs
+from kubedrill.results.nights import CellResult, CellVerdict, NightCell
+from kubedrill.results.outcomes import DrillOutcome
+
+
+def build_result(cell: NightCell, outcome: DrillOutcome) -> CellResult:
+    """Return what the outcome alone tells."""
+    verdict = cast(CellVerdict, nights.judge_strictly(outcome).verdict)
+    sentence = _name_own_verdict(outcome, outcome.reason)
+    return CellResult(cell.row, cell.variant, verdict, sentence, causes=outcome.evidence)
+
+
+def add_report(result: CellResult, outcome: DrillOutcome, directory: Path) -> CellResult:
+    """Add the causes and the main figure from the directory of the outcome's run."""
+    run = runs.load(directory)
+    summary = compose.summarize(run, stored.read(run, directory))
+    sentence = _name_own_verdict(outcome, summary.sentence)
+    result = replace(result, sentence=sentence, causes=summary.causes, report=directory.name)
+    row = _find_main_row(summary)
+    if row is None:
+        return result
+    return replace(result, figure=row.measured, figure_name=row.name)
+
+
+def _name_own_verdict(outcome: DrillOutcome, sentence: str) -> str:
+    """Begin a sentence with the drill's own verdict, if a night judges it more strictly."""
+    is_changed = nights.judge_strictly(outcome).verdict != outcome.verdict
+    if outcome.verdict == outcomes.INCONCLUSIVE and is_changed:
+        return f"inconclusive, which fails a night: {sentence}"
+    return f"{outcome.verdict}: {sentence}" if is_changed else sentence
+
+
+def _find_main_row(summary: RunSummary) -> LimitRow | None:
+    """Return the first missed limit that has a figure, or else the time closest to its limit."""
+    measured = [row for row in summary.rows if row.measured]
+    if summary.verdict != outcomes.PASSED:
+        # A limit that was met would look like the reason for the verdict.
+        return next((row for row in measured if row.mark in ("FAIL", "undecided")), None)
+    times = [row for row in measured if row.figure and row.mark == "PASS"]
+    return max(times or measured[:1], key=lambda row: row.share_used, default=None)

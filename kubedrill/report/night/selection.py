@@ -1,0 +1,32 @@
+"""Decide which of the parts in a directory make up the night."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import timedelta
+
+from kubedrill.results.nights import PARTS, FoundParts, NightPart
+
+# Machines share no name for a night, so a pause this long between two parts separates two nights.
+MAX_PAUSE = timedelta(hours=12)
+
+
+def select_parts(found: FoundParts) -> tuple[Mapping[str, NightPart], list[str]]:
+    """Return the newest part and those that belong with it, and why each other does not count."""
+    problems = [f"{PARTS}/{name} cannot be read: {why}" for name, why in found.unreadable.items()]
+    newest_first = sorted(found.readable.items(), key=lambda item: item[1].started, reverse=True)
+    counted = dict(newest_first[:1])
+    for name, part in newest_first[1:]:
+        newest_name, newest = newest_first[0]
+        began = min(other.started for other in counted.values())
+        if not part.plan.is_same_as(newest.plan):
+            problems.append(
+                f"{PARTS}/{name} does not count: it ran another plan than {PARTS}/{newest_name}"
+            )
+        elif began - part.updated > MAX_PAUSE:
+            problems.append(
+                f"{PARTS}/{name} does not count: it is of an earlier night, {part.started:%Y-%m-%d}"
+            )
+        else:
+            counted[name] = part
+    return counted, problems

@@ -1,0 +1,115 @@
+"""Show the summary of a night as a page, as Markdown, and in the terminal."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import unquote
+
+from kubedrill.report import page
+from kubedrill.report.night.model import CANNOT_RUN, NightSection, NightSummary, ShownCell
+from kubedrill.results import outcomes
+from kubedrill.terminal.console import Console
+from kubedrill.terminal.program_name import adapt_hints
+
+# Near the start of the page and of the Markdown. A file without it is not ours to replace.
+MARK = "<!-- a night of kubedrill -->"
+# What would be a tag, link, table, formula or emphasis in Markdown. '_' inside a word is none.
+_MARKUP = re.compile(r"[\\`*\[\]<>|&~$#]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.")
+_LIST_MARKER = re.compile(r"^(\d*)([-+.)])(?= |$)")
+
+
+def render_page(summary: NightSummary) -> str:
+    return page.render_static("night.html", summary=summary, tone_of=_choose_tone)
+
+
+def _choose_tone(verdict: str) -> str:
+    """Return the CSS class of a verdict."""
+    if verdict == CANNOT_RUN:
+        return "impossible"
+    return verdict if verdict in (outcomes.PASSED, outcomes.INCONCLUSIVE) else outcomes.FAILED
+
+
+def render_markdown(summary: NightSummary) -> str:
+    lines = [MARK, f"## {_escape(summary.title)}", "", f"**{summary.headline}**", ""]
+    lines += [f"- {_escape(problem)}" for problem in summary.problems]
+    for section in summary.findings:
+        lines += _format_section(section)
+    for table in summary.tables:
+        lines += ["", f"### {_escape(table.title or 'All drills')}", ""]
+        lines.append(f"| drill | {' | '.join(map(_escape, table.columns))} |")
+        lines.append("|---" * (len(table.columns) + 1) + "|")
+        for row, cells in table.rows:
+            lines.append(f"| {_escape(row)} | {' | '.join(map(_format_table_cell, cells))} |")
+    for section in summary.appendix:
+        lines += _format_section(section)
+    return "\n".join([*lines, "", summary.origin]) + "\n"
+
+
+def _format_section(section: NightSection) -> Iterator[str]:
+    yield from ("", f"### {section.title}", "")
+    for cell in section.cells:
+        before = f" ({cell.before})" if cell.before else ""
+        yield f"- {_format_verdict(cell)} {_escape(cell.name)}{before}: {_escape(cell.sentence)}"
+        yield from (f"  - Cause: {_escape(cause)}" for cause in cell.causes)
+    yield from (f"- {_escape(line)}" for line in section.lines)
+
+
+def _format_table_cell(cell: ShownCell | None) -> str:
+    if cell is None:
+        return ""
+    if not cell.figure:
+        return _format_verdict(cell)
+    return f"{_format_verdict(cell)} {_escape(cell.figure)}<br>{_escape(cell.figure_name)}"
+
+
+def _format_verdict(cell: ShownCell) -> str:
+    word = _name_verdict(cell)
+    text = f"[{word}]({cell.link})" if cell.link else word
+    return f"**{text}**" if word.isupper() else text
+
+
+def _name_verdict(cell: ShownCell) -> str:
+    """Return the verdict, in capitals if it needs attention: plain text has no colors."""
+    return cell.verdict if cell.verdict in (outcomes.PASSED, CANNOT_RUN) else cell.verdict.upper()
+
+
+def _escape(text: str) -> str:
+    """Return a text as one line that Markdown shows as it is."""
+    line = _MARKUP.sub(r"\\\g<0>", " ".join(adapt_hints(text).split()))
+    return _LIST_MARKER.sub(r"\1\\\2", line)
+
+
+def print_summary(summary: NightSummary, directory: Path, console: Console) -> None:
+    console.line(f"\n{summary.title}")
+    console.line(summary.headline)
+    for problem in summary.problems:
+        console.line(f"  {problem}")
+    for section in summary.findings:
+        _print_section(section, directory, console)
+    for table in summary.tables:
+        console.line(f"\n{table.title}:" if table.title else "")
+        rows = [(row, *map(_describe_table_cell, cells)) for row, cells in table.rows]
+        console.table(("drill", *table.columns), rows)
+    for section in summary.appendix:
+        _print_section(section, directory, console)
+
+
+def _print_section(section: NightSection, directory: Path, console: Console) -> None:
+    console.line(f"\n{section.title}:")
+    for cell in section.cells:
+        before = f" ({cell.before})" if cell.before else ""
+        console.line(f"  {_name_verdict(cell)} {cell.name}{before}: {cell.sentence}")
+        for cause in cell.causes:
+            console.line(f"    cause: {cause}")
+        if cell.link:
+            console.line(f"    report: {directory / unquote(cell.link)}")
+    for line in section.lines:
+        console.line(f"  {line}")
+
+
+def _describe_table_cell(cell: ShownCell | None) -> str:
+    if cell is None:
+        return ""
+    return f"{_name_verdict(cell)}, {cell.figure}" if cell.figure else _name_verdict(cell)

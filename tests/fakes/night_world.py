@@ -1,0 +1,72 @@
+"""Nights whose drills are scripted, but leave real reports and are really recorded."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+import report_demo
+
+from kubedrill import report
+from kubedrill.cli.commands import matrix_night
+from kubedrill.cli.commands.matrix_night import PartRequest
+from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.results import run as runs
+from kubedrill.results.nights import NightCell, NightPlan
+from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console
+
+# The job of a cell is its version, so shard 1/2 is 1.33, and 2/2 is 1.34.
+PLAN = NightPlan(
+    "drills.yaml",
+    tuple(
+        NightCell(row, {"kubernetes": version}, version, "maintenance")
+        for version in ("1.33", "1.34")
+        for row in ("patch", "reboot")
+    ),
+)
+PASSES = DrillOutcome("maintenance", "passed")
+FAILS = DrillOutcome("maintenance", "failed", reason="the Service was down")
+
+
+class Killed(BaseException):
+    """Ends a part as `kill -9` does: nothing more is written."""
+
+
+def with_report() -> DrillOutcome:
+    """Return the outcome of a failed drill, whose report links to an earlier run."""
+    run, samples = report_demo.drained()
+    previous = paths.new_folder(paths.state() / "runs", after=f"-{run.drill}")
+    runs.save(run, previous)
+    run = replace(run, previous=previous.name)
+    directory = paths.new_folder(paths.state() / "runs", after=f"-{run.drill}")
+    runs.save(run, directory)
+    return DrillOutcome(run.drill, run.verdict, report=report.write(run, samples, directory))
+
+
+def run_part(
+    out: Path | None,
+    shard: str = "",
+    endings: Mapping[str, DrillOutcome | Killed] | None = None,
+    plan: NightPlan = PLAN,
+) -> None:
+    """Record a part. Each cell passes, unless `endings` has 'ROW JOB'."""
+    jobs = list(dict.fromkeys(cell.job for cell in plan.cells if cell.job))
+    if shard:
+        number, count = map(int, shard.split("/"))
+        jobs = jobs[number - 1 :: count]
+    ledger = Ledger()
+    recording = matrix_night.recording(Console(), PartRequest(plan, out, shard), jobs, ledger)
+    with contextlib.suppress(Killed), recording:
+        for cell in plan.cells:
+            if cell.job not in jobs:
+                continue
+            (index,) = ledger.expect([cell.drill], job=cell.job, entry=cell.row)
+            ledger.update(index, DrillOutcome(cell.drill, "interrupted"))
+            ending = (endings or {}).get(f"{cell.row} {cell.job}", PASSES)
+            if isinstance(ending, Killed):
+                raise ending
+            ledger.update(index, ending)
