@@ -51,7 +51,8 @@ class PartRequest:
 def plan_night(jobs: Sequence[Job]) -> NightPlan:
     cells = []
     for job in jobs:
-        variant = _convert_cell(job.cell)
+        # In the user's file, a job has one group, whose settings are the values of the axes.
+        variant = _convert_cell(job.groups[0].settings if job.entry else job.cell)
         cells += [NightCell(job.entry or drill, variant, job.name, drill) for drill in job.drills]
     return NightPlan("", tuple(cells))
 
