@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import night_world
 import pytest
 import report_demo
 from selenium.webdriver import Chrome, ChromeOptions
@@ -76,10 +78,7 @@ def show(browser: Chrome, tmp_path: Path) -> Iterator[Show]:
     def opened(
         run: Run, samples: report_demo.Samples, *, width: int = 1280, scheme: str = "light"
     ) -> None:
-        screen = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 700}
-        browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
-        wanted = [{"name": "prefers-color-scheme", "value": scheme}]
-        browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": wanted})
+        set_screen(browser, width, scheme)
         browser.get(report.write(run, samples, tmp_path).absolute().as_uri())
         WebDriverWait(browser, 20).until(
             lambda _: script(browser, "return timeline.dataset.drawn") == "yes"
@@ -98,6 +97,13 @@ def show(browser: Chrome, tmp_path: Path) -> Iterator[Show]:
     assert {url for url in urls if not url.startswith("data:")} == {
         (tmp_path / "index.html").absolute().as_uri()
     }
+
+
+def set_screen(browser: Chrome, width: int, scheme: str) -> None:
+    screen = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 700}
+    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+    wanted = [{"name": "prefers-color-scheme", "value": scheme}]
+    browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": wanted})
 
 
 def script(browser: Chrome, source: str, *arguments: Any) -> Any:
@@ -255,3 +261,25 @@ def test_hostile_text_does_nothing(browser: Chrome, show: Show) -> None:
     assert script(browser, "return document.querySelectorAll('main img, main a').length") == 0
     assert browser.title == "ha-failover: passed"
     assert hostile in script(browser, "return document.body.textContent")
+
+
+@pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (500, "dark")])
+def test_a_moved_night_fits_and_leads_to_a_drawn_report(
+    browser: Chrome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, width: int, scheme: str
+) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    long_failure = replace(night_world.FAILS, reason=f"<img src=x> {'x' * 300}")
+    endings = {"patch 1.33": night_world.with_report(), "reboot 1.33": long_failure}
+    night_world.run_part(tmp_path / "night", "1/2", endings)
+    moved = (tmp_path / "night").rename(tmp_path / "moved")
+
+    set_screen(browser, width, scheme)
+    browser.get_log("browser")
+    browser.get((moved / "index.html").as_uri())
+    assert script(browser, STICKING_OUT) == []
+    assert long_failure.reason in script(browser, "return document.body.textContent")
+    script(browser, "document.querySelector('td a').click()")
+    WebDriverWait(browser, 20).until(
+        lambda _: script(browser, "return window.timeline?.dataset.drawn") == "yes"
+    )
+    assert browser.get_log("browser") == []

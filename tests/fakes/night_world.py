@@ -37,7 +37,7 @@ class Killed(BaseException):
 
 
 def with_report() -> DrillOutcome:
-    """Return the outcome of a failed drill, whose report links to an earlier run."""
+    """Return the outcome of a drill whose report links to an earlier run."""
     run, samples = report_demo.drained()
     previous = paths.new_folder(paths.state() / "runs", after=f"-{run.drill}")
     runs.save(run, previous)

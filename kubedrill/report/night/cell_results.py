@@ -42,10 +42,7 @@ def _name_own_verdict(outcome: DrillOutcome, sentence: str) -> str:
 
 
 def _find_main_row(summary: RunSummary) -> LimitRow | None:
-    """Return the first missed limit that has a figure, or else the time closest to its limit."""
-    measured = [row for row in summary.rows if row.measured]
-    if summary.verdict != outcomes.PASSED:
-        # A limit that was met would look like the reason for the verdict.
-        return next((row for row in measured if row.mark in ("FAIL", "undecided")), None)
-    times = [row for row in measured if row.figure and row.mark == "PASS"]
-    return max(times or measured[:1], key=lambda row: row.share_used, default=None)
+    """Return the first row with a figure. The table of limits has the most important one first."""
+    # After a failure, a limit that was met would look like its reason.
+    marks = ("PASS", "no limit") if summary.verdict == outcomes.PASSED else ("FAIL", "undecided")
+    return next((row for row in summary.rows if row.measured and row.mark in marks), None)

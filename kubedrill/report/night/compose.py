@@ -52,7 +52,7 @@ def summarize(
     is_interrupted = any(part.state == "interrupted" for part in parts.values())
     verdict, word = _judge_night(counts, has_problem=bool(problems))
     totals = [f"{counts[name]} {name}" for name in _COUNTED_VERDICTS if counts[name]]
-    findings = [*_compare(shown, earlier, changed_figures), _list_missing(plan.cells, shown)]
+    findings = [*_compare(shown, earlier, changed_figures), _list_missing(shown)]
     start = formatting.calendar(began.isoformat())
     return NightSummary(
         title=f"Night of {plan.name}" if plan.name else "Night of kubedrill's own matrix",
@@ -94,7 +94,7 @@ def _show_cells(
         if cell.why_not and cell.key not in results:  # another host may have been able to run it
             shown[cell.key] = ShownCell(cell.row, variant, CANNOT_RUN, cell.why_not)
         elif cell.key not in results:
-            shown[cell.key] = ShownCell(cell.row, variant, NOT_RUN, "its part is missing")
+            shown[cell.key] = ShownCell(cell.row, variant, NOT_RUN, "no part has a result")
         else:
             worst = nights.select_worst(results[cell.key])
             shown[cell.key] = ShownCell(
@@ -166,17 +166,19 @@ def _describe_streak(records: Sequence[CellRecord]) -> str:
     return f"{first.verdict} since {first.at:%Y-%m-%d}"
 
 
-def _list_missing(cells: Sequence[NightCell], shown: Mapping[CellKey, ShownCell]) -> NightSection:
-    """Return a line for each job with cells that have no verdict."""
-    rows_by_job: dict[tuple[str, str], list[str]] = {}
-    for cell in cells:
-        result = shown[cell.key]
-        if result.verdict == INTERRUPTED:
-            rows_by_job.setdefault((cell.job, "began, but did not end"), []).append(cell.row)
-        elif result.verdict == NOT_RUN:
-            why = result.sentence or "did not begin"
-            rows_by_job.setdefault((cell.job, why), []).append(cell.row)
-    lines = [f"job {job}: {', '.join(rows)} ({why})" for (job, why), rows in rows_by_job.items()]
+def _list_missing(shown: Mapping[CellKey, ShownCell]) -> NightSection:
+    """Return the cells without a verdict. Those with the same variant and reason share a line."""
+    rows_by_line: dict[tuple[str, str], list[str]] = {}
+    for cell in shown.values():
+        if cell.verdict == INTERRUPTED:
+            rows_by_line.setdefault((cell.variant, "began, but did not end"), []).append(cell.row)
+        elif cell.verdict == NOT_RUN:
+            why = cell.sentence or "did not begin"
+            rows_by_line.setdefault((cell.variant, why), []).append(cell.row)
+    lines = []
+    for (variant, why), rows in rows_by_line.items():
+        where = f" on {variant}" if variant else ""
+        lines.append(f"{', '.join(rows)}{where}: {why}")
     return NightSection("Did not run", lines=tuple(lines))
 
 

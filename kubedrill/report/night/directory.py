@@ -80,7 +80,7 @@ def refresh(directory: Path) -> NightSummary:
     parts, _ = selection.select_parts(found)
     files = [directory / PARTS / name / nights.HISTORY for name in parts]
     for file in files:
-        history.add_missing_lines(history.read_lines(file))
+        history.add_missing_lines(filter(history.parse_run, history.read_lines(file)))
     history.add_missing_lines(map(history.format_cell, _list_cell_records(parts)))
     summary = compose.summarize(found, history.read_cells(), _find_changed_figures(files))
     if parts:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 
 from kubedrill.report.night.model import NightTable, ShownCell
@@ -9,6 +10,7 @@ from kubedrill.results.nights import CellKey, NightCell
 
 # More columns do not fit into a page or a terminal.
 _MAX_COLUMNS = 6
+_MAX_AXES_IN_HEADING = 2
 
 
 def list_varying_axes(cells: Sequence[NightCell]) -> list[str]:
@@ -24,7 +26,8 @@ def arrange(cells: Sequence[NightCell], shown: Mapping[CellKey, ShownCell]) -> l
     """Return one table if the variants are few. Otherwise only the first axis makes columns."""
     axes = list_varying_axes(cells)
     variants = {describe_variant(cell.variant, axes) for cell in cells}
-    column_axes = axes if len(variants) <= _MAX_COLUMNS else axes[:1]
+    fits_one_table = len(variants) <= _MAX_COLUMNS and len(axes) <= _MAX_AXES_IN_HEADING
+    column_axes = axes if fits_one_table else axes[:1]
     columns_by_title: dict[str, dict[str, dict[str, ShownCell]]] = {}
     for cell in cells:
         other_axes = [axis for axis in cell.variant if axis not in column_axes]
@@ -35,11 +38,17 @@ def arrange(cells: Sequence[NightCell], shown: Mapping[CellKey, ShownCell]) -> l
     row_order = list(dict.fromkeys(cell.row for cell in cells))
     tables = []
     for title, columns in columns_by_title.items():
-        names = list(columns)
+        # Not the order of the cells: the first row may lack the first version.
+        names = sorted(columns, key=_pad_numbers)
         for start in range(0, len(names), _MAX_COLUMNS):
             some_columns = {name: columns[name] for name in names[start : start + _MAX_COLUMNS]}
             tables.append(_build_table(title, some_columns, row_order))
     return tables
+
+
+def _pad_numbers(text: str) -> str:
+    """Return a text that sorts 9 before 10."""
+    return re.sub(r"[0-9]+", lambda number: number[0].zfill(9), text)
 
 
 def _build_table(

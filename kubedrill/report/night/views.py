@@ -25,10 +25,12 @@ def render_page(summary: NightSummary) -> str:
 
 
 def _choose_tone(verdict: str) -> str:
-    """Return the CSS class of a verdict."""
+    """Return the CSS classes of a verdict."""
     if verdict == CANNOT_RUN:
         return "impossible"
-    return verdict if verdict in (outcomes.PASSED, outcomes.INCONCLUSIVE) else outcomes.FAILED
+    if verdict in (outcomes.NOT_RUN, outcomes.INTERRUPTED):
+        return "failed missing"
+    return outcomes.FAILED if verdict == outcomes.ERROR else verdict
 
 
 def render_markdown(summary: NightSummary) -> str:
@@ -50,8 +52,7 @@ def render_markdown(summary: NightSummary) -> str:
 def _format_section(section: NightSection) -> Iterator[str]:
     yield from ("", f"### {section.title}", "")
     for cell in section.cells:
-        before = f" ({cell.before})" if cell.before else ""
-        yield f"- {_format_verdict(cell)} {_escape(cell.name)}{before}: {_escape(cell.sentence)}"
+        yield f"- {_format_verdict(cell)} {_escape(_describe_finding(cell))}"
         yield from (f"  - Cause: {_escape(cause)}" for cause in cell.causes)
     yield from (f"- {_escape(line)}" for line in section.lines)
 
@@ -75,6 +76,11 @@ def _name_verdict(cell: ShownCell) -> str:
     return cell.verdict if cell.verdict in (outcomes.PASSED, CANNOT_RUN) else cell.verdict.upper()
 
 
+def _describe_finding(cell: ShownCell) -> str:
+    subject = f"{cell.name} ({cell.before})" if cell.before else cell.name
+    return f"{subject}: {cell.sentence}" if cell.sentence else subject
+
+
 def _escape(text: str) -> str:
     """Return a text as one line that Markdown shows as it is."""
     line = _MARKUP.sub(r"\\\g<0>", " ".join(adapt_hints(text).split()))
@@ -90,8 +96,11 @@ def print_summary(summary: NightSummary, directory: Path, console: Console) -> N
         _print_section(section, directory, console)
     for table in summary.tables:
         console.line(f"\n{table.title}:" if table.title else "")
-        rows = [(row, *map(_describe_table_cell, cells)) for row, cells in table.rows]
-        console.table(("drill", *table.columns), rows)
+        rows = []
+        for row, cells in table.rows:
+            figure_names = dict.fromkeys(cell.figure_name for cell in cells if cell and cell.figure)
+            rows.append((row, *map(_describe_table_cell, cells), "; ".join(figure_names)))
+        console.table(("drill", *table.columns, "figure"), rows)
     for section in summary.appendix:
         _print_section(section, directory, console)
 
@@ -99,8 +108,7 @@ def print_summary(summary: NightSummary, directory: Path, console: Console) -> N
 def _print_section(section: NightSection, directory: Path, console: Console) -> None:
     console.line(f"\n{section.title}:")
     for cell in section.cells:
-        before = f" ({cell.before})" if cell.before else ""
-        console.line(f"  {_name_verdict(cell)} {cell.name}{before}: {cell.sentence}")
+        console.line(f"  {_name_verdict(cell)} {_describe_finding(cell)}")
         for cause in cell.causes:
             console.line(f"    cause: {cause}")
         if cell.link:

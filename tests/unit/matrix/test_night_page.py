@@ -56,7 +56,7 @@ def test_shards_of_two_machines_are_joined(
     assert status == 1
     assert "INCOMPLETE: 2 not run, 2 passed" in markdown
     assert read_section(markdown, "Did not run") == [
-        "- job 1.34: patch, reboot (its part is missing)"
+        "- patch, reboot on kubernetes 1.34: no part has a result"
     ]
 
     shutil.copytree(tmp_path / "shard-2", out, dirs_exist_ok=True)
@@ -85,7 +85,7 @@ def test_worse_comes_before_better_and_before_old_failures(out: Path, tmp_path: 
     assert re.findall("### (.*)", markdown)[0] == "Changed since the last night"
     assert read_section(markdown, "Changed since the last night") == [
         "- **FAILED** reboot on kubernetes 1.34 (passed on DAY): the Service was down",
-        "- passed patch on kubernetes 1.33 (failed on DAY): ",
+        "- passed patch on kubernetes 1.33 (failed on DAY)",
     ]
     assert read_section(markdown, "Still not passing") == [
         "- **FAILED** reboot on kubernetes 1.33 (failed since DAY): the Service was down"
@@ -143,8 +143,8 @@ def test_a_killed_night_shows_what_did_not_run(out: Path) -> None:
     markdown = (out / "summary.md").read_text()
     assert "parts/all has not ended" in markdown
     assert read_section(markdown, "Did not run") == [
-        "- job 1.33: reboot (began, but did not end)",
-        "- job 1.34: patch, reboot (did not begin)",
+        "- reboot on kubernetes 1.33: began, but did not end",
+        "- patch, reboot on kubernetes 1.34: did not begin",
     ]
     suite = ElementTree.parse(out / "parts/all/junit.xml").getroot()[0]
     assert (suite.get("tests"), suite.get("errors")) == ("4", "3")
@@ -244,6 +244,13 @@ def test_the_directory_can_be_moved(out: Path, tmp_path: Path) -> None:
         links = re.findall(r'(?:href|src)="(?!data:|#)([^"]*)"', page.read_text())
         assert links
         assert all((page.parent / link).exists() for link in links)
+
+
+def test_a_cell_has_the_figure_and_the_sentence_of_its_report(out: Path) -> None:
+    run_part(out, endings={"patch 1.33": with_report()})
+    _, markdown = join(out)
+    assert "patch on kubernetes 1.33: default/web was down for 4.5 s" in markdown
+    assert "-drain/index.html)** 4.5 s<br>default/web: longest outage | passed |" in markdown
 
 
 def test_a_report_that_is_gone_does_not_take_the_verdict_with_it(out: Path) -> None:

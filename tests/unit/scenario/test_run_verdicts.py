@@ -24,11 +24,13 @@ from kubedrill.host.clock import ClockReading, RunClock
 from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.judge.verdict import Ending, Unmet
 from kubedrill.probes import manifest
+from kubedrill.report import changes
 from kubedrill.results import history, run
 from kubedrill.results.run import Requirement
-from kubedrill.scenario import discovery, rejudge, runner, workload
+from kubedrill.scenario import Scenario, discovery, rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.shell import Result
+from kubedrill.terminal.console import Console
 
 world = run_world.world  # a fixture
 ALWAYS = [(0.0, 0.0), (1000.0, 1000.0)]
@@ -162,6 +164,12 @@ class TestVerdicts:
         with pytest.raises(OSError, match="No space"):
             world.run(good)
         assert world.did[-1] == "clear"
+
+    def test_each_entry_of_a_nightly_file_has_its_own_series(self, world: World) -> None:
+        drill = Scenario("a-drill", "A title.", "", good)
+        for entry in ("", "patch", "reboot"):
+            runner.run(drill, world.cluster, Console(), entry=entry)
+        assert len(changes.series(history.read())) == 3
 
     def test_its_figures_are_recorded(self, world: World) -> None:
         world.cluster = replace(world.cluster, source="packages")
