@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import cast
 
+from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.report.summary import compose, stored
 from kubedrill.report.summary.model import LimitRow, RunSummary
 from kubedrill.results import nights, outcomes
@@ -27,7 +28,7 @@ def add_report(result: CellResult, outcome: DrillOutcome, directory: Path) -> Ce
     summary = compose.summarize(run, stored.read(run, directory))
     sentence = _name_own_verdict(outcome, summary.sentence)
     result = replace(result, sentence=sentence, causes=summary.causes, report=directory.name)
-    row = _find_main_row(summary)
+    row = _find_main_row(run, summary)
     if row is None:
         return result
     return replace(result, figure=row.measured, figure_name=row.name)
@@ -41,8 +42,17 @@ def _name_own_verdict(outcome: DrillOutcome, sentence: str) -> str:
     return f"{outcome.verdict}: {sentence}" if is_changed else sentence
 
 
-def _find_main_row(summary: RunSummary) -> LimitRow | None:
-    """Return the first row with a figure. The table of limits has the most important one first."""
-    # After a failure, a limit that was met would look like its reason.
-    marks = ("PASS", "no limit") if summary.verdict == outcomes.PASSED else ("FAIL", "undecided")
-    return next((row for row in summary.rows if row.measured and row.mark in marks), None)
+def _find_main_row(run: runs.Run, summary: RunSummary) -> LimitRow | None:
+    """Return the row with the main figure, by a rule that picks the same one each night.
+
+    That is the first missed limit. After a pass, it is the first row of the user's Services, or
+    else of a probe that had to recover, or else of all.
+    """
+    measured = [row for row in summary.rows if row.measured]
+    if summary.verdict != outcomes.PASSED:
+        # A limit that was met would look like the reason for the verdict.
+        return next((row for row in measured if row.mark in ("FAIL", "undecided")), None)
+    recovering = {item.rule.get("lane") for item in run.requirements if item.kind == RECOVERY_TIME}
+    rows = [row for row in measured if row.mark != "on purpose"]
+    rows.sort(key=lambda row: (not row.is_user_service, row.probe not in recovering))
+    return next(iter(rows), None)
