@@ -94,7 +94,7 @@ def _show_cells(
         if cell.why_not and cell.key not in results:  # another host may have been able to run it
             shown[cell.key] = ShownCell(cell.row, variant, CANNOT_RUN, cell.why_not)
         elif cell.key not in results:
-            shown[cell.key] = ShownCell(cell.row, variant, NOT_RUN, "no part has a result")
+            shown[cell.key] = ShownCell(cell.row, variant, NOT_RUN, "the shard or job is missing")
         else:
             worst = nights.select_worst(results[cell.key])
             shown[cell.key] = ShownCell(

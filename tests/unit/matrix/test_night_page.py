@@ -56,7 +56,7 @@ def test_shards_of_two_machines_are_joined(
     assert status == 1
     assert "INCOMPLETE: 2 not run, 2 passed" in markdown
     assert read_section(markdown, "Did not run") == [
-        "- patch, reboot on kubernetes 1.34: no part has a result"
+        "- patch, reboot on kubernetes 1.34: the shard or job is missing"
     ]
 
     shutil.copytree(tmp_path / "shard-2", out, dirs_exist_ok=True)
