@@ -22,7 +22,8 @@ def overlap(first: Sequence[Window], second: Sequence[Window]) -> list[Window]:
 def unite(windows: Iterable[Window]) -> list[Window]:
     """Return the windows in chronological order, merging those that overlap or touch."""
     united: list[Window] = []
-    for start, end in sorted(windows):
+    # A stored window is a list, which cannot be compared with a tuple.
+    for start, end in sorted(windows, key=tuple):
         if united:
             previous_start, previous_end = united[-1]
             if start <= previous_end:

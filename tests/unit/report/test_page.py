@@ -416,3 +416,13 @@ def test_the_parts_are_in_the_page_and_in_report_json(tmp_path: Path) -> None:
     older = {key: value for key, value in json.loads(file.read_text()).items() if key != "parts"}
     file.write_text(json.dumps(older))
     assert history.load(tmp_path).parts == ()
+
+
+def test_a_probe_may_have_a_limit_for_one_fault_and_one_for_the_whole_run(tmp_path: Path) -> None:
+    """As with `node-failure --within "service 2s"`. A stored period is a list, and no tuple."""
+    run, samples = report_demo.quorum_lost()
+    limit = next(item for item in run.requirements if item.rule.get("between"))
+    for_one_fault = replace(limit, rule={**limit.rule, "between": list(limit.rule["between"])})
+    for_whole_run = replace(limit, rule={**limit.rule, "between": None})
+    run = replace(run, requirements=(for_one_fault, for_whole_run))
+    assert report.write(run, samples, tmp_path).exists()
