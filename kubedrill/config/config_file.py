@@ -161,13 +161,15 @@ class ConfigFile:
         """
         line = None
         node = self._root
-        for key in map(normalize_key, self._find_original_path(path)):
-            children = {}
+        for key in self._find_original_path(path):
+            children: dict[object, tuple[int, yaml.Node]] = {}
             for child_key, child_line, child in _list_children(node):
                 children[normalize_key(child_key)] = (child_line, child)
-            if key not in children:
+                if child_key == key:  # the exact spelling wins over similar ones
+                    break
+            if normalize_key(key) not in children:
                 break
-            line, node = children[key]
+            line, node = children[normalize_key(key)]
         return line
 
     def _find_original_path(self, path: Sequence[object]) -> Sequence[object]:

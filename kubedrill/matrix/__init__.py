@@ -3,5 +3,5 @@
 The "axes" in matrix.toml are cluster settings with several values, and a "cell" is one combination
 of these values. A "job" is the work of one CI runner: some drills of one cell. A "slice" is a part
 of the slow pytest tests. Begin with `plan.py`, which makes the jobs; `night.py` divides them among
-nights.
+nights. `drill_file.py` reads the user's own file, whose jobs `cli/own_night/` makes.
 """

@@ -28,7 +28,7 @@ DRILL = "drill"
 ONLY = "only"
 # Keys with this prefix are ignored. They hold YAML anchors, as in Docker Compose.
 EXTENSION_PREFIX = "x-"
-SEE_THE_REFERENCE = "docs/nightly.md explains the file"
+SEE_THE_REFERENCE = "docs/nightly-reference.md explains the file"
 _MAX_PROBLEMS = 20
 _ENTRY_NAME = re.compile(r"\w[\w.-]{0,49}")
 # ${NAME}, or $${NAME} for that very text.
@@ -139,11 +139,15 @@ class DrillFile:
 
 def read(path: Path, flags: Sequence[Flag], environment: Mapping[str, str]) -> DrillFile:
     """Read a file of drills. Raise InvalidSpec with the mistakes in its form."""
+    path = path.expanduser()
+    if str(path) == "-" or (path.exists() and not path.is_file()):
+        todo = ["name your file of drills; a twin belongs in that file, as config: DIRECTORY"]
+        raise InvalidSpec(f"--config takes a file, and {path} is none", todo=todo)
     source = config_file.read(path)
     reader = _FileReader(source, flags, environment)
     axes = reader.read_axes()
     entries = reader.read_entries(axes)
-    directory = path.expanduser().absolute().parent
+    directory = path.absolute().parent
     file = DrillFile(source.name, directory, axes, entries, frozenset(reader.variables))
     file.require_no_problems(reader.problems)
     return file

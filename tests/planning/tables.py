@@ -173,6 +173,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/addons/": ("test_addon_drill.py",),
     "kubedrill/faults/control_plane/addons.py": ("test_addon_drill.py",),
     "kubedrill/bench/": ("test_bench_peer.py",),
+    "kubedrill/cli/own_night/": ("test_small_night.py",),
     "kubedrill/matrix/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
     "kubedrill/course/": (
         "test_repairs.py*an_exam",

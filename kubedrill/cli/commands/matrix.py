@@ -219,7 +219,7 @@ def run(
         )
     part = None
     if own:
-        cells = matrix_night.plan_night_of_file(own, Path(config))
+        cells = matrix_night.plan_night_of_file(own, Path(config).expanduser())
         part = matrix_night.PartRequest(cells, out, shard, job)
     elif out:
         part = matrix_night.PartRequest(matrix_night.plan_night(jobs), out, shard, job)

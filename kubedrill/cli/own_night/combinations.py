@@ -84,9 +84,12 @@ class FileCheck:
         try:
             request = self._build_request(drill, values, variant)
             command.check_flags(request, list(self._drills.values()), say=lambda _: None)
-            return Runnable(request, new_cluster.predict(drill, request))
+            spec = new_cluster.predict(drill, request)
         except KubedrillError as error:
             return error
+        if spec.kind.is_pod:
+            return InvalidSpec("a night puts no nodes, as pods, into a cluster that exists")
+        return Runnable(request, spec)
 
     def _build_request(
         self, drill: Scenario, values: Sequence[FlagValue], variant: Mapping[str, str]

@@ -62,7 +62,7 @@ def _name_job(combination: Combination, used_names: Collection[str]) -> str:
 def _build_job(name: str, combination: Combination, runnable: Runnable, table: Table) -> Job:
     entry = combination.entry
     spec = runnable.spec
-    cell = {"kubernetes": spec.kubernetes, "provider": spec.provider}
+    cell = {"kubernetes": spec.wanted_kubernetes(), "provider": spec.provider}
     return Job(
         name,
         cell,
@@ -78,7 +78,7 @@ def _find_upgrade_version(drill: str, runnable: Runnable, table: Table) -> str:
     runbook = runnable.request.runbook
     if runbook:
         return runbook.upgrade_to
-    start = runnable.spec.kubernetes
     if drill not in table.builds:
         return ""
+    start = runnable.spec.kubernetes
     return versions.next_minor(versions.minor_of(versions.FIXED.get(start, start)))
