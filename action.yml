@@ -1,5 +1,5 @@
 name: kubedrill rehearsal
-description: Check Kubernetes manifests, then measure their downtime in releases, rollouts, drains, and node and zone failures.
+description: Check Kubernetes manifests and measure their downtime in releases, drains and failures, or run a night of drills.
 
 inputs:
   filename:
@@ -20,13 +20,52 @@ inputs:
   rehearse:
     description: Further flags of `kubedrill rehearse`, such as --config k8s/rehearse.yaml.
     default: ""
+  drills:
+    description: File for `kubedrill matrix --config`. Runs its night instead of a rehearsal.
+    default: ""
+  shard:
+    description: With `drills`, the part of the night to run, such as 1/4. A later job needs `join`.
+    default: ""
+  join:
+    description: If true, makes one page of the shards that earlier jobs ran, and runs nothing.
+    default: "false"
   artifact:
-    description: Name of the artifact with the report.
-    default: rehearsal
+    description: Name of the artifact with the report; by default `rehearsal` or `night`. Shards and their join need the same.
+    default: ""
 
 runs:
   using: composite
   steps:
+    - name: Check the inputs
+      id: mode
+      shell: bash
+      env:
+        DRILLS: ${{ inputs.drills }}
+        SHARD: ${{ inputs.shard }}
+        JOIN: ${{ inputs.join }}
+        APPLICATION: ${{ inputs.filename }}${{ inputs.chart }}${{ inputs.values }}${{ inputs.checkup }}${{ inputs.rehearse }}
+        FROM: ${{ inputs.from }}
+        BASE: ${{ github.event.pull_request.base.sha }}
+      run: |
+        refuse() { echo "::error title=kubedrill::$1"; exit 2; }
+        [[ $JOIN =~ ^(true|false|)$ ]] || refuse "'join' must be true or false"
+        [[ $SHARD =~ ^([0-9]+/[0-9]+|)$ ]] || refuse "'shard' must be K/N, such as 1/4"
+        if [ "$JOIN" = true ]; then
+          [ -z "$DRILLS$SHARD" ] || refuse "'join' runs nothing: give 'drills' and 'shard' to an earlier job"
+          echo page=true >>"$GITHUB_OUTPUT"
+        elif [ -n "$SHARD" ]; then
+          [ -n "$DRILLS" ] || refuse "'shard' needs 'drills'"
+          echo "suffix=-shard-${SHARD/\//-of-}" >>"$GITHUB_OUTPUT"
+        elif [ -n "$DRILLS" ]; then
+          echo page=true >>"$GITHUB_OUTPUT"
+        else
+          echo rehearsal=true >>"$GITHUB_OUTPUT"
+          exit 0
+        fi
+        if [ -n "$APPLICATION" ] || [ "${FROM:-$BASE}" != "$BASE" ]; then
+          refuse "a night takes none of filename, chart, values, from, checkup and rehearse: rehearse in another step"
+        fi
+        echo night=true >>"$GITHUB_OUTPUT"
     - id: python
       uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
       with:
@@ -46,7 +85,23 @@ runs:
         cd "$GITHUB_ACTION_PATH"
         key=$(find images kubedrill -type f ! -name '*.pyc' -print0 | sort -z | xargs -0 sha256sum | sha256sum)
         echo "key=kubedrill-$RUNNER_OS-$RUNNER_ARCH-${key:0:16}" >>"$GITHUB_OUTPUT"
+    - name: Unload the AppArmor profile of MySQL
+      if: inputs.join != 'true'
+      shell: bash
+      env:
+        PROFILE: /etc/apparmor.d/usr.sbin.mysqld
+      run: |
+        # GitHub's Ubuntu images have MySQL, whose profile also confines /usr/sbin/mysqld in pods.
+        # A hosted runner is discarded after the job. Any other machine must keep its profiles.
+        [ "${RUNNER_ENVIRONMENT:-}" = github-hosted ] || exit 0
+        [ -s "$PROFILE" ] || exit 0
+        if ! sudo -n apparmor_parser --remove "$PROFILE"; then
+          echo "::warning title=kubedrill::Could not unload $PROFILE; MySQL in pods may fail"
+        fi
+
+    # A rehearsal.
     - name: Name the application
+      if: steps.mode.outputs.rehearsal
       shell: bash
       env:
         FILENAME: ${{ inputs.filename }}
@@ -68,6 +123,7 @@ runs:
         printf '%s\0' ${FILENAME:+--filename "$FILENAME"} ${CHART:+--chart "$CHART"} \
           ${VALUES:+--values "$VALUES"} ${FROM:+--from "$FROM"} >"$OUT.flags"
     - name: Check the manifests
+      if: steps.mode.outputs.rehearsal
       id: checkup
       shell: bash
       env:
@@ -83,19 +139,22 @@ runs:
         kubedrill checkup "${flags[@]}" --format markdown >"$OUT/checkup.md" || true
         echo "status=$status" >>"$GITHUB_OUTPUT"
     - name: Upload the findings
+      if: steps.mode.outputs.rehearsal
       # This needs code scanning, and the permission `security-events: write`. The summary has the findings anyway.
       continue-on-error: true
       uses: github/codeql-action/upload-sarif@ff2f1c621b7f889edc0d3c761ac2e6a3f8cdb0dd # v4.37.7
       with:
         sarif_file: ${{ steps.install.outputs.out }}/checkup.sarif
-        category: kubedrill-${{ inputs.artifact }}
+        category: kubedrill-${{ inputs.artifact || 'rehearsal' }}
     - name: Restore the saved nodes
+      if: steps.mode.outputs.rehearsal
       id: cache
       uses: actions/cache/restore@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
       with:
         path: ${{ runner.temp }}/kubedrill-nodes.tar
         key: ${{ steps.install.outputs.key }}
     - name: Load or build the nodes
+      if: steps.mode.outputs.rehearsal
       shell: bash
       env:
         KEY: ${{ steps.install.outputs.key }}
@@ -110,24 +169,13 @@ runs:
         fi
         [ -e "$nodes" ] || kubedrill build --save "$nodes"
     - name: Save the nodes
-      if: steps.cache.outputs.cache-hit != 'true'
+      if: steps.mode.outputs.rehearsal && steps.cache.outputs.cache-hit != 'true'
       uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
       with:
         path: ${{ runner.temp }}/kubedrill-nodes.tar
         key: ${{ steps.install.outputs.key }}
-    - name: Unload the AppArmor profile of MySQL
-      shell: bash
-      env:
-        PROFILE: /etc/apparmor.d/usr.sbin.mysqld
-      run: |
-        # GitHub's Ubuntu images have MySQL, whose profile also confines /usr/sbin/mysqld in pods.
-        # A hosted runner is discarded after the job. Any other machine must keep its profiles.
-        [ "${RUNNER_ENVIRONMENT:-}" = github-hosted ] || exit 0
-        [ -s "$PROFILE" ] || exit 0
-        if ! sudo -n apparmor_parser --remove "$PROFILE"; then
-          echo "::warning title=kubedrill::Could not unload $PROFILE; MySQL in pods may fail"
-        fi
     - name: Rehearse
+      if: steps.mode.outputs.rehearsal
       id: rehearse
       shell: bash
       env:
@@ -140,7 +188,7 @@ runs:
         kubedrill rehearse "${flags[@]}" --out "$OUT" || status=$?
         echo "status=$status" >>"$GITHUB_OUTPUT"
     - name: Write the summary
-      if: always()
+      if: always() && steps.mode.outputs.rehearsal
       shell: bash
       env:
         OUT: ${{ steps.install.outputs.out }}
@@ -150,11 +198,13 @@ runs:
           [ ! -e "$part" ] || { cat "$part"; echo; } >>"$GITHUB_STEP_SUMMARY"
         done
     - name: Upload the report
+      if: steps.mode.outputs.rehearsal
       uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
       with:
-        name: ${{ inputs.artifact }}
+        name: ${{ inputs.artifact || 'rehearsal' }}
         path: ${{ steps.install.outputs.out }}
     - name: Verdict
+      if: steps.mode.outputs.rehearsal
       shell: bash
       env:
         CHECKUP: ${{ steps.checkup.outputs.status }}
@@ -163,3 +213,112 @@ runs:
         [ "$CHECKUP" = 0 ] || echo "::error title=kubedrill checkup::The manifests have findings; see the summary"
         [ "$REHEARSE" = 0 ] || echo "::error title=kubedrill rehearse::Exit status $REHEARSE (1 failed, 2 error, 3 inconclusive)"
         [ "$CHECKUP$REHEARSE" = 00 ]
+
+    # A night. Its cache and state are in runner.temp, so that those of a self-hosted runner are neither replaced nor uploaded.
+    # The history is an artifact: GitHub evicts a cache after 7 days, and a night may be weekly or monthly.
+    - name: Find the history
+      id: history
+      if: steps.mode.outputs.page
+      shell: bash
+      env:
+        NAME: ${{ inputs.artifact || 'night' }}-history
+        TOKEN: ${{ github.token }}
+        # Anybody's pull request can upload an artifact of this name. An earlier attempt of this run is not the last night.
+        NEWEST: >-
+          .artifacts | map(select(.expired | not) | select(.workflow_run
+          | .head_repository_id == .repository_id and .head_branch == env.GITHUB_REF_NAME and "\(.id)" != env.GITHUB_RUN_ID))
+          | max_by(.created_at) | "run=\(.workflow_run.id // "")"
+      run: |
+        if ! curl --silent --show-error --fail --retry 3 --max-time 60 --header @- --output "$RUNNER_TEMP/artifacts.json" \
+          --get --data-urlencode "name=$NAME" --data per_page=100 \
+          "$GITHUB_API_URL/repos/$GITHUB_REPOSITORY/actions/artifacts" <<<"Authorization: Bearer $TOKEN"; then
+          # A history that began anew would hide the old one from all later nights.
+          echo "::error title=kubedrill::Could not look for the history. Does the job have the permission 'actions: read'?"
+          exit 2
+        fi
+        jq -r "$NEWEST" "$RUNNER_TEMP/artifacts.json" >>"$GITHUB_OUTPUT"
+    - name: Download the history
+      if: steps.history.outputs.run
+      uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+      with:
+        name: ${{ inputs.artifact || 'night' }}-history
+        run-id: ${{ steps.history.outputs.run }}
+        github-token: ${{ github.token }}
+        path: ${{ steps.install.outputs.out }}.state/kubedrill
+    - name: Download the shards
+      if: inputs.join == 'true'
+      uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+      with:
+        pattern: ${{ inputs.artifact || 'night' }}-shard-*
+        merge-multiple: true
+        path: ${{ steps.install.outputs.out }}
+    # Not a saved build: that has one version, and nothing for an upgrade or a runbook.
+    - name: Restore the builds
+      id: restored
+      if: inputs.drills
+      uses: actions/cache/restore@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
+      with:
+        path: ${{ runner.temp }}/kubedrill-cache/kubedrill
+        key: ${{ steps.install.outputs.key }}-${{ inputs.artifact || 'night' }}${{ steps.mode.outputs.suffix }}-builds-
+        restore-keys: ${{ steps.install.outputs.key }}-${{ inputs.artifact || 'night' }}${{ steps.mode.outputs.suffix }}-builds-
+    - name: Run or join the night
+      id: night
+      if: steps.mode.outputs.night
+      shell: bash
+      env:
+        # With a prefix, since they would hide the user's variables of the same names.
+        NIGHT_DRILLS: ${{ inputs.drills }}
+        NIGHT_SHARD: ${{ inputs.shard }}
+        NIGHT_OUT: ${{ steps.install.outputs.out }}
+        KUBEDRILL_NIGHT_ID: ${{ github.run_id }}
+        XDG_CACHE_HOME: ${{ runner.temp }}/kubedrill-cache
+        XDG_STATE_HOME: ${{ steps.install.outputs.out }}.state
+      run: |
+        # exec: when a job is cancelled, the runner signals only this process.
+        [ -n "$NIGHT_DRILLS" ] || exec kubedrill matrix --join "$NIGHT_OUT"
+        kubedrill setup
+        exec kubedrill matrix --config="$NIGHT_DRILLS" --run ${NIGHT_SHARD:+--shard "$NIGHT_SHARD"} --out "$NIGHT_OUT"
+    - name: Upload the page
+      if: always() && steps.night.outcome != 'skipped'
+      uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+      with:
+        name: ${{ inputs.artifact || 'night' }}${{ steps.mode.outputs.suffix }}
+        path: ${{ steps.install.outputs.out }}
+        # A job that is run again finds that of its first attempt.
+        overwrite: true
+    - name: Upload the history
+      if: always() && steps.night.outcome != 'skipped' && steps.mode.outputs.page
+      uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+      with:
+        name: ${{ inputs.artifact || 'night' }}-history
+        path: ${{ steps.install.outputs.out }}.state/kubedrill/history.jsonl
+        overwrite: true
+    # That of a shard would say that the other shards are missing.
+    - name: Write the night's summary
+      if: always() && steps.night.outcome != 'skipped' && steps.mode.outputs.page
+      shell: bash
+      env:
+        SUMMARY: ${{ steps.install.outputs.out }}/summary.md
+      run: |
+        [ -e "$SUMMARY" ] || exit 0
+        # Its links to reports work only in the artifact.
+        sed -E 's/\[([^]]*)\]\(parts[^)]*\)/\1/g' "$SUMMARY" >>"$GITHUB_STEP_SUMMARY"
+    - name: Name the builds
+      id: builds
+      if: ${{ !cancelled() && steps.night.outcome != 'skipped' && inputs.drills }}
+      shell: bash
+      env:
+        CACHE: ${{ runner.temp }}/kubedrill-cache/kubedrill
+        PREFIX: ${{ steps.restored.outputs.cache-primary-key }}
+      run: |
+        # Later nights must not inherit which first clusters failed, or which releases exist.
+        rm -rf "$CACHE/stores" "$CACHE"/*.json
+        # GitHub never replaces a cache entry, so the key must change with the content. Each build's name has its digest.
+        names=$(printf '%s\n' "$CACHE"/*/* | sha256sum)
+        echo "key=$PREFIX${names:0:16}" >>"$GITHUB_OUTPUT"
+    - name: Save the builds
+      if: ${{ !cancelled() && steps.builds.outputs.key != steps.restored.outputs.cache-matched-key && steps.builds.outputs.key }}
+      uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
+      with:
+        path: ${{ runner.temp }}/kubedrill-cache/kubedrill
+        key: ${{ steps.builds.outputs.key }}

@@ -18,6 +18,7 @@ concurrency:
 env:
   XDG_CACHE_HOME: /opt/kubedrill/cache
   XDG_STATE_HOME: /opt/kubedrill/state
+  KUBEDRILL_NIGHT_ID: ${{ github.run_id }}
 
 jobs:
   plan:
@@ -138,14 +139,12 @@ jobs:
             .venv/bin/invoke build --kubernetes "$minor" --source modules
           done
       - name: Run drills
-        shell: bash
         env:
           JOB: ${{ matrix.name }}
         run: |
           status=0
           # Told to end it heals what it broke; cut off by the job's own limit it would not.
-          timeout --foreground --kill-after=5m 75m .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/plan/matrix.json" --job "$JOB" 2>&1 | tee "$RUNNER_TEMP/drills.log" || status=$?
-          { echo '```'; sed -n '/^job  *drill  *verdict/,$p' "$RUNNER_TEMP/drills.log"; echo '```'; } >>"$GITHUB_STEP_SUMMARY"
+          timeout --foreground --kill-after=5m 75m .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/plan/matrix.json" --job "$JOB" --out /opt/kubedrill/night || status=$?
           if [ "$status" = 3 ]; then
             echo "::warning title=Inconclusive::$JOB: no drill failed, but some said nothing about the cluster"
             exit 0
@@ -155,10 +154,18 @@ jobs:
         if: always()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
+          name: part-${{ matrix.name }}
+          path: /opt/kubedrill/night
+          # A job that is run again finds that of its first attempt.
+          overwrite: true
+          retention-days: 30
+      - name: Upload the logs, which also tell of clusters that did not come up
+        if: failure() || cancelled()
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
           name: state-${{ matrix.name }}
           path: /opt/kubedrill/state/kubedrill/
           if-no-files-found: ignore
-          # A job that is run again finds that of its first attempt.
           overwrite: true
           retention-days: 30
 
@@ -257,29 +264,38 @@ jobs:
           path: plan
       - name: Run drills in VMs
         run: |
-          jq '.jobs |= map(select(.provider == "vagrant"))' plan/matrix.json >"$RUNNER_TEMP/vms.json"
-          status=0
-          .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/vms.json" || status=$?
-          if [ "$status" = 3 ]; then
-            echo "::warning title=Inconclusive::no drill in VMs failed, but some said nothing about the cluster"
-            exit 0
-          fi
-          exit "$status"
+          failure=0
+          for job in $(jq -r '.jobs[] | select(.provider == "vagrant").name' plan/matrix.json); do
+            status=0
+            .venv/bin/invoke matrix --run --plan plan/matrix.json --job "$job" --out /opt/kubedrill/night || status=$?
+            case $status in
+              0) ;;
+              3) echo "::warning title=Inconclusive::$job: no drill failed, but some said nothing about the cluster" ;;
+              *) failure=$status ;;
+            esac
+          done
+          exit "$failure"
       - name: Upload reports
         if: always()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
+          name: part-vms
+          path: /opt/kubedrill/night
+          overwrite: true
+          retention-days: 30
+      - name: Upload the logs, which also tell of clusters that did not come up
+        if: failure() || cancelled()
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
           name: state-vms
           # Not vagrant/, which has ssh keys if a cluster was left behind.
-          path: |
-            /opt/kubedrill/state/kubedrill/runs
-            /opt/kubedrill/state/kubedrill/history.jsonl
+          path: /opt/kubedrill/state/kubedrill/runs
           if-no-files-found: ignore
           overwrite: true
           retention-days: 30
 
   page:
-    name: index of reports
+    name: the night's page
     needs: [plan, drill, vms]
     if: always() && needs.plan.result == 'success'
     runs-on: ubuntu-24.04
@@ -288,7 +304,7 @@ jobs:
       contents: read
     # If only `publish` is run again, it needs the page of an earlier attempt.
     outputs:
-      artifact: github-pages-${{ github.run_attempt }}
+      artifact: ${{ steps.upload.outcome == 'success' && format('github-pages-{0}', github.run_attempt) || '' }}
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
@@ -299,28 +315,18 @@ jobs:
       - name: Take all reports
         uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
-          pattern: state-*
-          path: /opt/kubedrill/artifacts
-      - name: Gather them
+          pattern: part-*
+          merge-multiple: true
+          path: /opt/kubedrill/state/kubedrill/runs
+      - name: Join them
+        id: join
         run: |
           runs="$XDG_STATE_HOME/kubedrill/runs"
-          mkdir -p "$runs"
-          # If only one artifact matches, it is unpacked without a directory of its own.
-          if [ -d /opt/kubedrill/artifacts/runs ] || [ -f /opt/kubedrill/artifacts/history.jsonl ]; then
-            mv /opt/kubedrill/artifacts /opt/kubedrill/artifacts-one
-            mkdir /opt/kubedrill/artifacts
-            mv /opt/kubedrill/artifacts-one /opt/kubedrill/artifacts/state-job
-          fi
-          for state in /opt/kubedrill/artifacts/state-*; do
-            if [ -d "$state/runs" ]; then
-              cp -r "$state/runs" "$runs/${state##*/state-}"
-            fi
-            if [ -f "$state/history.jsonl" ]; then
-              # awk ends each line: one that was cut off would be glued to the next file's first, and both be lost.
-              awk 1 "$state/history.jsonl" >>"$XDG_STATE_HOME/kubedrill/history.jsonl"
-            fi
-          done
-      # Before the page: if no run left a report there is none, and what bring-ups measured is lost if it is not kept here.
+          status=0
+          .venv/bin/invoke matrix --join "$runs" || status=$?
+          echo "status=$status" >>"$GITHUB_OUTPUT"
+          # Its links to reports work only on the site.
+          sed -E 's/\[([^]]*)\]\(parts[^)]*\)/\1/g' "$runs/summary.md" >>"$GITHUB_STEP_SUMMARY"
       - name: Keep the history
         uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
         with:
@@ -333,28 +339,32 @@ jobs:
           path: /opt/kubedrill/state/kubedrill/history.jsonl
           retention-days: 90
           overwrite: true
-      - name: Make one page of them
-        # With pipefail, which GitHub's own choice of a shell lacks: tee would hide that trends ended in an error.
-        shell: bash
+      - name: Prepare the site
         run: |
           runs="$XDG_STATE_HOME/kubedrill/runs"
-          .venv/bin/invoke report --trends | tee -a "$GITHUB_STEP_SUMMARY"
-          .venv/bin/invoke report --list
+          .venv/bin/invoke report --trends
           # A page holds what it shows; what it was made of stays in the artifacts. A site may have 1 GB.
-          find "$runs" -mindepth 3 -maxdepth 3 '(' -name samples -o -name logs -o -name operations.jsonl ')' -exec rm -r {} +
+          find "$runs" -mindepth 4 -maxdepth 4 '(' -name samples -o -name logs -o -name operations.jsonl ')' -exec rm -r {} +
           .venv/bin/invoke report --publish
           # Caches are evicted: from the page a later night takes it again (.github/actions/history).
           cp "$XDG_STATE_HOME/kubedrill/history.jsonl" "$runs"
-      - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
+      - id: upload
+        uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
         with:
           # A run that is tried again finds that of the try before.
           name: github-pages-${{ github.run_attempt }}
           path: /opt/kubedrill/state/kubedrill/runs
+      # Last, since the page of a bad night is published, too. Of 3, the jobs have warned.
+      - name: Fail if a drill failed or did not run
+        env:
+          STATUS: ${{ steps.join.outputs.status }}
+        run: |
+          [ "$STATUS" = 3 ] || exit "$STATUS"
 
   publish:
     name: publish
     needs: page
-    if: always() && needs.page.result == 'success' && github.ref == 'refs/heads/main'
+    if: always() && needs.page.outputs.artifact && github.ref == 'refs/heads/main'
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -108,6 +108,7 @@ class NightPart:
 
     Args:
         state: 'running' stays if the process is killed.
+        night_id: the same in all parts of one night, such as CI's number of the run; '' if unknown.
     """
 
     plan: NightPlan
@@ -115,6 +116,7 @@ class NightPart:
     updated: AwareDatetime
     state: Literal["running", "interrupted", "finished"]
     results: tuple[CellResult, ...]
+    night_id: str = ""
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""The manual's GitLab job, run with fakes of apt, pip, Docker and the commands that need Docker."""
+"""The manual's GitLab jobs, with fakes of apt, pip, Docker and the commands that need Docker."""
 
 from __future__ import annotations
 
@@ -10,13 +10,21 @@ from pathlib import Path
 
 import pytest
 import yaml
+from night_world import run_part
 
 from kubedrill.providers.docker.sdk import logins
 from kubedrill.system import paths, shell
 
-PAGE = (paths.repository() / "docs" / "rehearse-in-ci.md").read_text()
-BLOCKS = re.findall(r"```yaml\n(.*?)```", PAGE, flags=re.DOTALL)
-(RECIPE,) = [block for block in BLOCKS if "dind" in block]
+
+def read_recipe(page: str) -> str:
+    text = (paths.repository() / "docs" / page).read_text()
+    blocks = re.findall(r"```yaml\n(.*?)```", text, flags=re.DOTALL)
+    (recipe,) = [block for block in blocks if "dind" in block]
+    return str(recipe)
+
+
+RECIPE = read_recipe("rehearse-in-ci.md")
+NIGHT_RECIPE = read_recipe("nightly.md")
 JOB = yaml.safe_load(RECIPE)["rehearse"]
 REGISTRY = "registry.example:5050"
 KUBEDRILL = str(Path(sys.executable).with_name("kubedrill"))
@@ -58,8 +66,9 @@ def calls(directory: Path, prefix: str) -> list[str]:
     return [line for line in lines if line.startswith(prefix)]
 
 
-def test_the_recipe_fits_the_schema(tmp_path: Path) -> None:
-    (tmp_path / "job.yml").write_text(RECIPE)
+@pytest.mark.parametrize("recipe", [RECIPE, NIGHT_RECIPE], ids=["rehearse", "night"])
+def test_the_recipe_fits_the_schema(tmp_path: Path, recipe: str) -> None:
+    (tmp_path / "job.yml").write_text(recipe)
     check = [sys.executable, "-m", "check_jsonschema", "--builtin-schema", "vendor.gitlab-ci"]
     shell.run([*check, str(tmp_path / "job.yml")])
 
@@ -115,3 +124,19 @@ def test_kubedrill_knows_the_flags(tmp_path: Path) -> None:
         _, command, *words = shlex.split(call)
         known = shell.run([KUBEDRILL, command, "--help"]).stdout
         assert [word for word in words if word.startswith("--") and word not in known] == []
+
+
+def test_the_night_keeps_what_kubedrill_writes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    job = yaml.safe_load(NIGHT_RECIPE)["night"]
+    state = job["variables"]["XDG_STATE_HOME"].replace("$CI_PROJECT_DIR", str(tmp_path))
+    monkeypatch.setenv("XDG_STATE_HOME", state)
+    _, command, *words = shlex.split(job["script"][-1])
+    known = shell.run([KUBEDRILL, command, "--help"]).stdout
+    assert [word for word in words if word.startswith("--") and word not in known] == []
+    run_part(tmp_path / words[words.index("--out") + 1])
+    artifacts = job["artifacts"]
+    for pattern in (*job["cache"]["paths"], *artifacts["paths"], artifacts["reports"]["junit"]):
+        assert list(tmp_path.glob(pattern)), pattern
+    assert job["cache"]["when"] == artifacts["when"] == "always"

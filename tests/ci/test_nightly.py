@@ -25,10 +25,11 @@ HISTORY = yaml.safe_load((GITHUB / "actions" / "history" / "action.yml").read_te
     "steps"
 ]
 # The steps that bring what a job measured out of it.
-REPORTING = {
-    "nightly.yml": ("drill", "Upload reports"),
-    "ci.yml": ("clusters", "Upload reports and logs"),
-}
+REPORTING = [
+    ("nightly.yml", "drill", "Upload reports"),
+    ("nightly.yml", "vms", "Upload reports"),
+    ("ci.yml", "clusters", "Upload reports and logs"),
+]
 
 
 def named(steps: list[dict[str, Any]], name: str) -> dict[str, Any]:
@@ -64,21 +65,19 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 
 
 class TestWhatFailedIsSeen:
-    @pytest.mark.parametrize("file", REPORTING)
-    def test_reports_leave_a_job_that_failed(self, file: str) -> None:
+    @pytest.mark.parametrize(("file", "job", "upload"), REPORTING)
+    def test_reports_leave_a_job_that_failed(self, file: str, job: str, upload: str) -> None:
         """Those of failed drills are the ones that matter: on success() alone,
         none of them would be uploaded.
         """
-        job, upload = REPORTING[file]
-        steps = WORKFLOWS[file]["jobs"][job]["steps"]
-        assert named(steps, upload)["if"] == "always()"
+        assert named(WORKFLOWS[file]["jobs"][job]["steps"], upload)["if"] == "always()"
 
     def test_a_failed_drill_takes_neither_the_page_nor_its_publication(self) -> None:
         """Without always() a job is skipped where any job before it failed,
         and so the page of a bad night.
         """
         assert NIGHTLY["page"]["if"] == "always() && needs.plan.result == 'success'"
-        assert NIGHTLY["publish"]["if"].startswith("always() && needs.page.result == 'success' && ")
+        assert NIGHTLY["publish"]["if"].startswith("always() && needs.page.outputs.artifact && ")
         assert "needs.drill" not in NIGHTLY["page"]["if"]
 
     def test_nothing_is_green_that_failed(self) -> None:
@@ -102,7 +101,6 @@ class TestWhatFailedIsSeen:
             for file, name, step in each()
             if re.search(r"[^|]\|[^|]", shell_of(step.get("run", "")))
         ]
-        assert {step["name"] for _, _, step in piping} == {"Run drills", "Make one page of them"}
         for file, name, step in piping:
             assert step.get("shell") == "bash", f"{file}: {name}: {step['name']}"
 
@@ -115,16 +113,15 @@ def shell_of(script: str) -> str:
 class TestReports:
     """From the jobs to the page: each end must name what the other does."""
 
-    @pytest.mark.parametrize("file", REPORTING)
-    def test_what_is_uploaded_is_the_state(self, file: str, state: str) -> None:
+    @pytest.mark.parametrize(("file", "job"), [("nightly.yml", "drill"), ("ci.yml", "clusters")])
+    def test_the_logs_are_uploaded(self, file: str, job: str, state: str) -> None:
         """Of a wrong folder nothing is uploaded, and `if-no-files-found:
         ignore` says nothing of it.
         """
-        job, upload = REPORTING[file]
-        given = named(WORKFLOWS[file]["jobs"][job]["steps"], upload)["with"]
-        assert given["path"] == f"{state}/"
+        upload = using(WORKFLOWS[file]["jobs"][job]["steps"], "upload-artifact")[-1]
+        assert upload["with"]["path"] == f"{state}/"
 
-    @pytest.mark.parametrize("file", REPORTING)
+    @pytest.mark.parametrize("file", WORKFLOWS)
     def test_a_job_that_is_run_again_takes_the_place_of_its_first_attempt(self, file: str) -> None:
         """Artifacts are of a run, not of an attempt:
         without `overwrite` the second upload ends in a 409.
@@ -138,16 +135,19 @@ class TestReports:
         for given in uploads:
             assert given["overwrite"] is True, given["name"]
 
-    def test_the_page_takes_what_jobs_upload(self) -> None:
-        """By the pattern of their names, into the folder that its script goes through."""
-        upload = named(NIGHTLY["drill"]["steps"], "Upload reports")["with"]
+    @pytest.mark.parametrize(
+        ("job", "step"), [("drill", "Run drills"), ("vms", "Run drills in VMs")]
+    )
+    def test_the_page_takes_what_jobs_upload(self, job: str, step: str, state: str) -> None:
+        upload = named(NIGHTLY[job]["steps"], "Upload reports")["with"]
         take = named(NIGHTLY["page"]["steps"], "Take all reports")["with"]
-        prefix = take["pattern"].removesuffix("*")
-        assert upload["name"] == prefix + "${{ matrix.name }}"
-        gather = named(NIGHTLY["page"]["steps"], "Gather them")["run"]
-        assert f"for state in {take['path']}/{prefix}*; do" in gather
-        assert "name" not in take
-        assert "merge-multiple" not in take
+        assert f"--out {upload['path']} " in named(NIGHTLY[job]["steps"], step)["run"]
+        assert upload["name"].startswith(take["pattern"].removesuffix("*"))
+        assert (take["path"], take["merge-multiple"]) == (f"{state}/runs", True)
+        assert job in NIGHTLY["page"]["needs"]
+
+    def test_a_job_that_is_run_again_days_later_is_of_the_same_night(self) -> None:
+        assert WORKFLOWS["nightly.yml"]["env"]["KUBEDRILL_NIGHT_ID"] == "${{ github.run_id }}"
 
     def test_what_is_published_is_the_folder_of_pages(self, state: str) -> None:
         (publish,) = using(NIGHTLY["page"]["steps"], "upload-pages-artifact")
@@ -161,7 +161,10 @@ class TestReports:
         (upload,) = using(NIGHTLY["page"]["steps"], "upload-pages-artifact")
         (deploy,) = using(NIGHTLY["publish"]["steps"], "deploy-pages")
         assert deploy["with"]["artifact_name"] == "${{ needs.page.outputs.artifact }}"
-        assert NIGHTLY["page"]["outputs"]["artifact"] == upload["with"]["name"]
+        assert upload["with"]["name"] == "github-pages-${{ github.run_attempt }}"
+        name = "format('github-pages-{0}', github.run_attempt)"
+        output = NIGHTLY["page"]["outputs"]["artifact"]
+        assert f"steps.{upload['id']}.outcome == 'success' && {name}" in output
 
 
 class TestAsUsersDo:
@@ -187,14 +190,6 @@ class TestAsUsersDo:
                     r"bin/invoke (?:up|build|scenario|test)\b.*", step.get("run", "")
                 ):
                     assert re.search(r'--kubernetes "\$|"kubernetes=\$', command), f"{file}: {name}"
-
-
-def test_the_job_in_vms_takes_only_those_and_reaches_the_page() -> None:
-    script = named(NIGHTLY["vms"]["steps"], "Run drills in VMs")["run"]
-    assert 'select(.provider == "vagrant")' in script
-    assert '--run --plan "$RUNNER_TEMP/vms.json"' in script
-    assert "vms" in NIGHTLY["page"]["needs"]
-    assert named(NIGHTLY["vms"]["steps"], "Upload reports")["with"]["name"].startswith("state-")
 
 
 def test_the_box_is_ubuntu_or_the_job_fails() -> None:
@@ -232,7 +227,7 @@ class TestBudget:
     def test_no_other_job_makes_a_plan_of_its_own(self) -> None:
         for file, name, step in each():
             for command in re.findall(r"invoke matrix .*", step.get("run", "")):
-                assert name == "plan" or "--plan" in command, f"{file}: {name}"
+                assert name == "plan" or re.search("--plan|--join", command), f"{file}: {name}"
 
 
 class TestCaches:
@@ -284,18 +279,12 @@ class TestCaches:
 
 
 class TestHistory:
-    def test_it_is_kept_whatever_becomes_of_the_page(self, state: str) -> None:
-        """If no run left a report there is no page;
-        what bring-ups measured is kept before that fails.
-        """
+    def test_it_is_kept_whatever_becomes_of_the_site(self, state: str) -> None:
         steps = NIGHTLY["page"]["steps"]
-        gathered, made = position(steps, "Gather them"), position(steps, "Make one page of them")
+        joined, prepared = position(steps, "Join them"), position(steps, "Prepare the site")
         for name in ("Keep the history", "Keep the history for people, too"):
-            assert gathered < position(steps, name) < made
+            assert joined < position(steps, name) < prepared
             assert named(steps, name)["with"]["path"] == f"{state}/history.jsonl"
-        assert "invoke" not in named(steps, "Gather them")["run"], (
-            "what can end in an error comes later"
-        )
 
     def test_a_later_night_finds_it(self) -> None:
         """By the beginning of its key, which no other night has whole."""

@@ -53,12 +53,27 @@ def test_each_job_of_the_plan_runs_once(tmp_path: Path, night: str) -> None:
     (take,) = [step["with"] for step in JOBS["vms"]["steps"] if step.get("name") == "Take the plan"]
     (tmp_path / take["path"]).mkdir()
     (tmp_path / "matrix.json").rename(tmp_path / take["path"] / "matrix.json")
-    assert run_step("vms", "Run drills in VMs", tmp_path, 'cp "$4" given.json').status == 0
-    in_vms = json.loads((tmp_path / "given.json").read_text())["jobs"]
+    # The whole plan: a part of a shorter one would be of another night.
+    record = f'[ "$4" = {take["path"]}/matrix.json ] && echo "$6" >>started'
+    assert run_step("vms", "Run drills in VMs", tmp_path, record).status == 0
+    in_vms = (tmp_path / "started").read_text().split()
     in_containers = outputs["jobs"]["include"]
-    assert {job["provider"] for job in in_vms} == {"vagrant"}
-    started = sorted(job["name"] for job in in_vms + in_containers)
-    assert started == sorted(job["name"] for job in planned["jobs"])
+    assert "vagrant" not in {job["provider"] for job in in_containers}
+    started = in_vms + [job["name"] for job in in_containers]
+    assert sorted(started) == sorted(job["name"] for job in planned["jobs"])
+
+
+@pytest.mark.parametrize(("first", "second", "status"), [(0, 3, 0), (1, 0, 1), (1, 3, 1)])
+def test_all_jobs_in_vms_run_and_any_failure_counts(
+    tmp_path: Path, first: int, second: int, status: int
+) -> None:
+    jobs = [{"name": str(name), "provider": "vagrant"} for name in (first, second)]
+    (tmp_path / "plan").mkdir()
+    (tmp_path / "plan" / "matrix.json").write_text(json.dumps({"jobs": jobs}))
+    result = run_step("vms", "Run drills in VMs", tmp_path, 'echo "ran $6"; exit "$6"')
+    assert result.status == status
+    assert f"ran {second}" in result.stdout
+    assert ("::warning" in result.stdout) is (second == 3)
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 import report_demo
 import yaml
+from night_world import run_part, with_report
 
 from kubedrill.results import history as records
 from kubedrill.results import run as history
@@ -59,21 +60,11 @@ def bring_up(day: int) -> Record:
 
 
 class TestRunDrills:
-    """Failed fails the job, inconclusive is a warning,
-    and the table is in the summary whatever happened.
-    """
+    """Failed fails the job, and inconclusive is a warning."""
 
     def run(self, folder: Path, status: int) -> Result:
-        table = "job      drill   verdict\\n1.37-x  hello   whatever"
-        stand_in(
-            folder / ".venv" / "bin" / "invoke",
-            f'echo "$@" >called\nprintf "noise\\n{table}\\n"\nexit {status}',
-        )
-        environment = {
-            "JOB": "1.37-x",
-            "RUNNER_TEMP": str(folder),
-            "GITHUB_STEP_SUMMARY": str(folder / "summary"),
-        }
+        stand_in(folder / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
+        environment = {"JOB": "1.37-x", "RUNNER_TEMP": str(folder)}
         command = as_github_does(NIGHTLY["jobs"]["drill"]["steps"], "Run drills")
         return shell.run(command, env=environment, cwd=folder, check=False)
 
@@ -83,10 +74,8 @@ class TestRunDrills:
         assert result.status == becomes
         assert ("::warning title=Inconclusive::1.37-x" in result.stdout) is (status == 3)
         called = (tmp_path / "called").read_text()
-        assert called == f"matrix --run --plan {tmp_path}/plan/matrix.json --job 1.37-x\n"
-        summary = (tmp_path / "summary").read_text()
-        assert "1.37-x  hello   whatever" in summary
-        assert "noise" not in summary
+        plan = f"{tmp_path}/plan/matrix.json"
+        assert called.startswith(f"matrix --run --plan {plan} --job 1.37-x --out ")
 
 
 @pytest.mark.parametrize(
@@ -175,114 +164,56 @@ class TestHistory:
 
 
 class TestPage:
-    def run(self, folder: Path) -> Result:
-        """Both steps, the first as GitHub runs what names no shell."""
-        assert self.gathered(folder).status == 0
-        return self.step(
-            folder, as_github_does(NIGHTLY["jobs"]["page"]["steps"], "Make one page of them")
-        )
+    """The scripts of the job `page`, with the real commands, on parts that were really recorded."""
 
-    def gathered(self, folder: Path) -> Result:
-        return self.step(
-            folder, ["bash", "-e", "-c", script(NIGHTLY["jobs"]["page"]["steps"], "Gather them")]
-        )
+    @pytest.fixture(autouse=True)
+    def runs(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+        monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "runner"))
+        return tmp_path / "state" / "kubedrill" / "runs"
 
-    def step(self, folder: Path, command: Sequence[str]) -> Result:
-        *shell_of_it, text = command
-        text = text.replace("/opt/kubedrill/artifacts", str(folder / "artifacts"))
+    def step(self, folder: Path, name: str, **variables: str) -> Result:
+        text = script(NIGHTLY["jobs"]["page"]["steps"], name)
         text = text.replace(".venv/bin/invoke", f"{sys.executable} -m invoke")
         environment = {
             "XDG_STATE_HOME": str(folder / "state"),
             "GITHUB_STEP_SUMMARY": str(folder / "summary"),
+            "GITHUB_OUTPUT": str(folder / "output"),
             "BROWSER": "true",
+            **variables,
         }
-        command = [*shell_of_it, text]
+        command = ["bash", "-e", "-c", text]
         return shell.run(command, env=environment, cwd=paths.repository(), check=False, timeout=120)
 
-    def test_without_any_report_the_history_is_gathered_and_no_page_is_made(
-        self, tmp_path: Path
+    def judge(self, folder: Path) -> int:
+        status = (folder / "output").read_text().strip().removeprefix("status=")
+        return self.step(folder, "Fail if a drill failed or did not run", STATUS=status).status
+
+    def test_without_any_part_no_site_replaces_the_last_one(self, tmp_path: Path) -> None:
+        assert self.step(tmp_path, "Join them").status != 0
+
+    @pytest.mark.parametrize(("shards", "status"), [(["1/2", "2/2"], 0), (["1/2"], 1)])
+    def test_a_missing_part_is_red(
+        self, tmp_path: Path, runs: Path, shards: list[str], status: int
     ) -> None:
-        """Bring-ups alone: what they measured is kept by the steps in between (test_nightly.py)."""
-        for number, job in enumerate(["1.36-docker", "1.37-docker"]):
-            (tmp_path / "artifacts" / f"state-{job}").mkdir(parents=True)
-            records.append(
-                bring_up(number), tmp_path / "artifacts" / f"state-{job}" / "history.jsonl"
-            )
-        result = self.run(tmp_path)
-        assert result.status == 1
-        assert "there is no report" in result.output
-        assert len(records.read(tmp_path / "state" / "kubedrill" / "history.jsonl")) == 2
+        for shard in shards:
+            run_part(runs, shard)
+        assert self.step(tmp_path, "Join them").status == 0
+        assert self.judge(tmp_path) == status
 
-    def test_a_night_with_a_single_artifact(self, tmp_path: Path) -> None:
-        """actions/download-artifact then makes no directory for it."""
-        (tmp_path / "artifacts" / "runs" / "20261126-021700-hello").mkdir(parents=True)
-        records.append(bring_up(1), tmp_path / "artifacts" / "history.jsonl")
-        assert self.gathered(tmp_path).status == 0
-        assert records.read(tmp_path / "state" / "kubedrill" / "history.jsonl")
-        assert list((tmp_path / "state" / "kubedrill" / "runs").glob("*/20261126-021700-hello"))
-
-    def test_a_line_that_was_cut_off_takes_no_other_with_it(self, tmp_path: Path) -> None:
-        for number, job in enumerate(["1.36-docker", "1.37-docker"]):
-            lines = tmp_path / "artifacts" / f"state-{job}" / "history.jsonl"
-            lines.parent.mkdir(parents=True)
-            records.append(bring_up(number), lines)
-            lines.write_text(lines.read_text() + '{"schema": 1, "at": ')
-        assert self.gathered(tmp_path).status == 0
-        assert records.parse_history(tmp_path / "state" / "kubedrill" / "history.jsonl") == (
-            (bring_up(0), bring_up(1)),
-            2,
-        )
-
-    def test_an_error_of_trends_is_one_of_the_step(self, tmp_path: Path) -> None:
-        """It is piped through tee, whose status alone would count."""
-        run = tmp_path / "artifacts" / "state-1.37-docker" / "runs" / "20261126-021700-hello"
-        run.mkdir(parents=True)
-        history.save(report_demo.failover()[0], run)
-        (run / "index.html").write_text("the page")
-        (run.parents[1] / "history.jsonl").write_text("{\n")
-        result = self.run(tmp_path)
-        assert result.status == 1
-        assert "the recorded figures cannot be read" in result.output
-
-    def test_runs_of_two_jobs_that_began_in_the_same_second(self, tmp_path: Path) -> None:
-        (tmp_path / "state" / "kubedrill").mkdir(parents=True)
-        record = Record(
-            "",
-            "hello",
-            "v1.37.2",
-            "1+2 docker iptables",
-            "4 cores, 16 GiB",
-            "passed",
-            {"took": 9.0},
-        )
-        for number in range(10):
-            records.append(
-                replace(record, at=f"2026-11-{number + 1:02}"),
-                tmp_path / "state" / "kubedrill" / "history.jsonl",
-            )
-        for number, job in enumerate(["1.36-docker", "1.37-docker"]):
-            run = tmp_path / "artifacts" / f"state-{job}" / "runs" / "20261126-021700-hello"
-            (run / "samples").mkdir(parents=True)
-            (run / "samples" / "dns.jsonl").touch()
-            (run / "index.html").write_text("the page")
-            history.save(replace(report_demo.failover()[0], drill=f"of-{job}"), run)
-            lines = tmp_path / "artifacts" / f"state-{job}" / "history.jsonl"
-            records.append(
-                replace(record, at=f"2026-11-2{number}", figures={"took": 20.0 + number}), lines
-            )
-        (tmp_path / "artifacts" / "state-cut-off").mkdir()
-        result = self.run(tmp_path)
-        assert result.status == 0, result.output
-        runs = tmp_path / "state" / "kubedrill" / "runs"
-        index = (runs / "index.html").read_text()
-        for job in ("1.36-docker", "1.37-docker"):
-            assert f"of-{job}" in index
-            assert f'href="{job}/20261126-021700-hello/index.html"' in index
-        assert 'href="trends.html"' in index
-        assert 'href="combinations.html"' in index
-        assert ">2026-11-21</time>" in (runs / "combinations.html").read_text()
-        assert "slower than 9.0 s" in (tmp_path / "summary").read_text()
-        assert len(records.read(tmp_path / "state" / "kubedrill" / "history.jsonl")) == 12
-        assert len(records.read(runs / "history.jsonl")) == 12, "it is published with the page"
+    def test_the_site_of_a_bad_night(self, tmp_path: Path, runs: Path) -> None:
+        run_part(runs, endings={"patch 1.33": with_report()})
+        records.append(bring_up(1), runs / "parts" / "all" / "history.jsonl")
+        (report,) = runs.rglob("report.json")
+        (report.parent / "samples").mkdir(exist_ok=True)
+        for name in ("Join them", "Prepare the site"):
+            result = self.step(tmp_path, name)
+            assert result.status == 0, result.output
+        assert self.judge(tmp_path) == 1
+        page = (runs / "index.html").read_text()
+        assert "FAILED: 1 failed, 3 passed" in page
+        for link in ("trends.html", "combinations.html", report.parent.relative_to(runs)):
+            assert f'href="{link}' in page
+            assert (runs / link).exists()
+        assert "| patch | **FAILED** " in (tmp_path / "summary").read_text()
+        assert records.read(runs / "history.jsonl") == (bring_up(1),)
         assert not list(runs.rglob("samples"))
-        assert len(list(runs.rglob("report.json"))) == 2

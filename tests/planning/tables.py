@@ -175,6 +175,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/bench/": ("test_bench_peer.py",),
     "kubedrill/cli/own_night/": ("test_small_night.py",),
     "kubedrill/matrix/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
+    "kubedrill/report/night/": ("ci/test_action_night.py", "ci/test_workflow_scripts.py"),
     "kubedrill/course/": (
         "test_repairs.py*an_exam",
         "test_exam_of_repairs.py",

@@ -263,7 +263,8 @@ def publish(console: Console) -> None:
     Also write the page that shows when each drill last ran on each cluster of the nightly matrix.
     """
     # Imported late, because it imports the slow code that builds node images.
-    from kubedrill.cli.commands import matrix
+    from kubedrill.cli.commands import matrix, matrix_night
+    from kubedrill.results import nights
 
     runs = paths.state() / "runs"
     dry_run.stop_before_change(f"rewrite the pages in {runs} for a web server")
@@ -272,7 +273,10 @@ def publish(console: Console) -> None:
     console.say(f"{page_count} pages now share one copy of the timeline's code")
     combinations_page = matrix.write_combinations(runs)
     console.say(f"when each combination last ran: {combinations_page}")
-    reports.index(runs)
+    if (runs / nights.PARTS).is_dir():  # a night was joined here, and its page stays the first
+        matrix_night.join(console, runs)
+    else:
+        reports.index(runs)
 
 
 def show_trends(console: Console) -> None:

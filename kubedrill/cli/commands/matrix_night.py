@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -127,7 +128,8 @@ def _print_summary(console: Console, summary: NightSummary, directory: Path) -> 
 
 def _begin_part(plan: NightPlan) -> NightPart:
     now = datetime.now(UTC)
-    return NightPart(plan, started=now, updated=now, state="running", results=())
+    night_id = os.environ.get("KUBEDRILL_NIGHT_ID", "")
+    return NightPart(plan, started=now, updated=now, state="running", results=(), night_id=night_id)
 
 
 class _Recorder:

@@ -86,7 +86,7 @@ def refresh(directory: Path) -> NightSummary:
     if parts:
         publish.write_library(directory / PARTS)
     for name, text in (
-        (PAGE, views.render_page(summary)),
+        (PAGE, views.render_page(summary, [page.name for page in directory.glob("*.html")])),
         (MARKDOWN, views.render_markdown(summary)),
     ):
         paths.write_atomically(directory / name, text.encode("utf-8", "replace"))

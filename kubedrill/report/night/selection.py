@@ -7,7 +7,7 @@ from datetime import timedelta
 
 from kubedrill.results.nights import PARTS, FoundParts, NightPart
 
-# Machines share no name for a night, so a pause this long between two parts separates two nights.
+# Unless two parts have a `night_id`, a pause this long between them separates two nights.
 MAX_PAUSE = timedelta(hours=12)
 
 
@@ -19,11 +19,15 @@ def select_parts(found: FoundParts) -> tuple[Mapping[str, NightPart], list[str]]
     for name, part in newest_first[1:]:
         newest_name, newest = newest_first[0]
         began = min(other.started for other in counted.values())
+        if part.night_id and newest.night_id:
+            is_earlier = part.night_id != newest.night_id
+        else:
+            is_earlier = began - part.updated > MAX_PAUSE
         if not part.plan.is_same_as(newest.plan):
             problems.append(
                 f"{PARTS}/{name} does not count: it ran another plan than {PARTS}/{newest_name}"
             )
-        elif began - part.updated > MAX_PAUSE:
+        elif is_earlier:
             problems.append(
                 f"{PARTS}/{name} does not count: it is of an earlier night, {part.started:%Y-%m-%d}"
             )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from urllib.parse import unquote
 
@@ -20,8 +20,11 @@ _MARKUP = re.compile(r"[\\`*\[\]<>|&~$#]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=ww
 _LIST_MARKER = re.compile(r"^(\d*)([-+.)])(?= |$)")
 
 
-def render_page(summary: NightSummary) -> str:
-    return page.render_static("night.html", summary=summary, tone_of=_choose_tone)
+def render_page(summary: NightSummary, neighbors: Collection[str] = ()) -> str:
+    """Return the page. It links to those of `report --publish` that `neighbors` names."""
+    return page.render_static(
+        "night.html", summary=summary, tone_of=_choose_tone, neighbors=neighbors
+    )
 
 
 def _choose_tone(verdict: str) -> str:

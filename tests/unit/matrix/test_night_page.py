@@ -196,6 +196,18 @@ def test_a_bad_part_is_never_green(out: Path, spoil: Callable[[Path], None], mes
     assert 'class="verdict failed"' in (out / "index.html").read_text()
 
 
+def test_the_id_of_a_night_counts_for_more_than_time(
+    out: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBEDRILL_NIGHT_ID", "7")
+    run_part(out, "1/2")
+    move_to_yesterday(out / "parts/shard-1-of-2")
+    run_part(out, "2/2")
+    assert join(out)[0] == 0
+    change_record(night_id="8")(out / "parts/shard-2-of-2")
+    assert join(out)[0] == 1
+
+
 def test_a_directory_without_parts(out: Path) -> None:
     with pytest.raises(NotFound, match="no part of a night"):
         join(out)
