@@ -43,6 +43,8 @@ _KUBEADM_API_VERSION = re.compile(
 _SIGN_OF_KIND_TOOL = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
 # The keys of a ConfigMap in which kubeadm keeps its documents.
 _CONFIG_MAP_KEYS = ("ClusterConfiguration", "kubelet", "config.conf")
+# `!!int x` causes a ValueError, and thousands of brackets a RecursionError.
+_SYNTAX_ERRORS = (yaml.YAMLError, ValueError, RecursionError)
 _NULL_TAG = "tag:yaml.org,2002:null"
 _MERGE_TAG = "tag:yaml.org,2002:merge"
 
@@ -189,17 +191,46 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
         prepared: transforms the text before it is parsed, for example to expand variables. It must
             keep the line numbers. The default changes nothing.
     """
+    name, text = _read_text(config)
+    text = prepared(text)
+    file_kinds.require_no_cluster_api(name, text)
+    is_kubeadms = bool(_KUBEADM_API_VERSION.search(text)) and not _SIGN_OF_KIND_TOOL.search(text)
+    root, content = _parse_or_explain(name, text, is_kubeadms=is_kubeadms)
+    advice = ["write lines such as 'workers: 3'; docs/configuration.md lists the keys"]
+    return _build_file(name, text, root, content, advice, is_kubeadms=is_kubeadms)
+
+
+def read_other(file: Path, advice: Sequence[str]) -> ConfigFile:
+    """Read a file that describes no cluster. `advice` goes with an error in its syntax."""
+    name, text = _read_text(file)
+    try:
+        root, content = _parse(text, is_kubeadms=False)
+    except _SYNTAX_ERRORS as error:
+        evidence = _explain_syntax_error(error, text)
+        raise InvalidSpec(f"{name} is not YAML", evidence=evidence, todo=advice) from error
+    return _build_file(name, text, root, content, advice, is_kubeadms=False)
+
+
+def _read_text(config: Path) -> tuple[str, str]:
+    """Return a file's name for messages, and its text."""
     is_stdin = str(config) == "-"
     name = "standard input" if is_stdin else str(config)
     try:
         data = sys.stdin.buffer.read() if is_stdin else config.expanduser().read_bytes()
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
-    text = decode_text(data, name)
-    text = prepared(_MARKDOWN_FENCES.sub("", text))
-    file_kinds.require_no_cluster_api(name, text)
-    is_kubeadms = bool(_KUBEADM_API_VERSION.search(text)) and not _SIGN_OF_KIND_TOOL.search(text)
-    root, content = _parse_or_explain(name, text, is_kubeadms=is_kubeadms)
+    return name, _MARKDOWN_FENCES.sub("", decode_text(data, name))
+
+
+def _build_file(
+    name: str,
+    text: str,
+    root: yaml.Node | None,
+    content: object,
+    advice: Sequence[str],
+    *,
+    is_kubeadms: bool,
+) -> ConfigFile:
     if content is None:  # an empty file is valid: every key is optional
         return ConfigFile(name, {}, None)
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
@@ -207,7 +238,7 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
         raise InvalidSpec(
             f"{name} does not contain keys and values",
             evidence=hints or [f"its content is a YAML {type(content).__name__}"],
-            todo=["write lines such as 'workers: 3'; docs/configuration.md lists the keys"],
+            todo=advice,
         )
     return ConfigFile(name, content, root, is_kubeadms=is_kubeadms)
 
@@ -216,8 +247,7 @@ def _parse_or_explain(name: str, text: str, *, is_kubeadms: bool) -> tuple[yaml.
     """Return a file's YAML tree and content, or raise InvalidSpec with the most helpful reason."""
     try:
         return _parse(text, is_kubeadms=is_kubeadms)
-    except (yaml.YAMLError, ValueError, RecursionError) as error:
-        # `!!int x` causes a ValueError, and thousands of brackets a RecursionError.
+    except _SYNTAX_ERRORS as error:
         file_kinds.require_no_template(name, text)
         if not is_kubeadms:
             file_kinds.require_no_manifests(name, text)

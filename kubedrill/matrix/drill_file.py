@@ -37,11 +37,12 @@ _KeyPath = tuple[object, ...]
 
 
 @dataclass(frozen=True)
-class Flag:
+class ScenarioFlag:
     """A flag of `scenario`.
 
     Args:
         name: the name of its parameter: 'upgrade_to'.
+        may_be_empty: whether `scenario` tells an empty value from a missing flag.
         refusal: why a file may not have the flag; '' if it may.
     """
 
@@ -49,6 +50,7 @@ class Flag:
     help: str = ""
     is_switch: bool = False
     is_repeatable: bool = False
+    may_be_empty: bool = False
     refusal: str = ""
 
     @property
@@ -61,13 +63,13 @@ class Flag:
 class FlagValue:
     """One use of a flag. A repeatable flag has one for each item of its list."""
 
-    flag: Flag
+    flag: ScenarioFlag
     value: str | bool = field(repr=False)
     line: int
 
 
 @dataclass(frozen=True)
-class Entry:
+class FileEntry:
     """An item of `drills`, including the flags that the file sets for all drills.
 
     Args:
@@ -88,7 +90,7 @@ class Entry:
 
 
 @dataclass(frozen=True)
-class Problem:
+class FileProblem:
     """A mistake in the file."""
 
     line: int
@@ -110,14 +112,14 @@ class DrillFile:
     name: str
     directory: Path
     axes: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    entries: tuple[Entry, ...] = ()
+    entries: tuple[FileEntry, ...] = ()
     variables: frozenset[str] = field(default=frozenset(), repr=False)
 
     def mask(self, text: str) -> str:
         """Return a message that is safe to print, without values from the environment."""
         return printable(redaction.hide_secrets(text, self.variables))
 
-    def require_no_problems(self, problems: Sequence[Problem]) -> None:
+    def require_no_problems(self, problems: Sequence[FileProblem]) -> None:
         """Raise InvalidSpec with the problems, in the order of their lines."""
         distinct = sorted(dict.fromkeys(problems), key=lambda problem: problem.line)
         if not distinct:
@@ -137,13 +139,14 @@ class DrillFile:
         ) from None
 
 
-def read(path: Path, flags: Sequence[Flag], environment: Mapping[str, str]) -> DrillFile:
+def read(path: Path, flags: Sequence[ScenarioFlag], environment: Mapping[str, str]) -> DrillFile:
     """Read a file of drills. Raise InvalidSpec with the mistakes in its form."""
     path = path.expanduser()
     if str(path) == "-" or (path.exists() and not path.is_file()):
         todo = ["name your file of drills; a twin belongs in that file, as config: DIRECTORY"]
         raise InvalidSpec(f"--config takes a file, and {path} is none", todo=todo)
-    source = config_file.read(path)
+    advice = ['put text with ${NAME} or with ": " in quotes', SEE_THE_REFERENCE]
+    source = config_file.read_other(path, advice)
     reader = _FileReader(source, flags, environment)
     axes = reader.read_axes()
     entries = reader.read_entries(axes)
@@ -157,12 +160,15 @@ class _FileReader:
     """Converts the parts of a file, and collects their problems."""
 
     def __init__(
-        self, source: config_file.ConfigFile, flags: Sequence[Flag], environment: Mapping[str, str]
+        self,
+        source: config_file.ConfigFile,
+        flags: Sequence[ScenarioFlag],
+        environment: Mapping[str, str],
     ) -> None:
         self._source = source
         self._flags = {config_file.normalize_key(flag.name): flag for flag in flags}
         self._environment = environment
-        self.problems: list[Problem] = []
+        self.problems: list[FileProblem] = []
         self.variables: set[str] = set()
 
     def read_axes(self) -> dict[str, dict[str, int]]:
@@ -198,7 +204,7 @@ class _FileReader:
             lines[value] = self._find_line(item_path)
         return lines
 
-    def read_entries(self, axes: Mapping[str, Mapping[str, int]]) -> tuple[Entry, ...]:
+    def read_entries(self, axes: Mapping[str, Mapping[str, int]]) -> tuple[FileEntry, ...]:
         content = self._source.content
         shared = self._read_flags((), content, other_keys=(AXES, DRILLS))
         example = "failover: {drill: ha-failover}"
@@ -223,7 +229,7 @@ class _FileReader:
         body: object,
         shared: Sequence[FlagValue],
         axes: Mapping[str, Mapping[str, int]],
-    ) -> Entry:
+    ) -> FileEntry:
         path = (DRILLS, name)
         if not _ENTRY_NAME.fullmatch(name):
             problem = f"the name '{name}' must have 1 to 50 letters, digits, dots and dashes"
@@ -237,7 +243,7 @@ class _FileReader:
         self._check_settings(values, axes)
         chosen_axes = self._read_only((*path, ONLY), keys.get(ONLY), axes)
         drill_line = self._find_line((*path, DRILL))
-        return Entry(name, drill, self._find_line(path), drill_line, values, chosen_axes)
+        return FileEntry(name, drill, self._find_line(path), drill_line, values, chosen_axes)
 
     def _add_flags(
         self, path: _KeyPath, keys: Mapping[str, Any], shared: Sequence[FlagValue]
@@ -263,7 +269,7 @@ class _FileReader:
         ignored: Mapping[str, object] | None = None,
     ) -> list[FlagValue]:
         values: list[FlagValue] = []
-        seen: set[Flag] = set()
+        seen: set[ScenarioFlag] = set()
         for key, value in keys.items():
             if key in other_keys or key in (ignored or ()) or key.startswith(EXTENSION_PREFIX):
                 continue
@@ -279,7 +285,7 @@ class _FileReader:
                 values += self._read_values((*path, key), flag, value)
         return values
 
-    def _find_flag(self, key: str) -> Flag | None:
+    def _find_flag(self, key: str) -> ScenarioFlag | None:
         return self._flags.get(config_file.normalize_key(key))
 
     def _explain_unknown_key(self, key: str, other_keys: Sequence[str]) -> str:
@@ -292,7 +298,9 @@ class _FileReader:
         known_keys = [flag.key for flag in self._flags.values() if not flag.refusal]
         return f"there is no key '{key}'{did_you_mean(key, [*other_keys, *known_keys])}"
 
-    def _read_values(self, path: _KeyPath, flag: Flag, value: object) -> Iterator[FlagValue]:
+    def _read_values(
+        self, path: _KeyPath, flag: ScenarioFlag, value: object
+    ) -> Iterator[FlagValue]:
         if flag.is_switch:
             word = value.lower() if isinstance(value, str) else ""
             if word not in ("true", "false"):
@@ -300,6 +308,8 @@ class _FileReader:
             yield FlagValue(flag, word == "true", self._find_line(path))
             return
         for item_path, text in self._read_texts(path, value, is_list=flag.is_repeatable):
+            if not text and not flag.may_be_empty:
+                self._add_problem(item_path, f"{flag.key} has no value")
             yield FlagValue(flag, self._expand(item_path, text), self._find_line(item_path))
 
     def _read_texts(
@@ -352,7 +362,7 @@ class _FileReader:
             for value, line in lines.items():
                 if value not in axes[axis]:
                     problem = f"the axis {axis} has no value '{value}': {', '.join(axes[axis])}"
-                    self.problems.append(Problem(line, problem))
+                    self.problems.append(FileProblem(line, problem))
             chosen_axes[axis] = tuple(value for value in axes[axis] if value in lines)
         return chosen_axes
 
@@ -365,7 +375,7 @@ class _FileReader:
             for axis in axes:
                 if f"{key}.".startswith(f"{axis}.") or f"{axis}.".startswith(f"{key}."):
                     advice = f"to limit a drill to one value, write only: {{{axis}: VALUE}}"
-                    problem = Problem(value.line, f"{axis} is both set and an axis")
+                    problem = FileProblem(value.line, f"{axis} is both set and an axis")
                     self.problems.append(replace(problem, todo=(advice,)))
 
     def _read_mapping(self, path: _KeyPath, value: object, example: str) -> list[tuple[str, Any]]:
@@ -380,7 +390,7 @@ class _FileReader:
         return self._source.line(path) or 1
 
     def _add_problem(self, path: _KeyPath, text: str, *todo: str) -> None:
-        self.problems.append(Problem(self._find_line(path), text, todo=todo))
+        self.problems.append(FileProblem(self._find_line(path), text, todo=todo))
 
 
 def _normalize_axis(key: str) -> str:

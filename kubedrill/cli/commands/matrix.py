@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import re
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.cli.task import CommandTask
 from kubedrill.config import node_settings, versions
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
@@ -27,8 +24,8 @@ from kubedrill.matrix.plan import SCHEMA, DurationLookup, Job, MatrixPlan, Skipp
 from kubedrill.report import combinations
 from kubedrill.results import history
 from kubedrill.scenario import Scenario, discovery, settings
-from kubedrill.system import dry_run, paths
-from kubedrill.terminal.console import Console, raw
+from kubedrill.system import paths
+from kubedrill.terminal.console import Console, raw, several
 
 # The value of --night that selects the jobs of all nights.
 _ALL_NIGHTS = "all"
@@ -95,13 +92,8 @@ def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = 
     return 0
 
 
-def show_file(
-    console: Console, file: str, scenario: CommandTask, *, shard: str, job: str, as_json: bool
-) -> int:
-    """Check the user's file, and print its jobs and the combinations that cannot run; return 0."""
-    # As in a dry run, the checks build nothing. Their warnings must not end up in the JSON.
-    with dry_run.enabled(), contextlib.redirect_stdout(sys.stderr):
-        planned = plan_file(console, file, scenario)
+def show_file(console: Console, planned: MatrixPlan, *, shard: str, job: str, as_json: bool) -> int:
+    """Print the jobs of the user's file, and the combinations that cannot run; return 0."""
     jobs = _select_jobs(planned.jobs, shard, job)
     if as_json:
         data = plan_as_data(jobs, planned.skipped, _find_go_version(), {})
@@ -114,20 +106,6 @@ def show_file(
             (skip.entry, " ".join(settings.words(skip.cell)), skip.why) for skip in planned.skipped
         ]
         console.table(("drill", "where", "why"), rows)
-    return 0
-
-
-def plan_file(console: Console, file: str, scenario: CommandTask) -> MatrixPlan:
-    """Check the user's whole file, and return its jobs. `scenario` is the task of that name."""
-    from kubedrill.cli.own_night import jobs  # slow to import
-
-    return jobs.build_plan(console, Path(file), scenario)
-
-
-def print_schema(scenario: CommandTask) -> int:
-    from kubedrill.cli.own_night import flags
-
-    raw(json.dumps(flags.build_schema(scenario), indent=1) + "\n")
     return 0
 
 
@@ -157,7 +135,7 @@ def _print_jobs(console: Console, jobs: Sequence[Job]) -> None:
     rows = [(job.name, f"{job.minutes:.0f}", ", ".join(job.drills)) for job in jobs]
     console.table(("job", "minutes", "drills"), rows)
     hours = sum(job.minutes for job in jobs) / 60
-    console.line(f"{len(jobs)} jobs, {hours:.1f} hours one after another")
+    console.line(f"{several(len(jobs), 'job')}, {hours:.1f} hours one after another")
 
 
 def _describe_cycle(rotation: Rotation) -> str:

@@ -16,7 +16,7 @@ from kubedrill.cli.own_night import flags
 from kubedrill.cli.task import CommandTask
 from kubedrill.config.spec import ClusterSpec, did_you_mean
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.matrix.drill_file import DrillFile, Entry, FlagValue, Problem
+from kubedrill.matrix.drill_file import DrillFile, FileEntry, FileProblem, FlagValue
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.fitting import new_cluster
@@ -34,10 +34,10 @@ class Runnable:
 
 
 @dataclass(frozen=True)
-class Combination:
+class EntryVariant:
     """An entry on a variant. `result` is an error if the drill cannot run there."""
 
-    entry: Entry
+    entry: FileEntry
     variant: Mapping[str, str]
     result: Runnable | KubedrillError
 
@@ -52,7 +52,7 @@ class FileCheck:
         self._directories = tuple(discovery.folders())
         self._drills = {drill.name: drill for drill in load_drills(self._directories)}
 
-    def run(self) -> list[Combination]:
+    def run(self) -> list[EntryVariant]:
         """Return all combinations, or raise InvalidSpec with the file's mistakes."""
         problems = []
         combinations = []
@@ -62,22 +62,22 @@ class FileCheck:
                 continue
             for variant in entry.list_variants():
                 result = self._try(entry, entry.values, variant)
-                combinations.append(Combination(entry, variant, result))
+                combinations.append(EntryVariant(entry, variant, result))
         problems += self._find_mistakes(combinations)
         self._file.require_no_problems(problems)
         self._file.require_no_problems(list(self._check_inputs(combinations)))
         return combinations
 
-    def _describe_unknown_drill(self, entry: Entry) -> Problem:
+    def _describe_unknown_drill(self, entry: FileEntry) -> FileProblem:
         guess = did_you_mean(entry.drill, list(self._drills))
         todo = (
             "name the entry's drill with `drill`; see all drills: invoke scenario --list",
             f"your own drills belong in {self._file.directory / 'scenarios'}",
         )
-        return Problem(entry.drill_line, f"there is no drill '{entry.drill}'{guess}", todo=todo)
+        return FileProblem(entry.drill_line, f"there is no drill '{entry.drill}'{guess}", todo=todo)
 
     def _try(
-        self, entry: Entry, values: Sequence[FlagValue], variant: Mapping[str, str]
+        self, entry: FileEntry, values: Sequence[FlagValue], variant: Mapping[str, str]
     ) -> Runnable | KubedrillError:
         """Apply the quick checks to an entry's drill with these flags."""
         drill = self._drills[entry.drill]
@@ -110,7 +110,7 @@ class FileCheck:
             working_directory=self._file.directory,
         )
 
-    def _find_mistakes(self, combinations: Sequence[Combination]) -> Iterator[Problem]:
+    def _find_mistakes(self, combinations: Sequence[EntryVariant]) -> Iterator[FileProblem]:
         """Yield a problem for each entry, and each value of an axis, that can run nowhere."""
         wrong_values = list(self._find_wrong_values(combinations))
         yield from wrong_values
@@ -121,7 +121,7 @@ class FileCheck:
             if own and not any(isinstance(other.result, Runnable) for other in own):
                 yield self._blame(own[0])
 
-    def _find_wrong_values(self, combinations: Sequence[Combination]) -> Iterator[Problem]:
+    def _find_wrong_values(self, combinations: Sequence[EntryVariant]) -> Iterator[FileProblem]:
         """Yield a problem for each value of an axis with which no cluster can be described."""
         for axis, lines in self._file.axes.items():
             for value, line in lines.items():
@@ -134,7 +134,7 @@ class FileCheck:
                 if not _is_same(self._try(users[0].entry, users[0].entry.values, others), error):
                     yield _describe(line, f"{axis} {value}", error)
 
-    def _has_valid_settings(self, combination: Combination) -> bool:
+    def _has_valid_settings(self, combination: EntryVariant) -> bool:
         if isinstance(combination.result, Runnable):
             return True
         drill = self._drills[combination.entry.drill]
@@ -145,7 +145,7 @@ class FileCheck:
             return False
         return True
 
-    def _blame(self, combination: Combination) -> Problem:
+    def _blame(self, combination: EntryVariant) -> FileProblem:
         """Return a combination's error at the line of the flag without which it is gone."""
         entry = combination.entry
         error = combination.result
@@ -162,7 +162,7 @@ class FileCheck:
                 culprit = value
         return _describe(culprit.line if culprit else entry.line, entry.name, error)
 
-    def _check_inputs(self, combinations: Sequence[Combination]) -> Iterator[Problem]:
+    def _check_inputs(self, combinations: Sequence[EntryVariant]) -> Iterator[FileProblem]:
         """Run the slow checks, once for all combinations that would give them the same input."""
         checked: list[object] = []
         for combination in combinations:
@@ -202,5 +202,5 @@ def _is_same(result: Runnable | KubedrillError, error: KubedrillError) -> bool:
     return isinstance(result, KubedrillError) and str(result) == str(error)
 
 
-def _describe(line: int, subject: str, error: KubedrillError) -> Problem:
-    return Problem(line, f"{subject}: {error.what}", error.evidence, error.todo)
+def _describe(line: int, subject: str, error: KubedrillError) -> FileProblem:
+    return FileProblem(line, f"{subject}: {error.what}", error.evidence, error.todo)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from typing import Any
 
@@ -18,10 +19,11 @@ from kubedrill.matrix.drill_file import (
     DRILLS,
     EXTENSION_PREFIX,
     ONLY,
-    Flag,
     FlagValue,
+    ScenarioFlag,
 )
 from kubedrill.scenario import settings as cluster_settings
+from kubedrill.terminal.console import raw
 
 _OWN_CLUSTERS_ONLY = "nobody watches a night, so it creates its clusters, and removes them"
 # Whole sections of the help are refused, so that a new flag in them is safe until it is listed in
@@ -44,18 +46,19 @@ _REFUSALS_BY_FLAG = {
 }
 
 
-def list_flags(scenario: CommandTask) -> list[Flag]:
+def list_flags(scenario: CommandTask) -> list[ScenarioFlag]:
     """Return the flags of `scenario`, without the names of its drills."""
     flags = []
     for name, parameter in scenario.argspec(scenario.body).parameters.items():
         if name == scenario.word:
             continue
         help_text: Any = scenario.help[name]
-        flag = Flag(
+        flag = ScenarioFlag(
             name,
             help=help_text() if callable(help_text) else help_text,
             is_switch=isinstance(parameter.default, bool),
             is_repeatable=name in scenario.iterable,
+            may_be_empty=parameter.default is None and name not in scenario.iterable,
             refusal=_explain_refusal(scenario, name),
         )
         flags.append(flag)
@@ -86,6 +89,11 @@ def collect_arguments(scenario: CommandTask, values: Sequence[FlagValue]) -> dic
         else:
             arguments[value.flag.name] = value.value
     return arguments
+
+
+def print_schema(scenario: CommandTask) -> int:
+    raw(json.dumps(build_schema(scenario), indent=1) + "\n")
+    return 0
 
 
 def build_schema(scenario: CommandTask) -> dict[str, Any]:

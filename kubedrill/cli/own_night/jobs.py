@@ -6,11 +6,12 @@ import contextlib
 import itertools
 import os
 import re
+import sys
 from collections.abc import Collection
 from pathlib import Path
 
 from kubedrill.cli.own_night import flags
-from kubedrill.cli.own_night.combinations import Combination, FileCheck, Runnable
+from kubedrill.cli.own_night.combinations import EntryVariant, FileCheck, Runnable
 from kubedrill.cli.task import CommandTask
 from kubedrill.config import versions
 from kubedrill.errors import KubedrillError
@@ -18,6 +19,7 @@ from kubedrill.matrix import config, drill_file
 from kubedrill.matrix.config import Table
 from kubedrill.matrix.plan import Group, Job, MatrixPlan, Skipped, estimate_own_job_minutes
 from kubedrill.scenario import discovery
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
 
 # A job's name is part of file names, which have at most 255 bytes.
@@ -51,7 +53,13 @@ def build_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixPla
     return MatrixPlan(tuple(jobs), tuple(skipped))
 
 
-def _name_job(combination: Combination, used_names: Collection[str]) -> str:
+def preview_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixPlan:
+    """Like `build_plan`, but the checks build nothing, and warn on standard error."""
+    with dry_run.enabled(), contextlib.redirect_stdout(sys.stderr):
+        return build_plan(console, path, scenario)
+
+
+def _name_job(combination: EntryVariant, used_names: Collection[str]) -> str:
     """Return a name such as 'failover-1.34', with a number if that is taken."""
     words = "-".join([combination.entry.name, *combination.variant.values()])
     name = re.sub(r"[^\w.-]+", "_", words).encode()[:_MAX_NAME_BYTES].decode(errors="ignore")
@@ -59,7 +67,7 @@ def _name_job(combination: Combination, used_names: Collection[str]) -> str:
     return next(name for name in names if name.casefold() not in used_names)
 
 
-def _build_job(name: str, combination: Combination, runnable: Runnable, table: Table) -> Job:
+def _build_job(name: str, combination: EntryVariant, runnable: Runnable, table: Table) -> Job:
     entry = combination.entry
     spec = runnable.spec
     cell = {"kubernetes": spec.wanted_kubernetes(), "provider": spec.provider}

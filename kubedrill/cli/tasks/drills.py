@@ -685,16 +685,23 @@ def matrix(
             return matrix_night.join(console(), Path(join).expanduser())
         command.check_flags(plan=plan, night=night, runs=False, config=config)
         if schema:
-            return command.print_schema(scenario)
+            from kubedrill.cli.own_night import flags
+
+            return flags.print_schema(scenario)
         if config:
-            return command.show_file(
-                console(), config, scenario, shard=shard, job=job, as_json=json
-            )
+            from kubedrill.cli.own_night import jobs
+
+            planned = jobs.preview_plan(console(), Path(config), scenario)
+            return command.show_file(console(), planned, shard=shard, job=job, as_json=json)
         return command.show(console(), shard=shard, job=job, as_json=json, night=night or "")
     with document.reporting("matrix", as_json=json) as ledger:
         command.check_night_flags(out=out, join=join, runs=True, has_other_flag=has_other_flag)
         command.check_flags(plan=plan, night=night, runs=True, config=config, schema=schema)
-        own = command.plan_file(console(), config, scenario) if config else None
+        own = None
+        if config:
+            from kubedrill.cli.own_night import jobs
+
+            own = jobs.build_plan(console(), Path(config), scenario)
         return command.run(
             console(),
             shard=shard,

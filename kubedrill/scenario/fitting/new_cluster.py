@@ -9,7 +9,6 @@ from kubedrill.config.network_plugin import HOW_TO_INSTALL
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
 from kubedrill.runbooks import preparation
-from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.upgrades import offer
 from kubedrill.scenario import Scenario, endpoint_swap, runbook_drills
 from kubedrill.scenario.fitting import pod_nodes
@@ -68,15 +67,11 @@ def predict(drill: Scenario, request: DrillRequest) -> ClusterSpec:
     spec = drill.spec("drill")
     require_room_for_pods(drill, spec)
     require_pod_network(spec)
-    if request.runbook:
-        _require_fit_for_runbook(request.runbook, spec)
-    return spec
-
-
-def _require_fit_for_runbook(runbook: Runbook, spec: ClusterSpec) -> None:
-    target = runbook.upgrade_to
-    if spec.kubernetes == target:
+    if drill.runbook:
+        preparation.require_confinable(spec)
+    target = request.runbook.upgrade_to if request.runbook else ""
+    if target == spec.kubernetes:
         raise InvalidSpec(f"the cluster has {target}, so {target} is no upgrade")
-    preparation.require_confinable(spec)
     if target:
         offer.require_valid_step(spec.kubernetes, target)
+    return spec

@@ -4,26 +4,39 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import sys
 from pathlib import Path
 
 import annotations
 import pytest
 
-from kubedrill.system import paths, shell
+from kubedrill.system import shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 FILE = """
 axes: {proxyMode: [iptables], controlPlanes: [1]}
 drills:
-  mine: {drill: empty-a-worker, within: [service 2s]}
+  mine: {drill: read-a-file}
 """
+DRILL = '''
+from pathlib import Path
+
+from kubedrill.api import scenario
+
+
+@scenario(workers=1)
+def read_a_file(lab):
+    """Require that the drill runs beside its file."""
+    lab.baseline(5)
+    lab.verify()
+    lab.require("drills.yaml is here", Path("drills.yaml").exists(), str(Path.cwd()))
+'''
 
 
 def test_a_drill_beside_the_file_runs_on_a_cluster_of_its_own(tmp_path: Path) -> None:
     project = tmp_path / "project"
-    shutil.copytree(paths.repository() / "examples" / "scenarios", project / "scenarios")
+    (project / "scenarios").mkdir(parents=True)
+    (project / "scenarios" / "mine.py").write_text(DRILL)
     (project / "drills.yaml").write_text(FILE)
     command = [sys.executable, "-m", "kubedrill", "matrix", "--config", "project/drills.yaml"]
     result = shell.run(

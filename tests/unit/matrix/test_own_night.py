@@ -254,6 +254,10 @@ class TestSecrets:
         with pytest.raises(InvalidSpec, match="line 4: the variable TOKEN is not set"):
             drill_file.read(write(self.TEXT), flags.list_flags(scenario), environment)
 
+    def test_one_that_breaks_the_yaml_gets_advice(self) -> None:
+        with pytest.raises(InvalidSpec, match=r"(?s)line 2: .*in quotes"):
+            plan("drills:\n  maintenance: {variable: [TOKEN=${TOKEN}]}")
+
     def test_an_error_does_not_quote_one(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setenv("TOKEN", "hunter2-x")
         evidence = refuse("drills: {maintenance: {runbook: ops/patch.sh, variable: '${TOKEN}'}}")
@@ -265,6 +269,8 @@ class TestMistakes:
         ("text", "problem"),
         [
             ("", "line 1: the file has no drills"),
+            ("config: ''\ndrills: {drain: }", "line 1: config has no value"),
+            ("axes: {ipFamily: [ipv6]}\ndrills:\n maintenance:", "line 3: maintenance: a runbook"),
             ("drills: [drain]", "line 1: drills takes keys and values"),
             ("drills:\n a: drain", "line 2: a takes keys and values"),
             ("drills:\n a/b: {drill: drain}", "line 2: the name 'a/b' must have"),
@@ -385,8 +391,7 @@ class TestCombinations:
         self, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(matrix.history, "read", lambda: pytest.fail("read the history"))
-        write("axes: {kubernetes: [1.33, 1.34]}\ndrills: {drain: , dns: , hello: }")
-        planned = matrix.plan_file(Console(), "project/drills.yaml", scenario)
+        planned = plan("axes: {kubernetes: [1.33, 1.34]}\ndrills: {drain: , dns: , hello: }")
         shards = [matrix.planning.select_shard(planned.jobs, part, 2) for part in (1, 2)]
         assert sorted(job.name for shard in shards for job in shard) == sorted(
             job.name for job in planned.jobs
