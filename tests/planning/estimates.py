@@ -127,7 +127,7 @@ TESTS: dict[str, float] = {
     "test_official_packages.py": 40,
     "test_plain_kubeadm.py": 70,
     "test_probe_pod.py": 30,
-    "test_small_night.py": 15,
+    "test_small_night.py": 20,
     "test_production_cluster.py": 70,
     "test_reboots.py": 40,
     "test_refusals.py": 10,

@@ -21,12 +21,13 @@ drills:
 DRILL = '''
 from pathlib import Path
 
-from kubedrill.api import scenario
+from kubedrill.api import scenario, workload
 
 
 @scenario(workers=1)
 def read_a_file(lab):
     """Require that the drill runs beside its file."""
+    workload.run_hello(lab, 1)
     lab.baseline(5)
     lab.verify()
     lab.require("drills.yaml is here", Path("drills.yaml").exists(), str(Path.cwd()))
