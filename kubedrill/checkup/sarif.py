@@ -16,6 +16,7 @@ from kubedrill.checkup.findings import ACCEPT_ANNOTATION, Finding
 from kubedrill.checkup.rules import RULES
 from kubedrill.checkup.templates import ChartIndex
 from kubedrill.kube.objects import Object
+from kubedrill.system.paths import expand_home
 
 _SARIF_SPEC_URL = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os"
 # In a message, brackets begin a link, and braces a placeholder (section 3.11 of the standard).
@@ -80,7 +81,7 @@ def _build_location(finding: Finding, charts: ChartIndex) -> Object:
     logical = {"logicalLocations": [{"fullyQualifiedName": finding.workload, "kind": "resource"}]}
     if not isinstance(item, Located):
         return logical
-    path = Path("stdin" if item.file == STDIN else item.file).expanduser()
+    path = expand_home("stdin" if item.file == STDIN else item.file)
     line = item.line_of(field)
     # Point to the Helm template, because the rendered file is seldom in the repository.
     if item.template:

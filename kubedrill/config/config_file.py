@@ -18,6 +18,7 @@ import yaml
 
 from kubedrill.config import file_kinds
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.paths import expand_home
 
 # Unicode spaces that word processors, web pages and Chinese keyboards insert. YAML does not treat
 # them as whitespace.
@@ -216,7 +217,7 @@ def _read_text(config: Path) -> tuple[str, str]:
     is_stdin = str(config) == "-"
     name = "standard input" if is_stdin else str(config)
     try:
-        data = sys.stdin.buffer.read() if is_stdin else config.expanduser().read_bytes()
+        data = sys.stdin.buffer.read() if is_stdin else expand_home(config).read_bytes()
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
     return name, _MARKDOWN_FENCES.sub("", decode_text(data, name))

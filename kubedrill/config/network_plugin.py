@@ -23,6 +23,7 @@ from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import Text, Word
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import redaction
+from kubedrill.system.paths import expand_home
 
 # Tags for the two forms of `network`. pydantic includes them in an error's location, from which
 # callers strip them, since the user wrote no such key.
@@ -133,7 +134,7 @@ def make_paths_absolute(given: object, directory: Path) -> object:
     def anchor(path: object) -> object:
         if not isinstance(path, str) or not path or "://" in path:
             return path
-        return os.path.normpath(directory.absolute() / Path(path).expanduser())
+        return os.path.normpath(directory.absolute() / expand_home(path))
 
     anchored = dict(given)
     for key in anchored.keys() & {"values", "manifests"}:

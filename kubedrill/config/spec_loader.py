@@ -14,6 +14,7 @@ from kubedrill.config.differences import describe_overrides
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec, key_of, load_mapping
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.paths import expand_home
 
 
 def load(
@@ -99,7 +100,7 @@ def _find_directory(config: Path | None, file: ConfigFile | None) -> Path:
     """Return the directory in which the relative paths of a configuration begin."""
     if config is None or file is None:
         return Path()
-    return config.expanduser() if file.is_from_twin else config.expanduser().parent
+    return expand_home(config) if file.is_from_twin else expand_home(config).parent
 
 
 def _anchor_plugin_paths(settings: dict[str, Any], directory: Path) -> None:
@@ -142,10 +143,10 @@ def _adapt_component_settings(
 
 def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) -> ConfigFile:
     """Return a file, or the directory of a twin, with the keys of kubedrill."""
-    if config.expanduser().is_dir():
+    if expand_home(config).is_dir():
         from kubedrill.config.twins import twin_settings
 
-        return twin_settings.read(config.expanduser(), flags)
+        return twin_settings.read(expand_home(config), flags)
     file = config_file.read(config, prepared=foreign.expand_k3d_variables)
     # These two keys identify the twin.yaml in a twin's directory.
     if {"format", "source"} <= file.content.keys():

@@ -11,6 +11,7 @@ from kubedrill.config.spec import did_you_mean
 from kubedrill.endpoints.parts import SetUpParts, advise_rendered_file, list_node_words
 from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.paths import expand_home
 
 DEFAULT = "default"
 # The set-ups that ship with kubedrill, as subdirectories of SHIPPED.
@@ -48,7 +49,7 @@ def read(name: str) -> SetUp:
     """Return the set-up that `--endpoint` names: one of NAMES, or the path of a directory."""
     if not name:
         raise InvalidSpec("--endpoint is empty", todo=[SEE_THE_GUIDE])
-    directory = SHIPPED / name if name in NAMES else Path(name).expanduser()
+    directory = SHIPPED / name if name in NAMES else expand_home(name)
     try:
         if directory.is_dir():
             return _read_directory(name, directory)

@@ -18,6 +18,7 @@ from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.system import redaction
+from kubedrill.system.paths import expand_home
 from kubedrill.terminal.terminal_text import printable
 
 # GitHub's limit for the jobs of one matrix.
@@ -141,7 +142,7 @@ class DrillFile:
 
 def read(path: Path, flags: Sequence[ScenarioFlag], environment: Mapping[str, str]) -> DrillFile:
     """Read a file of drills. Raise InvalidSpec with the mistakes in its form."""
-    path = path.expanduser()
+    path = expand_home(path)
     if str(path) == "-" or (path.exists() and not path.is_file()):
         todo = ["name your file of drills; a twin belongs in that file, as config: DIRECTORY"]
         raise InvalidSpec(f"--config takes a file, and {path} is none", todo=todo)

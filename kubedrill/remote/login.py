@@ -21,6 +21,7 @@ from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
 from kubedrill.kube.access import kubeconfig, kubeconfig_files, kubeconfig_yaml
 from kubedrill.system import shell
+from kubedrill.system.paths import expand_home
 from kubedrill.system.shell import Result
 
 # Keys whose value is a path. A relative path begins in the directory of its kubeconfig.
@@ -58,13 +59,11 @@ class Login:
             context: '' for the current context.
             file: a kubeconfig; '' for the files that kubectl reads.
         """
-        if file and not Path(file).expanduser().exists():
+        if file and not expand_home(file).exists():
             raise NotFound(
                 f"there is no kubeconfig {file}", todo=["name another file: --kubeconfig FILE"]
             )
-        return cls.among(
-            context, [Path(file).expanduser()] if file else kubeconfig_files.list_paths()
-        )
+        return cls.among(context, [expand_home(file)] if file else kubeconfig_files.list_paths())
 
     @classmethod
     def among(cls, context: str, listed: Sequence[Path]) -> Login:

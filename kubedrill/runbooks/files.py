@@ -20,6 +20,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks import ansible_call
 from kubedrill.runbooks.layouts import roles, script_syntax, sourced_files, vault_passwords
 from kubedrill.runbooks.runbook import SEE_THE_GUIDE, Runbook
+from kubedrill.system.paths import expand_home
 
 # Limits on the size of the directory.
 MAX_FILES = 20_000
@@ -237,7 +238,7 @@ class _FileReader:
 
     def add_argument(self, written: str) -> Path:
         """Add a path of the arguments, also a hidden one. Return it as an absolute path."""
-        expanded = Path(written).expanduser()
+        expanded = expand_home(written)
         candidates = [base / expanded for base in (Path.cwd(), self.files.directory)]
         found = next((path for path in candidates if written and path.exists()), None)
         if found is None:

@@ -13,6 +13,7 @@ from pydantic import TypeAdapter
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.ansible_versions import releases
 from kubedrill.system import paths
+from kubedrill.system.paths import expand_home
 
 # The suggestion in errors that have no better one.
 SEE_THE_GUIDE = "see docs/test-your-runbook.md"
@@ -108,7 +109,7 @@ def from_flags(
         return None
     words = _split_arguments(arguments)
     runbook = Runbook(
-        file=Path(file).expanduser().absolute(),
+        file=expand_home(file).absolute(),
         arguments=words,
         variables=_parse_pairs("--variable", variables, r"[A-Za-z_]\w*"),
         groups=_parse_pairs("--group", groups, r"\w[\w.-]*"),
@@ -116,7 +117,7 @@ def from_flags(
         reports_output=reports_output,
         upgrade_to="" if upgrade_to is None else _parse_version(upgrade_to),
         answer=answer,
-        prepare=None if prepare is None else Path(prepare).expanduser().absolute(),
+        prepare=None if prepare is None else expand_home(prepare).absolute(),
         ansible=releases.DEFAULT if ansible is None else _parse_ansible(ansible),
     )
     _require_valid_groups(runbook.groups)

@@ -29,6 +29,11 @@ def is_installed() -> bool:
     return (_PACKAGE / "shipped").is_dir()
 
 
+def expand_home(path: str | Path) -> Path:
+    """Expand a leading ~ as a shell does: that of an unknown user stays, and raises nothing."""
+    return Path(os.path.expanduser(path))  # noqa: PTH111
+
+
 def cache() -> Path:
     """Return the directory for build results, which all checkouts of this user share."""
     return _ensure_xdg_directory("XDG_CACHE_HOME", ".cache")

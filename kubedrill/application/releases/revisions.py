@@ -18,6 +18,7 @@ from typing import NamedTuple
 from kubedrill.application.sources import rendering
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.system import shell
+from kubedrill.system.paths import expand_home
 
 _TIMEOUT_SECONDS = 120
 # Advice for errors: the alternative to a revision.
@@ -222,7 +223,7 @@ class Revision:
 
 
 def _resolve(path: str) -> Path:
-    return Path(os.path.realpath(Path(path).expanduser()))
+    return Path(os.path.realpath(expand_home(path)))
 
 
 def _advise_fetch(name: str) -> str:

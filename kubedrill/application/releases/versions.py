@@ -16,6 +16,7 @@ from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
+from kubedrill.system.paths import expand_home
 
 
 @dataclass(frozen=True)
@@ -86,7 +87,7 @@ def _read_both(sources: Sources) -> Versions:
         raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
     if not sources.old:
         return _read_new(sources)
-    missing = [path for path in sources.old if path != "-" and not Path(path).expanduser().exists()]
+    missing = [path for path in sources.old if path != "-" and not expand_home(path).exists()]
     may_be_revision = len(sources.old) == 1 and "" not in missing
     if missing and not may_be_revision:
         todo = ["name files and at most one chart, or a single git revision"]
@@ -202,8 +203,8 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     chart = copies.get(sources.chart, "")
     is_chart_from_git = chart in user_paths
     if is_chart_from_git:  # such a copy lacks its subcharts
-        subcharts.require_current(Path(sources.chart).expanduser())
-        notes += subcharts.add_subcharts(revision, Path(sources.chart).expanduser().resolve())
+        subcharts.require_current(expand_home(sources.chart))
+        notes += subcharts.add_subcharts(revision, expand_home(sources.chart).resolve())
     old = _read_old(_point_to_copies(sources, copies), versions.chart, user_paths)
     _label_with_origin(old.installation, name, user_paths)
     # The chart holds on to the revision, whose temporary files are deleted when it is collected.

@@ -14,6 +14,7 @@ from kubedrill.application.sources import parsing, rendering
 from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.config import config_file
 from kubedrill.errors import InvalidSpec
+from kubedrill.system.paths import expand_home
 
 MAX_MIB = 16
 MAX_FILES = 5000
@@ -155,7 +156,7 @@ class _Reader:
             self.manifests.append(manifest)
 
     def _find_files(self, path: str) -> Iterator[str]:
-        directory = Path(path).expanduser()
+        directory = expand_home(path)
         if path in (_STDIN_PATH, "") or not directory.is_dir():
             yield path
             return
@@ -199,7 +200,7 @@ def _read_bytes(path: str, limit: int) -> bytes:
     try:
         if path == _STDIN_PATH:
             return sys.stdin.buffer.read(limit)
-        with Path(path).expanduser().open("rb") as file:
+        with expand_home(path).open("rb") as file:
             return file.read(limit)
     except OSError as error:
         todo = ["download it first"] if "://" in path else []

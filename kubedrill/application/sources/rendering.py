@@ -15,6 +15,7 @@ from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
 from kubedrill.kube.objects import Object
 from kubedrill.system import shell
+from kubedrill.system.paths import expand_home
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 # Environment variables that must be cleared, because they would point Helm to another cluster, user
@@ -70,7 +71,7 @@ class HelmChart:
 
 def is_chart(path: str) -> bool:
     """Return whether a path is a chart's directory or archive."""
-    chart = Path(path).expanduser()
+    chart = expand_home(path)
     return (chart / "Chart.yaml").is_file() or (chart.suffix == ".tgz" and chart.is_file())
 
 
@@ -231,13 +232,13 @@ def _require_chart(chart: HelmChart) -> None:
             todo=["to get one from a repository: helm pull REPOSITORY/CHART"],
         )
     for name in chart.values:
-        if not Path(name).expanduser().is_file():
+        if not expand_home(name).is_file():
             raise InvalidSpec(f"--values: there is no file '{name}'")
 
 
 def find_kustomization(path: str) -> Path | None:
     """Return the kustomization that a path is, or that a directory has at its top."""
-    named = Path(path).expanduser()
+    named = expand_home(path)
     if named.name in KUSTOMIZATIONS and named.is_file():
         return named
     files = [named / name for name in KUSTOMIZATIONS]
@@ -254,7 +255,7 @@ def render_kustomization(file: Path) -> str:
 
 def _make_absolute(path: str) -> str:
     """Return an absolute path, which no tool can mistake for a flag, URL or repository."""
-    return str(Path(path).expanduser().absolute())
+    return str(expand_home(path).absolute())
 
 
 def _run_tool(

@@ -28,6 +28,7 @@ from kubedrill.kube.access import kubeconfig as user_config
 from kubedrill.kube.access import kubeconfig_files
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import dry_run, live_line, shell
+from kubedrill.system.paths import expand_home
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console, raw, several
 from kubedrill.terminal.terminal_text import printable
@@ -138,7 +139,7 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
         raise InvalidSpec(
             "--save creates no cluster, so it takes no name and no settings for one", todo=todo
         )
-    directory = Path(target).expanduser()
+    directory = expand_home(target)
     twin_directory.require_unused(directory)
     with saving.save_temporarily(like, console.say) as temporary_twin:
         if dry_run.is_on():

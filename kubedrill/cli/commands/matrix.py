@@ -25,6 +25,7 @@ from kubedrill.report import combinations
 from kubedrill.results import history
 from kubedrill.scenario import Scenario, discovery, settings
 from kubedrill.system import paths
+from kubedrill.system.paths import expand_home
 from kubedrill.terminal.console import Console, raw, several
 
 # The value of --night that selects the jobs of all nights.
@@ -197,7 +198,7 @@ def run(
         )
     part = None
     if own:
-        cells = matrix_night.plan_night_of_file(own, Path(config).expanduser())
+        cells = matrix_night.plan_night_of_file(own, expand_home(config))
         part = matrix_night.PartRequest(cells, out, shard, job)
     elif out:
         part = matrix_night.PartRequest(matrix_night.plan_night(jobs), out, shard, job)

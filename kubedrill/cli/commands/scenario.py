@@ -27,6 +27,7 @@ from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_share
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import dry_run
+from kubedrill.system.paths import expand_home
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console, several
 from kubedrill.twin import saving
@@ -43,7 +44,7 @@ def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:
         checkpoint=flags["from_checkpoint"],
         elsewhere=choose_other_cluster(other_cluster),
         settings=with_provider(flags["setting"], flags["provider"]),
-        config=Path(config).expanduser().absolute() if config else None,
+        config=expand_home(config).absolute() if config else None,
         endpoint=flags["endpoint"] or "",
         fault=flags["fault"] or "",
         runbook=from_flags(

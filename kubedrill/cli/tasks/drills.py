@@ -26,6 +26,7 @@ from kubedrill.cli.task import (
     console,
     task,
 )
+from kubedrill.system.paths import expand_home
 from kubedrill.terminal import command_line
 
 # The type of a flag that may be given several times.
@@ -682,7 +683,7 @@ def matrix(
         if join:
             from kubedrill.cli.commands import matrix_night
 
-            return matrix_night.join(console(), Path(join).expanduser())
+            return matrix_night.join(console(), expand_home(join))
         command.check_flags(plan=plan, night=night, runs=False, config=config)
         if schema:
             from kubedrill.cli.own_night import flags
@@ -711,5 +712,5 @@ def matrix(
             ledger=ledger,
             own=own,
             config=config or "",
-            out=Path(out).expanduser() if out else None,
+            out=expand_home(out) if out else None,
         )

@@ -19,6 +19,7 @@ from kubedrill.config.config_file import ConfigFile, decode_text
 from kubedrill.config.node_paths import PATCHES
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.twins import twin_directory
+from kubedrill.system.paths import expand_home
 
 _MAX_FILE_BYTES = 2**20
 _MOST_PATCHES = 100
@@ -377,7 +378,7 @@ class FileCollector:
         """Return whether a file is the configuration itself, which holds tokens and addresses."""
         if self._file.is_from_twin:
             return path.parent == self._directory and path.name in twin_directory.FILES
-        return path.resolve() == Path(self._file.name).expanduser().resolve()
+        return path.resolve() == expand_home(self._file.name).resolve()
 
     def _read_local_file(self, path: Path) -> str:
         try:

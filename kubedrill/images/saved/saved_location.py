@@ -16,6 +16,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.host import processor
 from kubedrill.images.formats import push
 from kubedrill.images.saved import saved_build
+from kubedrill.system.paths import expand_home
 
 SCHEME = "oci://"
 # PowerShell prints digests in capitals.
@@ -113,7 +114,7 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
                 f"kubedrill neither reads nor writes {name.partition('://')[0]}:// addresses",
                 todo=["download the file first, and give its name", _REGISTRY_HINT],
             )
-        path = Path(name).expanduser() if name.startswith("~/") else Path(name)
+        path = expand_home(name) if name.startswith("~/") else Path(name)
         return BuildFile(path, digest)
     return _parse_registry_address(name, digest, kubernetes)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from kubedrill.application import objects, omissions
 from kubedrill.application.metadata import key_of, namespaced_name
@@ -28,6 +27,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS, Event
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
+from kubedrill.system.paths import expand_home
 
 # The name of the run that plays the events.
 EVENTS_RUN_NAME = "rehearse"
@@ -273,7 +273,7 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
     plan = RehearsalPlan(settings, manifests, needs, left_out, events, drills, limits)
     if settings.baseline and plan.tests_controllers:
-        times = given_limits.read_controller_times(Path(settings.baseline).expanduser())
+        times = given_limits.read_controller_times(expand_home(settings.baseline))
         plan = replace(plan, controller_times=times)
     if app_versions.old:
         services = [item for item in app_versions.old.objects if item["kind"] == "Service"]
@@ -338,7 +338,7 @@ def _read_baseline_cells(settings: Settings) -> tuple[Cell, ...]:
     """Return the results of the earlier rehearsal that `--baseline` names."""
     if not settings.baseline:
         return ()
-    return given_limits.read_baseline(Path(settings.baseline).expanduser())
+    return given_limits.read_baseline(expand_home(settings.baseline))
 
 
 def _with_release(

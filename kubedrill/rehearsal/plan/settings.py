@@ -15,6 +15,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.plan import controller_settings
 from kubedrill.rehearsal.plan.controller_settings import ControllerLimits, UserReaction
 from kubedrill.scenario.measure import duration
+from kubedrill.system.paths import expand_home
 
 MAX_WORKERS = 30
 MAX_CLIENTS = 10
@@ -118,7 +119,7 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
     If the user names neither a file nor manifests, read the default file if it exists.
     """
     config = find_file(config, flags)
-    values = _read_file(Path(config).expanduser()) if config else {}
+    values = _read_file(expand_home(config)) if config else {}
     for key, value in flags.items():
         if value:
             values[key] = tuple(value) if isinstance(value, list) else value
@@ -221,7 +222,7 @@ def _resolve_paths(values: Mapping[str, Any], directory: Path) -> dict[str, Any]
     """Return the settings that are paths, which a file gives relative to its own directory."""
 
     def resolve(name: str) -> str:
-        return name if name in ("", "-") else str(directory / Path(name).expanduser())
+        return name if name in ("", "-") else str(directory / expand_home(name))
 
     images = []
     for image in values.get("image", ()):

@@ -6,13 +6,13 @@ could mean, since one file too many on the list costs less than one too few.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from kubedrill.runbooks import ansible_call
+from kubedrill.system.paths import expand_home
 
 _VARIABLES = ("ANSIBLE_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_IDENTITY_LIST")
 # A setting of ansible.cfg, or its environment variable. A list may go on in indented lines.
@@ -49,7 +49,7 @@ def read(
 
 def _list_configurations(directory: Path) -> list[Path]:
     """Return the places at which Ansible looks for its settings, and the hidden files of direnv."""
-    chosen = Path(os.environ.get("ANSIBLE_CONFIG", ".")).expanduser()
+    chosen = expand_home(os.environ.get("ANSIBLE_CONFIG", "."))
     files = [chosen, chosen / "ansible.cfg"]
     files += [Path.home() / ".ansible.cfg", Path("/etc/ansible/ansible.cfg")]
     for base in (Path.cwd(), directory):
@@ -65,8 +65,7 @@ def _list_paths(values: Iterable[str], bases: Sequence[Path]) -> Iterator[Path]:
             unlabeled = re.sub(r"^[^\s@]*@", "", whole)
             for written in {whole, unlabeled, re.split(r"[\s;]", unlabeled)[0]}:
                 name = os.path.expandvars(written.replace("{{CWD}}", "."))
-                with contextlib.suppress(RuntimeError):  # ~ of an unknown user
-                    name = str(Path(name).expanduser())
+                name = str(expand_home(name))
                 # An unknown variable at the start, as in $HERE/pass, mostly means one of `bases`.
                 name = re.sub(r"^\$(\(.*\)|[^/]*)/", "", name)
                 yield from (base / name for base in bases)

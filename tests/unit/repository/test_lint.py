@@ -108,3 +108,9 @@ def test_no_package_has_more_than_twenty_modules() -> None:
     sizes = Counter(module.parent for module in modules)
     large_packages = {package for package, size in sizes.items() if size > 20}
     assert large_packages - lists_of_like_things == set()
+
+
+def test_no_source_expands_a_home_directory_with_pathlib() -> None:
+    """`Path.expanduser` raises RuntimeError for '~unknown'. Use `paths.expand_home`."""
+    sources = (ROOT / "kubedrill").rglob("*.py")
+    assert [source for source in sources if ".expanduser()" in source.read_text()] == []
