@@ -12,7 +12,7 @@ from pydantic import TypeAdapter
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.ansible_versions import releases
-from kubedrill.system import paths
+from kubedrill.system import paths, redaction
 from kubedrill.system.paths import expand_home
 
 # The suggestion in errors that have no better one.
@@ -70,6 +70,12 @@ class Runbook:
     def list_groups(self) -> dict[str, str]:
         """Return the nodes of each group, written as in `--group`. The flag overrides defaults."""
         return list_usual_groups() | dict(self.groups)
+
+    def list_secrets(self) -> list[str]:
+        """Return the answer, and the values of variables with names such as 'token'."""
+        variables = self.variables.items()
+        secrets = [value for name, value in variables if redaction.holds_secret(name, value)]
+        return [*secrets, self.answer] if self.answer else secrets
 
     def dumps(self) -> str:
         return TypeAdapter(Runbook).dump_json(self).decode()

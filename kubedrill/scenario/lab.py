@@ -138,6 +138,8 @@ class Lab:
         self.tasks: list[Phase] = []
         self.omissions: list[RunOmission] = []
         self.accepted_omissions: Sequence[str] = ()
+        # Words to remove from the saved logs of the nodes.
+        self.secrets: set[str] = set()
         self.doubts: list[str] = []
         self.excuses: list[str] = []
         self.notes: list[str] = []

@@ -24,6 +24,7 @@ from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded as saved_builds
 from kubedrill.judge.findings import omissions
+from kubedrill.judge.limits import DOWNTIME
 from kubedrill.judge.requirements import missed_expectation
 from kubedrill.judge.verdict import (
     Ending,
@@ -500,7 +501,7 @@ def _save_run(
     monitor = lab.monitor
     if final_run.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
-        kept_secrets.remove_from_logs(directory / "logs", monitor.own_services)
+        kept_secrets.remove_from_logs(directory / "logs", monitor.own_services, lab.secrets)
     run_files.save(final_run, directory)
     rejudge.save_load(lab.host_load(), directory)
     observed.save(monitor.recorder.read(), directory)
@@ -570,7 +571,8 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     lab.services.target = watching.target
     lab.accepted_omissions = watching.accepted
     lab.probe_limits.user_limits = [
-        UserLimit(limit.probe_name, limit.kind, limit.seconds) for limit in watching.parse_limits()
+        UserLimit(limit.probe_name, limit.kind or DOWNTIME, limit.seconds)
+        for limit in watching.parse_limits()
     ]
     try:
         for service in watching.services:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import shutil
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -35,17 +35,19 @@ def remove_from_events(
     )
 
 
-def remove_from_logs(directory: Path, services: Sequence[UserService]) -> None:
-    """Remove the services' secrets from the node logs that were collected in a directory.
+def remove_from_logs(
+    directory: Path, services: Sequence[UserService], others: Iterable[str] = ()
+) -> None:
+    """Remove the services' secrets, and `others`, from the node logs in a directory.
 
-    The user's pods may log each request.
+    The user's pods may log each request, and sudo logs each command of a runbook.
     """
     # Delete the probe pods' logs entirely. They quote the URL of each failed request, and may be
     # from an earlier run, whose secrets are unknown.
     # A pod's log directory is named NAMESPACE_POD_UID, and the pod's name may have a suffix.
     for logs in list(directory.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
         shutil.rmtree(logs)
-    secrets = _collect_secrets(services)
+    secrets = {*_collect_secrets(services), *others}
     files = [path for path in directory.rglob("*") if path.is_file()]
     # Even without known secrets, the process list may show the arguments of a probe.
     if not secrets:
@@ -57,7 +59,7 @@ def remove_from_logs(directory: Path, services: Sequence[UserService]) -> None:
             continue
         text = file.read_bytes().decode(errors="replace")
         text = _PROBE_ARGUMENTS.sub(redaction.OMITTED, text)
-        file.write_bytes(redaction.hide_words(text, secrets).encode())
+        file.write_bytes(redaction.hide_secrets(text, secrets).encode())
 
 
 def _collect_secrets(services: Sequence[UserService]) -> set[str]:

@@ -16,6 +16,7 @@ from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.probes import in_pod
 from kubedrill.probes.own_service import add_service_url, parse_service_flag
 from kubedrill.results.run import ClusterEvent
+from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.other_clusters import remote_monitor
 from kubedrill.scenario.safeguards import kept_secrets
 from kubedrill.scenario.sampling import service_probes
@@ -163,3 +164,11 @@ def test_only_its_owner_enters_the_state_directory(
     if old:
         (tmp_path / "kubedrill").mkdir(mode=0o755)
     assert stat.S_IMODE(paths.state().stat().st_mode) == 0o700
+
+
+def test_the_secrets_of_a_runbook_leave_the_logs(tmp_path: Path) -> None:
+    variables = {"api_token": "hunter2-x", "version": "1.34.3"}
+    runbook = Runbook(Path("patch.sh"), variables=variables, answer="yes")
+    (tmp_path / "journal.txt").write_text("sudo: yes, patch 1.34.3 with hunter2-x")
+    kept_secrets.remove_from_logs(tmp_path, [], runbook.list_secrets())
+    assert (tmp_path / "journal.txt").read_text() == "sudo: yes, patch 1.34.3 with <secret>"

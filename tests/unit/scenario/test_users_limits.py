@@ -1,0 +1,26 @@
+"""The limits of `--within` reach the drill."""
+
+from __future__ import annotations
+
+from run_world import World, world
+
+from kubedrill.judge.limits import DOWNTIME
+from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.terminal.console import Console
+
+__all__ = ["world"]
+
+
+def test_a_limit_of_the_user_replaces_that_of_the_drill(world: World) -> None:
+    limits = []
+
+    def body(lab: Lab) -> None:
+        limits.append(lab.probe_limits.pop_user_limit("pod-service", DOWNTIME, 0))
+
+    watching = Watching.of((), (), ["service 2s"])
+    runner.run(
+        Scenario("a-drill", "A title.", "", body), world.cluster, Console(), watching=watching
+    )
+    assert limits == [2]
