@@ -233,8 +233,8 @@ class _FileReader:
     ) -> FileEntry:
         path = (DRILLS, name)
         if not _ENTRY_NAME.fullmatch(name):
-            problem = f"the name '{name}' must have 1 to 50 letters, digits, dots and dashes"
-            self._add_problem(path, problem)
+            rule = "have at most 50 letters, digits, _, . and -, and begin with neither . nor -"
+            self._add_problem(path, f"the name '{name}' must {rule}")
         keys = dict(self._read_mapping(path, body, "drill: ha-failover"))
         drill = name
         if DRILL in keys:

@@ -86,6 +86,7 @@ class CellResult:
         sentence: the reason for the verdict.
         figure: the main figure, such as '1.2 s'; `figure_name` says what was measured.
         report: the run's directory, which is in that of the part; '' if there is none.
+        details: the last notes of the report, or the last lines of an error's evidence.
     """
 
     row: str
@@ -96,6 +97,7 @@ class CellResult:
     figure: str = ""
     figure_name: str = ""
     report: Annotated[str, Field(pattern=r"^([^./][^/]*)?$")] = ""
+    details: tuple[str, ...] = ()
 
     @property
     def key(self) -> CellKey:

@@ -387,7 +387,7 @@ def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job
     if job_name:
         names = [job.name for job in jobs]
         if job_name not in names:
-            todo = [_suggest_listing(jobs)]
+            todo = [f"see the jobs: {_suggest_listing(jobs)}"]
             if not any(job.entry for job in jobs):
                 todo.append("each night has jobs of its own: invoke matrix --night N")
             raise NotFound(

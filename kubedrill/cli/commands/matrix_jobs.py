@@ -54,6 +54,8 @@ def run_jobs(
     if not part:
         _print_table(console, judged)
     verdict = outcomes.INTERRUPTED if ledger.is_interrupted else outcomes.combine(judged)
+    if part and (part.shard or part.job):
+        console.line(f"the jobs of this part alone, which give its exit status: {verdict}")
     return outcomes.EXIT_STATUS[verdict]
 
 
@@ -80,7 +82,8 @@ def _describe_plan(jobs: Sequence[Job]) -> list[str]:
         lines.append(f"{job.name}, about {job.minutes:.0f} minutes:")
         for group in job.groups:
             cluster = " ".join(settings.words(group.settings))
-            lines.append(f"  {', '.join(group.drills)} with {cluster or 'no axis'}")
+            drills = ", ".join(group.drills)
+            lines.append(f"  {drills} with {cluster}" if cluster else f"  {drills}")
     return lines
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -16,7 +16,7 @@ from kubedrill.errors import NotFound
 from kubedrill.matrix.config import Cell
 from kubedrill.matrix.plan import Job, MatrixPlan
 from kubedrill.report import junit, publish
-from kubedrill.report.night import cell_results, views
+from kubedrill.report.night import cell_results, selection, views
 from kubedrill.report.night import directory as night_directory
 from kubedrill.report.night.model import NightSummary
 from kubedrill.results import history, nights, outcomes
@@ -118,7 +118,20 @@ def join(console: Console, directory: Path) -> int:
     with night_directory.lock(directory):
         summary = night_directory.refresh(directory)
     _print_summary(console, summary, directory)
+    # If tonight's parts were refused for a used directory, its old parts must not pass for them.
+    if summary.verdict == outcomes.PASSED and _is_over(found.readable.values()):
+        console.line("INCONCLUSIVE: these parts are of an earlier night; none is of tonight")
+        return outcomes.EXIT_STATUS[outcomes.INCONCLUSIVE]
     return outcomes.EXIT_STATUS[summary.verdict]
+
+
+def _is_over(parts: Iterable[NightPart]) -> bool:
+    now = datetime.now(UTC)
+    return all(selection.is_of_earlier_night(part, now, _read_night_id()) for part in parts)
+
+
+def _read_night_id() -> str:
+    return os.environ.get("KUBEDRILL_NIGHT_ID", "")
 
 
 def _print_summary(console: Console, summary: NightSummary, directory: Path) -> None:
@@ -128,7 +141,7 @@ def _print_summary(console: Console, summary: NightSummary, directory: Path) -> 
 
 def _begin_part(plan: NightPlan) -> NightPart:
     now = datetime.now(UTC)
-    night_id = os.environ.get("KUBEDRILL_NIGHT_ID", "")
+    night_id = _read_night_id()
     return NightPart(plan, started=now, updated=now, state="running", results=(), night_id=night_id)
 
 

@@ -50,6 +50,9 @@ def build_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixPla
         else:
             name = _name_job(combination, {job.name.casefold() for job in jobs})
             jobs.append(_build_job(name, combination, result, table))
+    for version in sorted({str(job.cell["kubernetes"]) for job in jobs}):
+        for warning in versions.warn_if_untested(version):
+            console.say(warning)
     return MatrixPlan(tuple(jobs), tuple(skipped))
 
 

@@ -14,12 +14,16 @@ from kubedrill.results import run as runs
 from kubedrill.results.nights import CellResult, CellVerdict, NightCell
 from kubedrill.results.outcomes import DrillOutcome
 
+# A failed command ends with its error, and a run with its notes on the harm.
+_MAX_DETAILS = 5
+
 
 def build_result(cell: NightCell, outcome: DrillOutcome) -> CellResult:
     """Return what the outcome alone tells."""
     verdict = cast(CellVerdict, nights.judge_strictly(outcome).verdict)
     sentence = _name_own_verdict(outcome, outcome.reason)
-    return CellResult(cell.row, cell.variant, verdict, sentence, causes=outcome.evidence)
+    details = outcome.evidence[-_MAX_DETAILS:]
+    return CellResult(cell.row, cell.variant, verdict, sentence, details=details)
 
 
 def add_report(result: CellResult, outcome: DrillOutcome, directory: Path) -> CellResult:
@@ -28,6 +32,8 @@ def add_report(result: CellResult, outcome: DrillOutcome, directory: Path) -> Ce
     summary = compose.summarize(run, stored.read(run, directory))
     sentence = _name_own_verdict(outcome, summary.sentence)
     result = replace(result, sentence=sentence, causes=summary.causes, report=directory.name)
+    if run.verdict != outcomes.PASSED:
+        result = replace(result, details=summary.notes[-_MAX_DETAILS:])
     row = _find_main_row(run, summary)
     if row is None:
         return result
@@ -46,7 +52,7 @@ def _find_main_row(run: runs.Run, summary: RunSummary) -> LimitRow | None:
     """Return the row with the main figure, by a rule that picks the same one each night.
 
     That is the first missed limit. After a pass, it is the first row of the user's Services, or
-    else of a probe that had to recover, or else of all.
+    else of a probe that had to recover, or else of any probe, or else of all.
     """
     measured = [row for row in summary.rows if row.measured]
     if summary.verdict != outcomes.PASSED:
@@ -54,5 +60,5 @@ def _find_main_row(run: runs.Run, summary: RunSummary) -> LimitRow | None:
         return next((row for row in measured if row.mark in ("FAIL", "undecided")), None)
     recovering = {item.rule.get("lane") for item in run.requirements if item.kind == RECOVERY_TIME}
     rows = [row for row in measured if row.mark != "on purpose"]
-    rows.sort(key=lambda row: (not row.is_user_service, row.probe not in recovering))
+    rows.sort(key=lambda row: (not row.is_user_service, row.probe not in recovering, not row.probe))
     return next(iter(rows), None)

@@ -106,6 +106,7 @@ def _show_cells(
                 worst.figure,
                 worst.figure_name,
                 link=worst.report,
+                details=worst.details,
             )
     return shown
 

@@ -32,6 +32,8 @@ def lock(directory: Path) -> contextlib.AbstractContextManager[None]:
 
 def require_own_files(directory: Path) -> None:
     """Raise InvalidSpec if writing the summary would replace a file of the user's."""
+    if directory.exists() and not directory.is_dir():
+        raise InvalidSpec(f"the file {directory} cannot hold a night", todo=["name a directory"])
     writable.require_directory(directory)
     for file in (directory / PAGE, directory / MARKDOWN):
         is_ours = file.is_file() and views.MARK.encode() in file.read_bytes()[:100]

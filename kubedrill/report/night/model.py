@@ -25,6 +25,7 @@ class ShownCell:
     figure_name: str = ""
     link: str = ""
     before: str = ""
+    details: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:

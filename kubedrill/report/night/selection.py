@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from kubedrill.results.nights import PARTS, FoundParts, NightPart
 
@@ -19,18 +19,22 @@ def select_parts(found: FoundParts) -> tuple[Mapping[str, NightPart], list[str]]
     for name, part in newest_first[1:]:
         newest_name, newest = newest_first[0]
         began = min(other.started for other in counted.values())
-        if part.night_id and newest.night_id:
-            is_earlier = part.night_id != newest.night_id
-        else:
-            is_earlier = began - part.updated > MAX_PAUSE
         if not part.plan.is_same_as(newest.plan):
             problems.append(
-                f"{PARTS}/{name} does not count: it ran another plan than {PARTS}/{newest_name}"
+                f"{PARTS}/{name} does not count: it ran another file, or other drills, "
+                f"than {PARTS}/{newest_name}"
             )
-        elif is_earlier:
+        elif is_of_earlier_night(part, began, newest.night_id):
             problems.append(
                 f"{PARTS}/{name} does not count: it is of an earlier night, {part.started:%Y-%m-%d}"
             )
         else:
             counted[name] = part
     return counted, problems
+
+
+def is_of_earlier_night(part: NightPart, began: datetime, night_id: str) -> bool:
+    """Return whether a part is older than the night with this beginning and ID."""
+    if part.night_id and night_id:
+        return part.night_id != night_id
+    return began - part.updated > MAX_PAUSE

@@ -57,6 +57,7 @@ def _format_section(section: NightSection) -> Iterator[str]:
     for cell in section.cells:
         yield f"- {_format_verdict(cell)} {_escape(_describe_finding(cell))}"
         yield from (f"  - Cause: {_escape(cause)}" for cause in cell.causes)
+        yield from (f"  - {_escape(detail)}" for detail in cell.details)
     yield from (f"- {_escape(line)}" for line in section.lines)
 
 
@@ -91,7 +92,9 @@ def _escape(text: str) -> str:
 
 
 def print_summary(summary: NightSummary, directory: Path, console: Console) -> None:
-    console.line(f"\n{summary.title}")
+    console.line(
+        f"\n{summary.title} ({summary.origin})" if summary.origin else f"\n{summary.title}"
+    )
     console.line(summary.headline)
     for problem in summary.problems:
         console.line(f"  {problem}")
@@ -114,6 +117,8 @@ def _print_section(section: NightSection, directory: Path, console: Console) -> 
         console.line(f"  {_name_verdict(cell)} {_describe_finding(cell)}")
         for cause in cell.causes:
             console.line(f"    cause: {cause}")
+        for detail in cell.details:
+            console.line(f"    {detail}")
         if cell.link:
             console.line(f"    report: {directory / unquote(cell.link)}")
     for line in section.lines:

@@ -145,7 +145,8 @@ def _blame_pods(
 
     dead = [pod for pod in serving if _was_down(pod.node, failing_times, history)]
     if dead:
-        cause = f"{_count_pods(dead, serving)} ran on {_list_nodes(dead)}, which was down"
+        verb = "was" if len({pod.node for pod in dead}) == 1 else "were"
+        cause = f"{_count_pods(dead, serving)} ran on {_list_nodes(dead)}, which {verb} down"
         if dead == serving:
             return cause
         return f"{cause}, but Kubernetes went on sending requests there"

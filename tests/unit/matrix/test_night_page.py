@@ -318,3 +318,29 @@ def test_flags_that_do_not_fit(flags: dict[str, object], message: str) -> None:
     defaults = {"out": None, "join": None, "runs": False, "has_other_flag": False}
     with pytest.raises(InvalidSpec, match=message):
         matrix.check_night_flags(**(defaults | flags))
+
+
+def test_the_output_of_an_error_is_short_and_is_no_cause(out: Path) -> None:
+    evidence = tuple(f"line {number}" for number in range(17))
+    run_part(out, endings={"patch 1.33": replace(FAILS, evidence=evidence)})
+    _, *details = read_section(join(out)[1], "Did not pass")
+    assert details == [f"  - line {number}" for number in range(12, 17)]
+
+
+def test_a_night_that_is_over_says_nothing_about_tonight(
+    out: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("KUBEDRILL_NIGHT_ID", "7")
+    run_part(out)
+    move_to_yesterday(out / "parts/all")
+    assert join(out)[0] == 0
+    monkeypatch.delenv("KUBEDRILL_NIGHT_ID")
+    status, markdown = join(out)
+    assert (status, "PASSED: 4 passed" in markdown) == (3, True)
+    assert "INCONCLUSIVE: these parts are of an earlier night" in capsys.readouterr().out
+
+
+def test_a_file_is_no_directory_for_a_night(out: Path) -> None:
+    out.write_text("mine")
+    with pytest.raises(InvalidSpec, match="cannot hold a night"):
+        run_part(out)

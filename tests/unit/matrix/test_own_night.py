@@ -464,3 +464,8 @@ class TestForms:
         text = (paths.repository() / page).read_text().split("```yaml\n")[1].split("```")[0]
         file = drill_file.read(write(text), flags.list_flags(scenario), os.environ)
         assert file.entries
+
+
+def test_the_check_warns_of_an_untested_version(capsys: pytest.CaptureFixture[str]) -> None:
+    plan('{axes: {kubernetes: ["1.34", "1.99"]}, drills: {hello: {}, drain: {}}}')
+    assert capsys.readouterr().out.count("and not with 1.99") == 1
