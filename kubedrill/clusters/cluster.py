@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import difflib
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,6 +18,8 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.kube import network
 from kubedrill.kube.access import kubeconfig, kubeconfig_files
+from kubedrill.kube.client import Kube
+from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers import record, speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders
@@ -27,6 +29,7 @@ from kubedrill.providers.kubernetes.provider import KubernetesProvider
 from kubedrill.providers.record import Task
 from kubedrill.providers.vagrant.provider import VagrantProvider
 from kubedrill.system import paths
+from kubedrill.system.wait import Clock
 from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
@@ -44,6 +47,11 @@ class Platform:
     docker: Docker
     provider: Provider
     missing: frozenset[str]
+    environment: Environment = REAL
+
+    def attach(self, name: str) -> Cluster:
+        """Return the handle of an existing cluster, in this platform's environment."""
+        return attach(self.provider, name, self.environment)
 
     # Name of earlier releases.
     engine = OldName("docker")
@@ -84,6 +92,12 @@ class Cluster:
     removing: str = ""
     installing: str = ""
     parts: Parts = ()
+    environment: Environment = field(default=REAL, compare=False, repr=False)
+
+    @property
+    def clock(self) -> Clock:
+        """The clock of each wait for this cluster."""
+        return self.environment.clock
 
     @property
     def slowdown(self) -> float:
@@ -220,6 +234,16 @@ class Cluster:
             f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {command}"]
         )
 
+    def open_api(self, timeout: float, admin_conf: str = "") -> Kube:
+        """Return an administrator's client of the API.
+
+        Args:
+            timeout: seconds that a request may take, if the nodes are not slow.
+            admin_conf: a kubeconfig to use in place of the one that a control plane has now.
+        """
+        text = admin_conf or self.admin_conf()
+        return self.environment.api_client(text, timeout=self.limit(timeout))
+
     # Name of earlier releases.
     made = OldName("measurement_tags")
 
@@ -235,7 +259,7 @@ def local_platform(console: Reporter) -> Platform:
     return Platform(docker, providers, missing)
 
 
-def attach(provider: Provider, name: str) -> Cluster:
+def attach(provider: Provider, name: str, environment: Environment = REAL) -> Cluster:
     """Return the handle of an existing cluster.
 
     Raises:
@@ -265,6 +289,7 @@ def attach(provider: Provider, name: str) -> Cluster:
         removing=stored.unfinished.get("remove-node", ""),
         installing=stored.unfinished.get("install", ""),
         parts=stored.parts,
+        environment=environment,
     )
 
 

@@ -18,6 +18,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.kube.components.static_pods import STATIC_PODS
+from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import STORES
@@ -71,7 +72,13 @@ class FakeProvider:
         self.aside: dict[str, dict[str, Stored]] = {}
 
     def lab(
-        self, planes: int = 0, workers: int = 0, *, etcd: int = 0, balancer: bool = False
+        self,
+        planes: int = 0,
+        workers: int = 0,
+        *,
+        etcd: int = 0,
+        balancer: bool = False,
+        environment: Environment = REAL,
     ) -> Cluster:
         """Create the cluster 'lab', whose nodes have their usual names and addresses."""
         roles: dict[Role, tuple[int, int]] = {
@@ -91,7 +98,7 @@ class FakeProvider:
                 )
                 self.create_node("lab", spec)
         spec = ClusterSpec().model_copy(update={"control_planes": planes, "workers": workers})
-        return Cluster(spec, tuple(self.nodes("lab")), 6443)
+        return Cluster(spec, tuple(self.nodes("lab")), 6443, environment=environment)
 
     def lose(self, name: str) -> None:
         """Take a node away and leave its disk, as `docker system prune` does."""
