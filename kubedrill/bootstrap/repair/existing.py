@@ -47,6 +47,11 @@ class ExistingNodes:
     unjoined: Sequence[Node] = ()
     vanished: Sequence[Node] = ()
 
+    @property
+    def kept(self) -> dict[str, Node]:
+        """The nodes that are not replaced."""
+        return {**self.joined, **self.reset}
+
 
 def find_existing(
     provider: Provider, spec: ClusterSpec, console: Reporter, guard: Guard = lambda _: None

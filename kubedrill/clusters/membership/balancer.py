@@ -17,6 +17,7 @@ from kubedrill.clusters import up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import registry
 from kubedrill.clusters.membership import endpoint
+from kubedrill.clusters.up_phases import node_images
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import facts
@@ -79,7 +80,7 @@ def _start_balancer_node(platform: Platform, cluster: Cluster, console: Reporter
     existing_balancers = {
         node.name: node for node in filter_by_role(cluster.nodes, "load-balancer")
     }
-    images = up.ensure_node_images(platform, cluster.spec, console)
+    images = node_images.ensure_node_images(platform, cluster.spec, console)
     bring_up = up.bring_up(platform, cluster, images, console, existing_balancers)
     return bring_up.start_balancer()
 

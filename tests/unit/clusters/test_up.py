@@ -11,8 +11,8 @@ from cluster_world import World
 
 from kubedrill.bootstrap import bringup, kubeadm_config, node_specs
 from kubedrill.clusters import cluster, lifecycle
-from kubedrill.clusters import up as bring_up
 from kubedrill.clusters.add_ons import hollow_nodes
+from kubedrill.clusters.up_phases import node_images, spec_add_ons
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import cpu, facts
@@ -71,7 +71,7 @@ class TestUp:
     def test_hollow_nodes_are_a_figure_of_their_own(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(bring_up, "Kube", lambda *_, **__: None)
+        monkeypatch.setattr(spec_add_ons, "Kube", lambda *_, **__: None)
         monkeypatch.setattr(hollow_nodes, "add", lambda *_: cpu.TimeAndLoad(20.44, 0.9, 0.01))
         world.up(ClusterSpec(hollow=20))
         world.up(ClusterSpec(hollow=20))
@@ -123,10 +123,10 @@ class TestUp:
             node_specs, "images_for_vms", lambda _docker, _built, _console, driver: driver
         )
         monkeypatch.setattr("kubedrill.host.vms.vm_drivers.resolve_driver", lambda _: first)
-        assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
+        assert node_images.ensure_node_images(world.lab, spec, world.console) == first
         world.provider.create_network(spec.name, NetworkSpec("172.28.1.0/24", {"vm-driver": first}))
         monkeypatch.setattr("kubedrill.host.vms.vm_drivers.resolve_driver", lambda _: later)
-        assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
+        assert node_images.ensure_node_images(world.lab, spec, world.console) == first
 
     @pytest.mark.parametrize(
         "missing", [frozenset(), frozenset({"SYS_RESOURCE"}), frozenset({"SYS_TIME"})]
@@ -135,7 +135,7 @@ class TestUp:
         self, world: World, missing: frozenset[str]
     ) -> None:
         lab = replace(world.lab, missing=missing)
-        made = bring_up.ensure_node_images(lab, ClusterSpec(), world.console)
+        made = node_images.ensure_node_images(lab, ClusterSpec(), world.console)
         assert made.machine.can_lower_oom_score is ("SYS_RESOURCE" not in missing)
 
     def test_its_subnet_overlaps_nothing(

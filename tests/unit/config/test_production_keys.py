@@ -14,7 +14,7 @@ import yaml
 from bringup_world import MACHINE, MADE
 
 from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
-from kubedrill.clusters.up import require_supported_skew
+from kubedrill.clusters.up_phases.kubernetes_version import require_supported_skew
 from kubedrill.config import ipv6
 from kubedrill.config.node_settings import ZONE, NodeSettings
 from kubedrill.config.spec import ClusterSpec

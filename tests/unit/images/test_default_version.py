@@ -8,7 +8,7 @@ import pytest
 from build_world import Machine
 
 from kubedrill.bootstrap.repair import existing
-from kubedrill.clusters import up
+from kubedrill.clusters.up_phases import kubernetes_version
 from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import spec_loader, versions
 from kubedrill.config.versions import DEFAULT
@@ -133,13 +133,13 @@ def test_an_upgrade_to_the_pinned_patch_gets_no_other() -> None:
 @pytest.mark.parametrize(("kubelet", "version"), [("1.33", "1.34.3"), ("1.36", "1.37")])
 def test_the_default_suits_a_worker_with_its_own_version(kubelet: str, version: str) -> None:
     asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": kubelet}}})
-    assert up._choose_version_for_workers(asked).wanted_kubernetes() == version
+    assert kubernetes_version.choose_for_workers(asked).wanted_kubernetes() == version
 
 
 def test_a_worker_that_no_default_suits_is_refused() -> None:
     asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": "1.30"}}})
     with pytest.raises(InvalidSpec, match="does not suit"):
-        up._choose_version_for_workers(asked)
+        kubernetes_version.choose_for_workers(asked)
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters import up
 from kubedrill.clusters.cluster import Platform
+from kubedrill.clusters.up_phases import new_cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy
 from kubedrill.host import facts
@@ -49,7 +49,7 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
     engine: Any = FakeEngine(FakeProvider())
 
     def make(spec: ClusterSpec) -> None:
-        up._create_network(Platform(engine, provider, frozenset()), spec, made_of, {})
+        new_cluster.create_network(Platform(engine, provider, frozenset()), spec, made_of, {})
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(make, [ClusterSpec(name=name) for name in ("one", "two")]))
