@@ -34,6 +34,7 @@ class World:
         self.said: list[str] = []
         self.answers: dict[str, Result] = {}
         self.reachable = True
+        self.shuts_down = True
         self.up_fails = False
         self.written: dict[str, str] = {}
         self.volume = False
@@ -178,7 +179,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
             if not made.reachable:
                 raise Unreachable("it does not respond", evidence=["No route to host"])
             made.said.append(" ".join(argv))
-            if argv[-1] == "poweroff":
+            if argv[-1] == "poweroff" and made.shuts_down:
                 made.vms["kubedrill-lab-worker-1"] = "stopped"
             program = argv[3] if argv[0] == "timeout" else argv[0]
             return made.answers.get(program, Result(0, "", ""))

@@ -31,7 +31,7 @@ from kubedrill.system.wait import until
 
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
 # gives one service.
-_STOP_SECONDS = 180
+STOP_TIMEOUT = 180
 # Seconds that ssh waits beyond a command's own timeout, in case the VM has stopped responding.
 _SSH_MARGIN_SECONDS = 90
 _JOURNAL_FLAGS = ["--no-pager", "--output=short-precise"]
@@ -142,12 +142,12 @@ class VagrantNode(NamedNode):
         if self.state() == "stopped":
             return
         self._require_running()  # raises if the node is paused
-        with contextlib.suppress(Unreachable, CommandFailed):
+        with contextlib.suppress(Unreachable, CommandFailed, TimedOut):
             self._ssh.command(["systemctl", "--no-block", "poweroff"], timeout=60)
             until(
                 self.state,
                 lambda current_state: (current_state == "stopped", f"it is {current_state}"),
-                within=_STOP_SECONDS,
+                within=STOP_TIMEOUT,
                 every=0.5,
                 what=f"the shutdown of {self.name}",
             )

@@ -123,6 +123,15 @@ class TestStates:
         node.stop()
         assert node.state() == "stopped"
 
+    def test_one_whose_shutdown_hangs_is_switched_off(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(vagrant_node, "STOP_TIMEOUT", 0)
+        world.shuts_down = False
+        node = world.node()
+        node.stop()
+        assert node.state() == "stopped"
+
     def test_a_start_waits_for_ssh(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
         node = world.node()
         node.kill()
