@@ -234,13 +234,13 @@ class SilenceConnections(OnNodes):
 
 
 def join_plans(plans: Sequence[Plan]) -> Plan:
-    """Combine the plans of one change on several nodes. Only the first plan's needs are tested."""
+    """Combine the plans of one change on several nodes."""
     return Plan(
         before=tuple(check for plan in plans for check in plan.before),
         inject=tuple(action for plan in plans for action in plan.inject),
         undo=tuple(action for plan in plans for action in plan.undo),
         healed=tuple(check for plan in plans for check in plan.healed),
-        needs=plans[0].needs,
+        needs=tuple(need for plan in plans for need in plan.needs),
     )
 
 

@@ -7,11 +7,12 @@ from typing import Any
 
 import faulty_world
 import pytest
+from fake_provider import FakeProvider
 from faulty_world import World, broken_while
 
 from kubedrill.errors import NotFound
 from kubedrill.faults.model import Command, Fault, Plan, Target
-from kubedrill.faults.network import DropForward, PacketLoss, Partition
+from kubedrill.faults.network import DropForward, PacketLoss, Partition, SilenceConnections
 from kubedrill.faults.node.nodes import KillNode, PowerOff, StopDocker, StopNode
 from kubedrill.faults.node.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
 from kubedrill.faults.node.scheduling import Cordon, Drain
@@ -271,3 +272,9 @@ class TestPlans:
             plans(world, KillNode("worker-9"))
         with pytest.raises(ValueError, match="from itself"):
             plans(world, Partition("worker-1", ("lab-worker-1",)))
+
+
+def test_a_fault_on_several_nodes_needs_its_means_on_each() -> None:
+    fault = SilenceConnections(("control-plane-1", "control-plane-2"))
+    (plan,) = fault.plans(FakeProvider().lab(planes=2), "0badcafe")
+    assert plan.needs == (("lab-control-plane-1", "nft_ct"), ("lab-control-plane-2", "nft_ct"))
