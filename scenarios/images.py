@@ -96,9 +96,9 @@ def roll_out_a_missing_image(lab: Lab, nodes: Sequence[Node], *, repair: bool) -
         began_at = _start_rollout(lab, MISSING_IMAGE)
         stuck_pod = _await_failed_pull(lab)
         _diagnose(lab, stuck_pod)
-        serving_pods = _require_stalled_rollout(lab)
+        _require_stalled_rollout(lab)
         if repair:
-            _build_and_load(lab, serving_pods)
+            _build_and_load(lab)
         lab.from_now()
         _await_rollout(
             lab,
@@ -194,8 +194,8 @@ def _diagnose(lab: Lab, pod: PulledPod) -> None:
     )
 
 
-def _require_stalled_rollout(lab: Lab) -> list[PulledPod]:
-    """Require that the old version serves while the rollout is stuck. Return the serving pods."""
+def _require_stalled_rollout(lab: Lab) -> None:
+    """Require that the old version serves while the rollout is stuck."""
     lab.expect(
         "the kubelet waits longer before each new pull (ImagePullBackOff)",
         lambda: _list_pods(lab),
@@ -216,9 +216,8 @@ def _require_stalled_rollout(lab: Lab) -> list[PulledPod]:
     lab.require(
         "kubectl reports that the rollout makes no progress",
         rollout.status != 0,
-        rollout.output.strip().splitlines()[0][:160],
+        rollout.output.strip().partition("\n")[0][:160],
     )
-    return serving_pods
 
 
 def _configure_mirror(lab: Lab, nodes: Sequence[Node], cache: Registry) -> None:
@@ -263,7 +262,9 @@ def _require_pull_without_upstream(
     lab: Lab, nodes: Sequence[Node], host: Node, upstream: Registry
 ) -> None:
     """Stop the upstream registry on its host, and pull the image on a node that lacks it."""
-    node = next(node for node in nodes if not _has_image(node, CACHED_IMAGE))
+    node = min(nodes, key=lambda node: _has_image(node, CACHED_IMAGE))
+    if _has_image(node, CACHED_IMAGE):  # the pods have run on every node
+        node.run(["crictl", "rmi", CACHED_IMAGE])
     lab.command(f"systemctl stop {upstream.unit}     (on {host.name})")
     host.run(["systemctl", "stop", upstream.unit])
     lab.command(f"crictl pull {CACHED_IMAGE}     (on {node.name})")
@@ -302,21 +303,20 @@ def _await_rollout(
     )
 
 
-def _build_and_load(lab: Lab, serving_pods: Sequence[PulledPod]) -> None:
+def _build_and_load(lab: Lab) -> None:
     """Build the missing image from a serving pod's program, and load it as `invoke load` does."""
     lab.say(
         "repair it without a registry: build the image on your machine, and load it on every node"
     )
     lab.command(f"invoke load hello-2.tar --name {lab.cluster.spec.name}")
-    pod = next(iter(serving_pods))
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
-        archive = _build_archive(lab, pod, MISSING_IMAGE, Path(directory))
+        archive = _build_archive(lab, MISSING_IMAGE, Path(directory))
         load.archive(archive, lab.cluster.nodes)
 
 
 def _build_and_push(lab: Lab, upstream: Registry) -> None:
     with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
-        archive = _build_archive(lab, _list_pods(lab)[0], CACHED_IMAGE, Path(directory))
+        archive = _build_archive(lab, CACHED_IMAGE, Path(directory))
         push.push(archive, upstream.url, "hello", "3", lab.say, lab.cluster.proxy)
 
 
@@ -325,12 +325,23 @@ def _read_catalog(lab: Lab, server: Registry) -> list[str]:
     return push.catalog(server.url, lab.say, lab.cluster.proxy)
 
 
-def _build_archive(lab: Lab, pod: PulledPod, image: str, directory: Path) -> Path:
+def _await_serving_pod(lab: Lab) -> PulledPod:
+    pods = lab.expect(
+        "a pod serves, from which to copy the program",
+        lambda: [pod for pod in _list_pods(lab) if pod.ready],
+        lambda pods: (bool(pods), f"{len(pods)} ready"),
+        within=30,
+    )
+    return pods[0]
+
+
+def _build_archive(lab: Lab, image: str, directory: Path) -> Path:
     """Build an OCI archive of `image` in `directory`, and return its path.
 
     The image contains the binary of a running pod, copied through /proc, so nothing has to be
     compiled. A file with the image's name makes it differ from all existing images.
     """
+    pod = _await_serving_pod(lab)
     node = lab.node(pod.node)
     print_program = (
         f"id=$(crictl ps --quiet --label io.kubernetes.pod.name={pod.name} --name hello) && "

@@ -74,6 +74,7 @@ class CacheLab(DrillLab):
         self.image = "old"
         super().__init__(FakeProvider(script=self.answer).lab(planes=1, workers=1))
         self.having: set[str] = set()
+        self.hosts = ["lab-worker-1"]
         self.upstream_runs = True
         monkeypatch.setattr(
             drill.registry,
@@ -100,7 +101,7 @@ class CacheLab(DrillLab):
 
     def set(self, image: str) -> None:
         """Roll out an image; only what can be pulled is."""
-        if image.startswith("kubedrill.test/") and not self.pull("lab-worker-1"):
+        if image.startswith("kubedrill.test/") and not all(map(self.pull, self.hosts)):
             return
         self.image = image
 
@@ -124,6 +125,8 @@ class CacheLab(DrillLab):
             return Result(0, "it\n" if node.name in self.having else "", "")
         if call.argv[:2] == ("systemctl", "stop"):
             self.upstream_runs = False
+        if call.argv[:2] == ("crictl", "rmi"):
+            self.having.remove(node.name)
         if call.argv[:2] == ("crictl", "pull"):
             return Result(0 if self.pull(node.name) else 1, "", "")
         return Result(0, "", "")
@@ -134,8 +137,10 @@ class CacheLab(DrillLab):
 
     def expect(
         self, what: str, read: Callable[[], Any], check: Callable[[Any], tuple[bool, str]], **_: Any
-    ) -> None:
-        self.required[what] = check(read())[0]
+    ) -> Any:
+        state = read()
+        self.required[what] = check(state)[0]
+        return state
 
 
 class TestPullThrough:
@@ -167,9 +172,20 @@ class TestPullThrough:
         assert (
             lab.told[0] == "let lab-control-plane-1 run the registries upstream, cache for a while"
         )
-        assert len(lab.required) == 5
+        assert len(lab.required) == 6
         assert [text for text, ok in lab.required.items() if not ok] == []
         assert lab.having == {"lab-worker-1", "lab-control-plane-1"}
+
+    def test_pods_may_run_on_every_node(
+        self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        lab = CacheLab(drill, monkeypatch)
+        lab.hosts.append("lab-control-plane-1")
+        drill.roll_out_through_a_cache(lab, lab.cluster.nodes, pointed=True)
+        assert all(lab.required.values())
+        assert ("crictl", "rmi", drill.CACHED_IMAGE) in [
+            call.argv for call in lab.node("control-plane-1").calls
+        ]
 
     def test_nodes_that_are_not_pointed_at_it_get_nothing(
         self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch
