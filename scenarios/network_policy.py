@@ -45,6 +45,9 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
         dig_status == DIG_TIMED_OUT,
         f"dig exited with {dig_status}",
     )
+    # The probe pod is in another namespace, whose traffic these policies must not touch.
+    lab.require_downtime("pod-dns", at_most=0)
+    lab.require_downtime("api-read", at_most=2)
 
 
 DENY_ALL_SPEC = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
