@@ -258,7 +258,7 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.scenario.verdict": _RULES,
     "kubedrill.selfhosting": ("kubedrill.faults.control_plane.selfhosting_manifests",),
     "kubedrill.slowness": ("kubedrill.providers.speed", "kubedrill.bootstrap.slow_nodes"),
-    "kubedrill.spec": ("kubedrill.config.spec", "kubedrill.config.spec_loader"),
+    "kubedrill.spec": ("kubedrill.config.spec", "kubedrill.loading.spec_loader"),
     "kubedrill.tasking": ("kubedrill.cli.invoke",),
     "kubedrill.there": ("kubedrill.bootstrap.repair.existing",),
     "kubedrill.trends": (),

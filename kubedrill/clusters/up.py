@@ -298,7 +298,7 @@ class _UpRun:
     def _check_exit(self) -> None:
         if self.spec.imported.addresses:
             from kubedrill.application import objects
-            from kubedrill.clusters import exit_check
+            from kubedrill.twin.running import exit_check
 
             user_objects = objects.objects(self.user_manifests.manifests)
             exit_check.require_no_source_address(self.spec, user_objects)
@@ -360,9 +360,20 @@ class _UpRun:
         # A twin also gets the settings that were edited by hand on production's nodes.
         is_twin = bool(self.spec.imported.like)
         if is_twin:
-            from kubedrill.clusters import hand_edits
+            self._apply_hand_edits()
 
-            hand_edits.apply(self._attach(), self.console)
+    def _apply_hand_edits(self) -> None:
+        from kubedrill.clusters import lifecycle
+        from kubedrill.twin.running import hand_edits
+
+        cluster = self._attach()
+
+        def await_health(since: float, restarted: list[str]) -> None:
+            lifecycle.wait_until_healthy(
+                cluster, self.console, booted=[], since=since, resumed=restarted
+            )
+
+        hand_edits.apply(cluster, self.console, await_health)
 
     def _warn_about_host_sysctls(self, cluster: Cluster) -> None:
         """Warn if the user's pods could change the kernel settings of the host."""

@@ -1,5 +1,5 @@
 """Read and validate the settings of a cluster, from kubedrill's files or those of other tools.
 
-Start with `spec.py`, which defines the settings, and `spec_loader.py`, which reads them. A node's
+Start with `spec.py`, which defines the settings, and which the package `loading` fills. A node's
 "key" is its name without the cluster's prefix, such as 'worker-1'.
 """

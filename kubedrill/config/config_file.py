@@ -119,8 +119,13 @@ class ConfigFile:
         self.is_kubeadms = is_kubeadms
         self._root = root
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
-        # The user may never have seen a twin's generated file, so messages do not cite its lines.
-        self.is_from_twin = False
+        # If this file is a part of a saved twin: the names of that twin's own files.
+        self.twin_files: Sequence[str] = ()
+
+    @property
+    def is_from_twin(self) -> bool:
+        """The user may never have seen a twin's file, so messages do not cite its lines."""
+        return bool(self.twin_files)
 
     def translated(
         self, content: dict[str, Any], origins: Mapping[tuple[object, ...], tuple[object, ...]]
@@ -134,7 +139,7 @@ class ConfigFile:
         """
         file = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
         file._origins = origins
-        file.is_from_twin = self.is_from_twin
+        file.twin_files = self.twin_files
         return file
 
     def without_origin(self, name: str) -> ConfigFile:

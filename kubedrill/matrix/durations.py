@@ -7,8 +7,8 @@ import statistics
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from kubedrill.config.spec_loader import load as load_spec
 from kubedrill.config.versions import minor_of
+from kubedrill.loading.spec_loader import load as load_spec
 from kubedrill.results.history import EMULATED, PACKAGES, Record, kind_of_cluster
 
 # The minimum number of earlier runs. With fewer, the estimate in matrix.toml is used.

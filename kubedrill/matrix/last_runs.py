@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.config.spec_loader import load as load_spec
 from kubedrill.config.versions import minor_of
+from kubedrill.loading.spec_loader import load as load_spec
 from kubedrill.matrix.config import Cell
 from kubedrill.matrix.plan import Job
 from kubedrill.report.combinations import Combination

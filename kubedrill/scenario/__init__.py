@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
+from kubedrill.loading.spec_loader import load
 from kubedrill.scenario.settings import merge, parse, read_file, read_pairs
 
 if TYPE_CHECKING:

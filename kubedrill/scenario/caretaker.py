@@ -15,7 +15,6 @@ from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
-from kubedrill.config.adapting import twin_edits
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import TimeAndLoad
@@ -35,7 +34,8 @@ from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.terminal.console import Console
-from kubedrill.twin import omissions
+from kubedrill.twin.running import omissions
+from kubedrill.twin.saved import twin_edits
 
 _REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits", "missing_plugin"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)

@@ -10,13 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.config import config_file, foreign
-from kubedrill.config.adapting import twin_edits
 from kubedrill.config.differences import describe_overrides
 from kubedrill.config.spec import ClusterSpec, did_you_mean, key_of
-from kubedrill.config.spec_loader import load
-from kubedrill.config.spec_loader import merge as merge
-from kubedrill.config.twins import twin_directory, twin_settings
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
+from kubedrill.loading.spec_loader import merge as merge
+from kubedrill.twin.saved import twin_directory, twin_edits, twin_settings
 
 # Repeating one of these settings adds an item to a list. For all others, the last value counts.
 _LIST_SETTINGS = (("network", "values"), ("network", "manifests"))

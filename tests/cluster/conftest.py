@@ -12,9 +12,9 @@ import pytest
 
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import spec_loader
 from kubedrill.host import facts
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.providers import speed
 from kubedrill.terminal.console import Console
 

@@ -14,11 +14,11 @@ from typing import Any, cast
 import yaml
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
-from kubedrill.config.twins import twin_directory
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
+from kubedrill.loading.spec_loader import load
 from kubedrill.system.paths import repository
-from kubedrill.twin import saving, survey
+from kubedrill.twin.saved import twin_directory
+from kubedrill.twin.source import saving, survey
 
 RECORDED = json.loads((repository() / "tests" / "data" / "twin" / "kind.json").read_text())
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"

@@ -10,8 +10,8 @@ import pytest
 from stored_data import Item
 
 from kubedrill.clusters.data import node_files
-from kubedrill.config import spec_loader
 from kubedrill.errors import CommandFailed
+from kubedrill.loading import spec_loader
 from kubedrill.system.shell import Result
 
 PLANE, WORKER, OTHER = "lab-control-plane-1", "lab-worker-1", "lab-worker-2"

@@ -17,7 +17,6 @@ from kubedrill.bench.figures import ResourceUsage
 from kubedrill.bench.kind import config, image
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health.usage import DISK, MEMORY
-from kubedrill.config import spec_loader
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.host import facts
@@ -27,6 +26,7 @@ from kubedrill.images.nodes import rootfs
 from kubedrill.kube import checks, client, network
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of

@@ -20,12 +20,13 @@ from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs as collecting
 from kubedrill.clusters.up import up as bring_up
-from kubedrill.config import spec, spec_loader
+from kubedrill.config import spec
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import kubectl
 from kubedrill.kube.access import kubeconfig as user_config
 from kubedrill.kube.access import kubeconfig_files
+from kubedrill.loading import spec_loader
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import dry_run, live_line, shell
 from kubedrill.system.paths import expand_home
@@ -106,7 +107,7 @@ def _require_compatible_flags(
 
 def _load_twin_spec(console: Console, context: str, flags: Mapping[str, Any]) -> ClusterSpec:
     """Return the settings for a twin of the cluster of a context. Flags override them."""
-    from kubedrill.twin import saving
+    from kubedrill.twin.source import saving
 
     with saving.save_temporarily(context, console.say) as directory:
         twin_spec = _load_spec(console, str(directory), flags)
@@ -126,8 +127,8 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
         like: the kubeconfig context of the cluster to copy.
         has_other_flags: whether the user also gave flags that only apply to creating a cluster.
     """
-    from kubedrill.config.twins import twin_directory
-    from kubedrill.twin import saving
+    from kubedrill.twin.saved import twin_directory
+    from kubedrill.twin.source import saving
 
     if like is None or not target:
         raise InvalidSpec(

@@ -18,7 +18,7 @@ from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.cli.commands.remote_doctor import show_findings
 from kubedrill.clusters import cluster, surroundings
 from kubedrill.clusters.add_ons import hollow_nodes
-from kubedrill.config import spec, spec_loader
+from kubedrill.config import spec
 from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.errors import DaemonUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor as examination
@@ -34,6 +34,7 @@ from kubedrill.images.prebuilt import official_packages
 from kubedrill.images.saved import loaded as loaded_builds
 from kubedrill.images.saved import saving
 from kubedrill.images.selection import available
+from kubedrill.loading import spec_loader
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.results import porcupine

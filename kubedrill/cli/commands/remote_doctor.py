@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
 from kubedrill.cli.commands.clusters import convert_flags
-from kubedrill.config.spec_loader import load as load_spec
 from kubedrill.errors import NotFound
 from kubedrill.host.doctor import DoctorFinding, exit_code
+from kubedrill.loading.spec_loader import load as load_spec
 from kubedrill.remote import doctor, hosting, rights
 from kubedrill.remote.login import Login
 from kubedrill.results import stored_words

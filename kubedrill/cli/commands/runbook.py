@@ -6,7 +6,6 @@ import contextlib
 from collections.abc import Sequence
 
 from kubedrill.clusters import cluster as clusters
-from kubedrill.config import spec_loader
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import (
     BuildFailed,
@@ -16,6 +15,7 @@ from kubedrill.errors import (
     MissingPrerequisite,
 )
 from kubedrill.images import build
+from kubedrill.loading import spec_loader
 from kubedrill.providers.docker import daemon_host
 from kubedrill.runbooks import files, loading, placeholders, preparation, work
 from kubedrill.runbooks.ansible_versions import installed

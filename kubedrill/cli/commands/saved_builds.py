@@ -7,10 +7,11 @@ from collections.abc import Mapping
 
 from kubedrill.cli.commands import host
 from kubedrill.clusters import cluster
-from kubedrill.config import spec_loader, versions
+from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.saved import loaded, loading, saved_location, saving
 from kubedrill.images.saved.saved_build import Description
+from kubedrill.loading import spec_loader
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
 

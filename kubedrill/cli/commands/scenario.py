@@ -30,7 +30,7 @@ from kubedrill.system import dry_run
 from kubedrill.system.paths import expand_home
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console, several
-from kubedrill.twin import saving
+from kubedrill.twin.source import saving
 
 
 def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:

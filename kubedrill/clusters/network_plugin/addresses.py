@@ -19,10 +19,10 @@ from functools import cached_property
 from typing import Any
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.twins import source_addresses
-from kubedrill.config.twins.source_addresses import SourceAddresses, extend_path
 from kubedrill.kube.network import API_PORT, Addresses
 from kubedrill.kube.objects import Object
+from kubedrill.twin.saved import source_addresses
+from kubedrill.twin.saved.source_addresses import SourceAddresses, extend_path
 
 API_ENDPOINT = "API_ENDPOINT"
 POD_SUBNET = "POD_SUBNET"

@@ -11,11 +11,11 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from kubedrill.config.twins.source_addresses import list_texts
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 from kubedrill.providers.base import Node
 from kubedrill.terminal.terminal_text import printable
+from kubedrill.twin.saved.source_addresses import list_texts
 
 _FLANNEL_FLAG = re.compile(r"(?:^|\s)--?iface(-regex|-can-reach)?[= ](\S+)")
 _FLANNEL_PATH = re.compile(r"\.(FLANNELD_IFACE|canal_iface)$")

@@ -20,7 +20,6 @@ from kubedrill.application.releases import charts
 from kubedrill.application.sources import files, parsing, rendering
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.application.sources.rendering import HelmChart
-from kubedrill.clusters import exit_check
 from kubedrill.clusters.network_plugin.addresses import (
     API_ENDPOINT,
     AddressTranslator,
@@ -35,6 +34,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.kube import plugins
 from kubedrill.kube.network import API_PORT, Addresses
 from kubedrill.kube.objects import Object
+from kubedrill.twin.running import exit_check
 
 _USUAL_NAMESPACE = "kube-system"
 # Dummy addresses for the check, when the nodes' subnet is not chosen yet. RFC 5737 reserves this

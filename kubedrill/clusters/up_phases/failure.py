@@ -52,7 +52,7 @@ def own_failure_of_twin(
     try:
         yield
     except KubedrillError as error:
-        from kubedrill.config.adapting import unchanged_twin
+        from kubedrill.twin.saved import unchanged_twin
 
         is_ours = is_new and not unproven_builds.is_caused_by_host(error)
         if not is_ours or has_manifests or not unchanged_twin.is_unchanged(spec):

@@ -27,7 +27,6 @@ from kubedrill.clusters.add_ons import addon_manager
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load
 from kubedrill.clusters.data import node_data
-from kubedrill.clusters.edited_files import KUBELET_PATCH
 from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.membership import drain, endpoint
 from kubedrill.clusters.upgrades import feature_gates, upgrade_parts
@@ -54,6 +53,7 @@ from kubedrill.system import dry_run, paths
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
+from kubedrill.twin.running.edited_files import KUBELET_PATCH
 
 # Marker file in a node: kubeadm has finished its part for that version.
 DONE = "/var/lib/kubedrill/kubeadm-of-{version}"

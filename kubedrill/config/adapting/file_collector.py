@@ -18,7 +18,6 @@ from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.config_file import ConfigFile, decode_text
 from kubedrill.config.node_paths import PATCHES
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.twins import twin_directory
 from kubedrill.system.paths import expand_home
 
 _MAX_FILE_BYTES = 2**20
@@ -377,7 +376,7 @@ class FileCollector:
     def _is_configuration(self, path: Path) -> bool:
         """Return whether a file is the configuration itself, which holds tokens and addresses."""
         if self._file.is_from_twin:
-            return path.parent == self._directory and path.name in twin_directory.FILES
+            return path.parent == self._directory and path.name in self._file.twin_files
         return path.resolve() == expand_home(self._file.name).resolve()
 
     def _read_local_file(self, path: Path) -> str:

@@ -15,9 +15,9 @@ from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.judge.findings import lost_settings
 from kubedrill.judge.findings.omissions import DrillClaim, list_requirements
 from kubedrill.judge.requirements import mark_undecided
-from kubedrill.kube.settings import comparison, live
-from kubedrill.kube.settings.comparison import NodeState
-from kubedrill.twin import omissions
+from kubedrill.twin.components import comparison, live
+from kubedrill.twin.components.comparison import NodeState
+from kubedrill.twin.running import omissions
 
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab

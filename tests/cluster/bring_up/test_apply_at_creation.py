@@ -9,8 +9,8 @@ import pytest
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.config import spec_loader
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 

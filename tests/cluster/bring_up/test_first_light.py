@@ -22,7 +22,6 @@ from kubedrill.clusters import lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load, registry
 from kubedrill.clusters.health import host_sysctls, logs
-from kubedrill.config import spec_loader
 from kubedrill.errors import Busy, InvalidSpec, NotFound
 from kubedrill.faults.temporary import listed
 from kubedrill.images.compiled import components
@@ -31,6 +30,7 @@ from kubedrill.images.nodes import store
 from kubedrill.kube import checks, client
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.providers.files import tar_of
 from kubedrill.remote import cluster as foreign
 from kubedrill.scenario import runner

@@ -10,9 +10,9 @@ import pytest
 from drilling import passes
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import spec_loader
 from kubedrill.kube import timers
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.providers.base import Node
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result

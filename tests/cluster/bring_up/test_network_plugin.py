@@ -21,10 +21,10 @@ from kubedrill.clusters import down, lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
-from kubedrill.config import spec_loader
 from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError
 from kubedrill.judge.words import sentences
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.scenario import runner
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

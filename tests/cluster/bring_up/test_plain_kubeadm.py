@@ -15,7 +15,7 @@ from kubedrill.clusters import down, up
 from kubedrill.clusters.add_ons.applications import ESSENTIALS_DIRECTORY
 from kubedrill.clusters.add_ons.deferred_manifests import APPLIED_MARKER
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import spec_loader
+from kubedrill.loading import spec_loader
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 

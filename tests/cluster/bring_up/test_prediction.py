@@ -12,7 +12,7 @@ import yaml
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import spec_loader
+from kubedrill.loading import spec_loader
 from kubedrill.results.run import load
 from kubedrill.scenario import workload
 from kubedrill.system import paths, shell

@@ -15,10 +15,10 @@ from verdicts import demand
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import versions
 from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.kube.settings import comparison, live
 from kubedrill.results.run import Run, load
 from kubedrill.system import shell
 from kubedrill.system.wait import until
+from kubedrill.twin.components import comparison, live
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1, "kubernetes": versions.PREVIOUS}

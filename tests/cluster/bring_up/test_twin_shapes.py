@@ -13,7 +13,7 @@ from verdicts import demand
 
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.config import spec_loader
+from kubedrill.loading import spec_loader
 from kubedrill.results.run import load
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console

@@ -23,11 +23,11 @@ import pytest
 
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.config import spec_loader
 from kubedrill.host.docker import base_images
 from kubedrill.images import build, workshop
 from kubedrill.images.formats import push
 from kubedrill.images.nodes import node_image, rootfs
+from kubedrill.loading import spec_loader
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

@@ -20,7 +20,7 @@ import pytest
 
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.config import parts, spec_loader, versions
+from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed, KubedrillError
 from kubedrill.host.docker import base_images
 from kubedrill.images import build
@@ -28,6 +28,7 @@ from kubedrill.images.formats import oci
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.prebuilt import official_downloads
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 

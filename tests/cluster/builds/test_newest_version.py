@@ -14,9 +14,10 @@ from verdicts import demand
 
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import spec_loader, versions
+from kubedrill.config import versions
 from kubedrill.images import build
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.scenario import runner
 from kubedrill.terminal.console import Console
 

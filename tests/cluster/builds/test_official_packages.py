@@ -20,7 +20,7 @@ from kubedrill.clusters import down, up
 from kubedrill.clusters.add_ons import services, upstream
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import registry
-from kubedrill.config import parts, spec_loader, versions
+from kubedrill.config import parts, versions
 from kubedrill.faults.temporary import listed
 from kubedrill.images import build, prune
 from kubedrill.images.compiled import components
@@ -31,6 +31,7 @@ from kubedrill.kube import client
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import storage
 from kubedrill.kube.components.etcd import ETCDCTL, ETCDUTL
+from kubedrill.loading import spec_loader
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

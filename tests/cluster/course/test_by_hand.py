@@ -14,8 +14,8 @@ from kubedrill.cli.commands import course, operations
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
-from kubedrill.config import spec_loader
 from kubedrill.errors import KubedrillError
+from kubedrill.loading import spec_loader
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -16,9 +16,9 @@ from used_cluster import API, AUDITED, belongings
 
 from kubedrill.addons import manager
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import spec_loader
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.components import static_manifest
+from kubedrill.loading import spec_loader
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

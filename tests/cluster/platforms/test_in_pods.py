@@ -12,11 +12,11 @@ from drilling import passes
 from kubedrill.clusters import down, lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load
-from kubedrill.config import spec_loader
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import pod_image
 from kubedrill.kube.client import Kube
+from kubedrill.loading import spec_loader
 from kubedrill.providers import way
 from kubedrill.providers.kubernetes import objects
 from kubedrill.terminal.console import Console

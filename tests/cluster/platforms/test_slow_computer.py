@@ -9,7 +9,7 @@ import pytest
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health import status
-from kubedrill.config import spec_loader
+from kubedrill.loading import spec_loader
 from kubedrill.providers import speed
 from kubedrill.terminal.console import Console
 

@@ -22,8 +22,8 @@ from workload import kubectl
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import spec_loader
 from kubedrill.errors import CommandFailed
+from kubedrill.loading import spec_loader
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 

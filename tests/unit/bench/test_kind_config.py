@@ -10,7 +10,8 @@ import yaml
 from kind_world import IMAGE, MISSING
 
 from kubedrill.bench.kind import config
-from kubedrill.config import spec, spec_loader
+from kubedrill.config import spec
+from kubedrill.loading import spec_loader
 from kubedrill.providers.docker import isolation
 from kubedrill.system import paths, shell
 

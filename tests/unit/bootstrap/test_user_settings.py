@@ -12,9 +12,9 @@ import pytest
 
 from kubedrill.bootstrap.steps import user_settings
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube.client import ApiUnavailable
+from kubedrill.loading.spec_loader import load
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 

@@ -26,7 +26,7 @@ from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import dry_run
 from kubedrill.system.shell import TerminalExit
 from kubedrill.terminal.console import Console
-from kubedrill.twin import saving
+from kubedrill.twin.source import saving
 
 KUBECONFIG = """
 contexts: [{name: production, context: {cluster: production}}]

@@ -16,11 +16,11 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.clusters.add_ons import hollow_nodes, hollow_parts
-from kubedrill.config.spec_loader import load
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, from_data, to_data
 from kubedrill.faults.node.hollow_nodes import SilenceHollowNodes
 from kubedrill.host.cpu import Stopwatch
 from kubedrill.kube.client import PodSnapshot
+from kubedrill.loading.spec_loader import load
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
 from kubedrill.system import paths
 from kubedrill.system.shell import Result

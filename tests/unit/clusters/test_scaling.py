@@ -17,10 +17,10 @@ from kubedrill.clusters import up
 from kubedrill.clusters.membership import endpoint, removal
 from kubedrill.config.node_kinds import NodeKind
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.components import loadbalancer
+from kubedrill.loading.spec_loader import load
 from kubedrill.providers import record
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console

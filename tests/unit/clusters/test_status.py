@@ -17,9 +17,9 @@ from kubedrill.clusters import cluster
 from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.health import status
 from kubedrill.clusters.health.status import without_address
-from kubedrill.config.spec_loader import load
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
 from kubedrill.kube.plugins import Plugin, PluginWorkload
+from kubedrill.loading.spec_loader import load
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.terminal.console import Console
 

@@ -12,8 +12,8 @@ from fake_provider import FakeProvider
 
 from kubedrill.clusters import cluster
 from kubedrill.config import versions
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
 from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.system.paths import repository

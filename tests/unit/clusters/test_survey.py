@@ -11,9 +11,9 @@ from surveyed import cluster as cluster
 
 from kubedrill.clusters.data import node_data
 from kubedrill.clusters.data.node_data import Data, DataInTheWay, NoSurvey, Survey
-from kubedrill.config import spec_loader
 from kubedrill.faults import user_data
 from kubedrill.kube.volumes import DATA_LOST_ANNOTATION
+from kubedrill.loading import spec_loader
 
 FILE = "/var/local-path/pv/file"
 SRV = {"hostPath": {"path": "/srv"}}

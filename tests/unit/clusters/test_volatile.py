@@ -14,7 +14,7 @@ from whole_world import World
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.data import volatile
-from kubedrill.config import spec_loader
+from kubedrill.loading import spec_loader
 from kubedrill.providers import record
 from kubedrill.system import shell
 from kubedrill.system.shell import Result

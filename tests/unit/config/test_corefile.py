@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill.config.twins import corefile
 from kubedrill.errors import InvalidSpec
+from kubedrill.twin.saved import corefile
 
 USERS = """\
 corp.planted:53 {

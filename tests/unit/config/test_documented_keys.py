@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from kubedrill.config import spec, spec_loader
+from kubedrill.config import spec
+from kubedrill.loading import spec_loader
 from kubedrill.system import paths
 
 PODS = "provider: kubernetes\n"

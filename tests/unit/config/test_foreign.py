@@ -11,8 +11,8 @@ from seeds import seeds
 
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
 
 NEWEST = versions.newest_minor()
 EXACT = versions.kubernetes_version(NEWEST)

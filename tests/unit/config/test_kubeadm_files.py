@@ -16,9 +16,9 @@ import yaml
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.config import production
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import POOL, Addresses
+from kubedrill.loading.spec_loader import load
 from kubedrill.scenario import scenario, settings
 from kubedrill.system.paths import repository
 

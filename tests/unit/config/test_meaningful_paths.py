@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.config import spec_loader
+from kubedrill.loading import spec_loader
 
 VOLUMES = "/var/local-path"
 

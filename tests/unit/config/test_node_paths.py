@@ -9,9 +9,10 @@ from typing import Any
 
 import pytest
 
-from kubedrill.config import node_paths, spec, spec_loader
+from kubedrill.config import node_paths, spec
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.components import storage
+from kubedrill.loading import spec_loader
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.metadata import JOINED_MARKER_FILE
 

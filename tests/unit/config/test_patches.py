@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
+from kubedrill.loading.spec_loader import load
 
 INIT = (
     "apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n"

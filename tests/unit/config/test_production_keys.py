@@ -18,9 +18,9 @@ from kubedrill.clusters.up_phases.kubernetes_version import require_supported_sk
 from kubedrill.config import ipv6
 from kubedrill.config.node_settings import ZONE, NodeSettings
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import Addresses
+from kubedrill.loading.spec_loader import load
 from kubedrill.providers.docker.limits import Limits
 from kubedrill.results import history
 

@@ -14,8 +14,8 @@ from kubedrill.bootstrap import component_flags
 from kubedrill.config import spec, versions
 from kubedrill.config.node_settings import NodeSettings
 from kubedrill.config.spec import ClusterSpec, load_mapping
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
 
 PORT = {"nodePort": 30080, "hostPort": 8080}
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
 from kubedrill.system import shell
 from kubedrill.system.paths import repository
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
+from kubedrill.loading.spec_loader import load
 
 KIND = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n"
 K3D = "apiVersion: k3d.io/v1alpha5\nkind: Simple\n"

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 import pytest
 from operator_shapes import TRUTH
 
-from kubedrill.config import spec_loader
 from kubedrill.judge.findings import controllers
+from kubedrill.loading import spec_loader
 from kubedrill.scenario.controllers import api_requests, audit_log
 from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison
 from kubedrill.scenario.controllers.workloads import ContainerRun

@@ -12,11 +12,11 @@ import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
-from kubedrill.config.spec_loader import load
 from kubedrill.faults.model import Target
 from kubedrill.faults.node.nodes import KillNode
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.loading.spec_loader import load
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.fitting.pod_nodes import predict_nodes
 from kubedrill.scenario.recording.periods import FaultPeriod

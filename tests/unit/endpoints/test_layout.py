@@ -10,12 +10,12 @@ from drill_child import run_scenario
 from endpoint_setups import written
 
 from kubedrill.cli.commands import endpoint
-from kubedrill.config import spec_loader
 from kubedrill.endpoints import directory, install, layout, node_files, passwords, proxies
 from kubedrill.endpoints.layout import Layout
 from kubedrill.endpoints.syntax import ConfigSource
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.components.loadbalancer import haproxy_config
+from kubedrill.loading import spec_loader
 from kubedrill.scenario import Scenario, discovery, endpoint_swap
 
 PLANES = ["control-plane-1", "control-plane-2", "control-plane-3"]

@@ -10,10 +10,11 @@ from build_world import Machine
 from kubedrill.bootstrap.repair import existing
 from kubedrill.clusters.up_phases import kubernetes_version
 from kubedrill.clusters.upgrades import upgrade
-from kubedrill.config import spec_loader, versions
+from kubedrill.config import versions
 from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.saved import loaded
+from kubedrill.loading import spec_loader
 
 PINNED = versions.exact("1.37")
 OUT_OF_SUPPORT = (

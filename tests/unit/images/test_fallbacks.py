@@ -12,7 +12,7 @@ import pytest
 from build_world import SUITE, UBUNTU, Machine
 
 from kubedrill.clusters import unproven_builds
-from kubedrill.config import parts, spec_loader
+from kubedrill.config import parts
 from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import (
     BuildFailed,
@@ -25,6 +25,7 @@ from kubedrill.errors import (
 from kubedrill.images import build
 from kubedrill.images.saved import loaded
 from kubedrill.images.selection import failures
+from kubedrill.loading import spec_loader
 from kubedrill.providers.docker.refusals import Refused
 
 USUAL, LAST = ("packages", "ubuntu-noble"), ("conda-forge", "debian-bookworm")

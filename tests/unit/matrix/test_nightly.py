@@ -14,8 +14,8 @@ from drill_child import FakeChild
 
 from kubedrill.cli.commands import host, matrix, matrix_jobs
 from kubedrill.config import versions
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, NotFound
+from kubedrill.loading.spec_loader import load
 from kubedrill.matrix import config, plan
 from kubedrill.matrix.plan import Job
 from kubedrill.results.outcomes import DrillOutcome

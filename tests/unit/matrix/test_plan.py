@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kubedrill.config import versions
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
 from kubedrill.matrix import config, plan
 from kubedrill.scenario import Scenario, settings
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kubedrill.clusters.network_plugin.addresses import AddressTranslator, list_overrides
-from kubedrill.config import spec_loader
 from kubedrill.kube.network import Addresses
+from kubedrill.loading import spec_loader
 
 BALANCER, SECOND = "172.28.0.2", "172.28.0.12"
 PRODUCTION = {

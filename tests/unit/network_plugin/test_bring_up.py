@@ -10,8 +10,8 @@ import pytest
 
 from kubedrill.bootstrap.steps import plugin_readiness
 from kubedrill.clusters import cluster, up
-from kubedrill.config import spec_loader
 from kubedrill.errors import MissingPrerequisite
+from kubedrill.loading import spec_loader
 from kubedrill.scenario import Scenario, support
 from kubedrill.scenario.pool import Pool
 

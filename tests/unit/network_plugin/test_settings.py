@@ -18,12 +18,12 @@ from source_cluster import SourceCluster
 from kubedrill.application.sources import rendering
 from kubedrill.bootstrap import init_phases, kubeadm_config
 from kubedrill.clusters.network_plugin.sources import PluginSource
-from kubedrill.config import spec_loader
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import Addresses
+from kubedrill.loading import spec_loader
 from kubedrill.scenario import settings
-from kubedrill.twin import saving, survey
+from kubedrill.twin.source import saving, survey
 
 ADDRESSES = Addresses(ipaddress.IPv4Network("172.28.0.0/24"))
 TEMPLATE = """\

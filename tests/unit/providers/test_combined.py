@@ -11,9 +11,9 @@ import pytest
 from fake_provider import FakeProvider
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError
 from kubedrill.host.vms import libvirtd, vm_drivers
+from kubedrill.loading.spec_loader import load
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Provider
 from kubedrill.providers.combined import KIND, AllProviders
 from kubedrill.providers.kubernetes.host_cluster import HostCluster

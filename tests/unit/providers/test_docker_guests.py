@@ -9,9 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.clusters import down, publishing
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import Addresses
+from kubedrill.loading.spec_loader import load
 from kubedrill.providers.docker import bridges, refusals
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, ROLE

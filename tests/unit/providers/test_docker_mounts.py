@@ -9,9 +9,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from kubedrill.config import spec_loader
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host.docker.docker_check import DockerLocation
+from kubedrill.loading import spec_loader
 from kubedrill.providers.base import File, NodeSpec
 from kubedrill.providers.combined import AllProviders
 from kubedrill.providers.docker import daemon_host

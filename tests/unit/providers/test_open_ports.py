@@ -10,10 +10,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from kubedrill.config import spec, spec_loader
+from kubedrill.config import spec
 from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import docker_check, ssh_ports
 from kubedrill.host.docker.docker_check import DockerLocation
+from kubedrill.loading import spec_loader
 from kubedrill.providers import way
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import entrance, ports

@@ -14,9 +14,9 @@ from trend_records import KIND, MACHINE, USUAL, record, values
 from kubedrill import report
 from kubedrill.cli.commands import drills, matrix
 from kubedrill.cli.commands import drills as command_
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import NotFound
 from kubedrill.host.cpu import TimeAndLoad
+from kubedrill.loading.spec_loader import load
 from kubedrill.matrix import durations
 from kubedrill.report import trends
 from kubedrill.results import history as records

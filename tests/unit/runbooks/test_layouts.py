@@ -12,9 +12,9 @@ import pytest
 import yaml
 
 from kubedrill.cli.commands import runbook as runbook_command
-from kubedrill.config import spec_loader
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.findings import omissions
+from kubedrill.loading import spec_loader
 from kubedrill.runbooks import ansible_call, files, loading
 from kubedrill.runbooks.inventory import InventoryMap, InventoryNode, UserHost, UserInventory
 from kubedrill.runbooks.layouts import limits

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.config import spec, spec_loader
+from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import FaultRefused
+from kubedrill.loading import spec_loader
 from kubedrill.runbooks import files, preparation
 from kubedrill.runbooks.runbook import Runbook, from_flags
 

@@ -12,9 +12,9 @@ import run_world
 from run_world import World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
-from kubedrill.config import spec_loader
 from kubedrill.endpoints import guard
 from kubedrill.faults.errors import FaultRefused
+from kubedrill.loading import spec_loader
 from kubedrill.runbooks import ansible_image, loading, preparation
 from kubedrill.runbooks.jump_host import JumpHost
 from kubedrill.scenario.checks import runbook_session

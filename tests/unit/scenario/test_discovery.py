@@ -12,8 +12,8 @@ from drill_child import FakeChild
 
 from kubedrill.cli.commands import drills
 from kubedrill.config import versions
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.loading.spec_loader import load
 from kubedrill.scenario import Scenario, discovery, scenario
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import paths

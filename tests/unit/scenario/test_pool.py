@@ -17,10 +17,10 @@ import pytest
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec, valid_name
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults.model import ShrinkBack
 from kubedrill.faults.undo.journal import Journal
+from kubedrill.loading.spec_loader import load
 from kubedrill.scenario import Scenario, discovery, pool, scenario
 from kubedrill.scenario.fitting import pod_nodes, rejections
 from kubedrill.scenario.pool import Pool

@@ -14,10 +14,10 @@ from fake_provider import FakeProvider
 from kubedrill.cli.commands import playable
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.errors import Unsupported
 from kubedrill.host.docker.docker_host import DockerHost
+from kubedrill.loading.spec_loader import load
 from kubedrill.scenario import Scenario, pool, support
 from kubedrill.scenario.pool import Pool
 from kubedrill.system.shell import Result

@@ -11,12 +11,12 @@ import yaml
 from source_cluster import SourceCluster
 
 from kubedrill.cli.commands import clusters
-from kubedrill.clusters import hand_edits
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
 from kubedrill.terminal.console import Console
-from kubedrill.twin import saving
+from kubedrill.twin.running import hand_edits
+from kubedrill.twin.source import saving
 
 KUBELET_FILE = "/var/lib/kubelet/config.yaml"
 
@@ -100,9 +100,9 @@ def test_a_node_gets_its_edits_only_once(
     files.read.return_value = {KUBELET_FILE: b"port: 1"}
     monkeypatch.setattr(hand_edits, "text_files", files)
     monkeypatch.setattr(hand_edits, "has_file", Mock(return_value=is_marked))
-    for name in ("_replace_corefile", "_await_edits", "lifecycle"):
+    for name in ("_replace_corefile", "_await_edits"):
         monkeypatch.setattr(hand_edits, name, Mock())
 
-    hand_edits.apply(cluster, MagicMock())
+    hand_edits.apply(cluster, MagicMock(), await_health=Mock())
     assert [yaml.safe_load(call.args[2]) for call in files.write.call_args_list] == written
     assert worker.run.called == worker.write.called == (not is_marked)

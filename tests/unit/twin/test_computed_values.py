@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from source_cluster import SourceCluster
 
-from kubedrill.twin import omissions
+from kubedrill.twin.running import omissions
 
 API_SERVER = "kube-apiserver"
 MANAGER = "kube-controller-manager"

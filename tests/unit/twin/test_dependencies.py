@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
+from kubedrill.loading.spec_loader import load
 
 PKI = "/etc/kubernetes/pki"
 ADMISSION = {

@@ -13,16 +13,16 @@ from source_cluster import SourceCluster
 
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.clusters import up
-from kubedrill.clusters.exit_check import require_no_source_address
 from kubedrill.clusters.network_plugin.sources import PluginSource
-from kubedrill.config import spec_loader
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.twins import twin_directory
-from kubedrill.config.twins.source_addresses import SourceAddresses
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading import spec_loader
 from kubedrill.terminal.console import Console
-from kubedrill.twin import saving, survey
+from kubedrill.twin.running.exit_check import require_no_source_address
+from kubedrill.twin.saved import twin_directory
+from kubedrill.twin.saved.source_addresses import SourceAddresses
+from kubedrill.twin.source import saving, survey
 
 world = scaling_world.world  # a fixture
 

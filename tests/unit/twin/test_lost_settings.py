@@ -11,17 +11,17 @@ import pytest
 import yaml
 from source_cluster import SourceCluster
 
-from kubedrill.clusters import edited_files
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.verdict import Ending
 from kubedrill.kube.components.static_manifest import Manifest
-from kubedrill.kube.settings import comparison, computed, static_pods
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Requirement, Run
 from kubedrill.scenario.checks.settings_check import SettingsCheck
+from kubedrill.twin.components import comparison, computed, static_pods
+from kubedrill.twin.running import edited_files
 
 SCHEDULER = "kube-scheduler"
 NODE = "lab-control-plane-1"

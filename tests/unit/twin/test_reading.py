@@ -10,9 +10,9 @@ from source_cluster import SourceCluster
 from kubedrill.config import edits
 from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError
-from kubedrill.twin import omissions
+from kubedrill.loading.spec_loader import load
+from kubedrill.twin.running import omissions
 
 
 def list_edits(spec: ClusterSpec) -> list[str]:

@@ -10,8 +10,8 @@ import pytest
 from source_cluster import SourceCluster
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
+from kubedrill.loading.spec_loader import load
 from kubedrill.results import history
 from kubedrill.scenario import scenario
 

@@ -13,15 +13,15 @@ import pytest
 from source_cluster import CONTROL_PLANE, RECORDED, SourceCluster
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.spec_loader import load
 from kubedrill.judge.findings import omissions as weighing
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.kube.client import HOLLOW
+from kubedrill.loading.spec_loader import load
 from kubedrill.results.run import Requirement, RunOmission
 from kubedrill.scenario import settings
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks.settings_check import SettingsCheck
-from kubedrill.twin import omissions
+from kubedrill.twin.running import omissions
 
 API_SERVER = "kube-apiserver"
 OIDC = "--oidc-issuer-url=https://login.example.com"

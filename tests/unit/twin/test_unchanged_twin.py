@@ -8,10 +8,10 @@ from typing import Any
 import public_clusters
 import pytest
 
-from kubedrill.config.adapting import unchanged_twin
-from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError, StepFailed
+from kubedrill.loading.spec_loader import load
 from kubedrill.scenario import scenario, settings
+from kubedrill.twin.saved import unchanged_twin
 
 
 @pytest.fixture

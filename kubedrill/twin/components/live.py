@@ -7,9 +7,9 @@ from typing import Any
 
 from kubedrill.config.edits import KUBELET
 from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.kube.settings import comparison, static_pods
-from kubedrill.kube.settings.comparison import NodeState
-from kubedrill.kube.settings.static_pods import Settings
+from kubedrill.twin.components import comparison, static_pods
+from kubedrill.twin.components.comparison import NodeState
+from kubedrill.twin.components.static_pods import Settings
 
 SYSTEM_PODS_PATH = "/api/v1/namespaces/kube-system/pods"
 # The mirror pods of a cluster, by node and by component.

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from kubedrill.config.adapting import twin_edits
 from kubedrill.config.adapting.file_collector import FileCollector
 from kubedrill.config.config_file import ConfigFile
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
+from kubedrill.twin.saved import twin_edits
 
 
 def load_referenced_files(spec: ClusterSpec, file: ConfigFile, directory: Path) -> ClusterSpec:

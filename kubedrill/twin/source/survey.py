@@ -17,11 +17,11 @@ import yaml
 
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
-from kubedrill.kube.settings import live
-from kubedrill.kube.settings.static_pods import Settings
 from kubedrill.terminal.console import several
-from kubedrill.twin import source_nodes
-from kubedrill.twin.source_nodes import SourceNode
+from kubedrill.twin.components import live
+from kubedrill.twin.components.static_pods import Settings
+from kubedrill.twin.source import source_nodes
+from kubedrill.twin.source.source_nodes import SourceNode
 
 T = TypeVar("T")
 

@@ -1,7 +1,7 @@
 """Withhold each setting of the source that names one of its own hosts.
 
 `config/production.py` knows a server only by its form, which a bare name lacks, as in etcd's
---peer-cert-allowed-cn. If such a setting stayed, `clusters/exit_check.py` would refuse the twin.
+--peer-cert-allowed-cn. If such a setting stayed, `exit_check.py` would refuse the twin.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from typing import Any
 from kubedrill.config import production
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import DOMAIN
-from kubedrill.config.twins.source_addresses import SourceAddresses, extend_path, list_texts
-from kubedrill.config.twins.twin_directory import Twin, TwinNode
-from kubedrill.twin.outline import Outline
-from kubedrill.twin.survey import SourceSurvey
+from kubedrill.twin.saved.source_addresses import SourceAddresses, extend_path, list_texts
+from kubedrill.twin.saved.twin_directory import Twin, TwinNode
+from kubedrill.twin.source.outline import Outline
+from kubedrill.twin.source.survey import SourceSurvey
 
 
 def list_hosts(survey: SourceSurvey) -> list[str]:

@@ -16,8 +16,8 @@ import yaml
 from kubedrill.config import production
 from kubedrill.config.foreign import kind, kubeadm
 from kubedrill.config.value_types import as_arguments, as_text
-from kubedrill.kube.settings import node_agents
-from kubedrill.twin.survey import SourceSurvey
+from kubedrill.twin.components import node_agents
+from kubedrill.twin.source.survey import SourceSurvey
 
 _FILE_COMMENT = """\
 # The ConfigMaps kubeadm-config, kubelet-config and kube-proxy, without defaults, addresses and

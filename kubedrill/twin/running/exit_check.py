@@ -11,10 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.twins.source_addresses import SourceAddresses, list_texts
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 from kubedrill.terminal.terminal_text import printable
+from kubedrill.twin.saved.source_addresses import SourceAddresses, list_texts
 
 _MAX_HITS = 10
 # These settings describe the user's machine, or were read into `imported`.

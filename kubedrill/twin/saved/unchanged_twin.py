@@ -12,8 +12,8 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.twins import twin_directory
 from kubedrill.errors import KubedrillError, StepFailed
+from kubedrill.twin.saved import twin_directory
 
 # Begins the last line of twin.yaml. It is a comment, so that earlier releases can read the file.
 _SEAL = "# Digest of this twin as it was read: "

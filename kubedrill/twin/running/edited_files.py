@@ -13,7 +13,7 @@ from kubedrill.config.adapting.patches import merge_fields
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.config.node_paths import PATCHES
 from kubedrill.kube.components.static_manifest import Manifest
-from kubedrill.kube.settings import node_agents, static_pods
+from kubedrill.twin.components import node_agents, static_pods
 
 # Path of the kubeadm patch with those edits of a kubelet that must survive an upgrade.
 KUBELET_PATCH = f"{PATCHES}/kubeletconfiguration-twin+merge.yaml"

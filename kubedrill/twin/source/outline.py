@@ -14,15 +14,15 @@ from typing import Any
 
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
-from kubedrill.config.twins import twin_directory
-from kubedrill.config.twins.twin_directory import MOST_WORKER_KINDS, Twin, TwinNode
 from kubedrill.kube import plugins
-from kubedrill.kube.settings import comparison, computed, static_pods
-from kubedrill.kube.settings.static_pods import Settings
 from kubedrill.terminal.console import several
-from kubedrill.twin import source_nodes
-from kubedrill.twin.source_nodes import SourceNode
-from kubedrill.twin.survey import SourceSurvey
+from kubedrill.twin.components import comparison, computed, static_pods
+from kubedrill.twin.components.static_pods import Settings
+from kubedrill.twin.saved import twin_directory
+from kubedrill.twin.saved.twin_directory import MOST_WORKER_KINDS, Twin, TwinNode
+from kubedrill.twin.source import source_nodes
+from kubedrill.twin.source.source_nodes import SourceNode
+from kubedrill.twin.source.survey import SourceSurvey
 
 # The twin's number of workers if the source's nodes cannot be listed.
 _DEFAULT_WORKERS = 2

@@ -11,16 +11,15 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from kubedrill.config.adapting import unchanged_twin
-from kubedrill.config.twins import corefile, twin_directory
-from kubedrill.config.twins.source_addresses import SourceAddresses
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.remote.login import Login
 from kubedrill.terminal.terminal_text import printable
-from kubedrill.twin import config_maps, outline, survey, withholding
-from kubedrill.twin.outline import Outline
-from kubedrill.twin.survey import SourceSurvey
+from kubedrill.twin.saved import corefile, twin_directory, unchanged_twin
+from kubedrill.twin.saved.source_addresses import SourceAddresses
+from kubedrill.twin.source import config_maps, outline, survey, withholding
+from kubedrill.twin.source.outline import Outline
+from kubedrill.twin.source.survey import SourceSurvey
 
 # How many of the source's nodes are named for each node of the twin.
 _MAX_NAMES_SHOWN = 3

@@ -14,8 +14,8 @@ from typing import Any
 from kubedrill.config import production
 from kubedrill.config.edits import KUBELET, Edit, SettingKey
 from kubedrill.config.quantities import parse_quantity
-from kubedrill.kube.settings import node_agents, static_pods
-from kubedrill.kube.settings.static_pods import Settings
+from kubedrill.twin.components import node_agents, static_pods
+from kubedrill.twin.components.static_pods import Settings
 
 # {component: its live settings} for one node. Components that could not be read are missing.
 NodeState = dict[str, Settings]

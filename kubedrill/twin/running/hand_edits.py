@@ -6,25 +6,26 @@ As in production, the edits go into the nodes' own files, and not into kubeadm's
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from typing import Protocol
 
 from kubedrill.bootstrap.repair import crash_loops
 from kubedrill.bootstrap.steps import host_name, user_settings
-from kubedrill.clusters import edited_files, lifecycle
-from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.edits import KUBELET, Edit
-from kubedrill.config.twins import corefile
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.components import static_manifest
-from kubedrill.kube.settings import comparison, live
 from kubedrill.providers import text_files
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
+from kubedrill.twin.components import comparison, live
+from kubedrill.twin.running import edited_files
+from kubedrill.twin.saved import corefile
 
 # Marker files in a node: the edits, or the Corefile, have been applied. They keep a later `up` from
 # applying them again, which would undo what an upgrade or the user has changed since.
@@ -44,8 +45,27 @@ _DNS_SECONDS = 120
 _FAILURE_CHECK_SECONDS = 10
 
 
-def apply(cluster: Cluster, console: Reporter) -> None:
-    """Make the edits that the nodes lack, and wait until the API shows each of them."""
+class RunningTwin(Protocol):
+    """The part of `Cluster` that is needed here. `clusters` lies above this package."""
+
+    @property
+    def spec(self) -> ClusterSpec: ...
+    @property
+    def nodes(self) -> Sequence[Node]: ...
+    @property
+    def slowdown(self) -> float: ...
+    def limit(self, seconds: float) -> float: ...
+    def admin_conf(self) -> str: ...
+
+
+def apply(
+    cluster: RunningTwin, console: Reporter, await_health: Callable[[float, list[str]], object]
+) -> None:
+    """Make the edits that the nodes lack, and wait until the API shows each of them.
+
+    Args:
+        await_health: gets the time at which the restarts began, and the restarted nodes' names.
+    """
     _replace_corefile(cluster, console)
     edits_by_node = _find_unapplied_edits(cluster)
     if not edits_by_node:
@@ -56,18 +76,12 @@ def apply(cluster: Cluster, console: Reporter) -> None:
         restarted_nodes = _edit_all_nodes(cluster, edits_by_node)
         _await_edits(cluster, edits_by_node, console)
     # The controllers may have lost their leases while etcd or the API server restarted.
-    lifecycle.wait_until_healthy(
-        cluster,
-        console,
-        booted=[],
-        since=began_at,
-        resumed=[node.name for node in restarted_nodes],
-    )
+    await_health(began_at, [node.name for node in restarted_nodes])
     for node in edits_by_node:
         node.write([File(_EDITS_DONE_MARKER, "")])
 
 
-def _find_unapplied_edits(cluster: Cluster) -> dict[Node, Sequence[Edit]]:
+def _find_unapplied_edits(cluster: RunningTwin) -> dict[Node, Sequence[Edit]]:
     edits_by_node: dict[Node, Sequence[Edit]] = {}
     for key, node_edits in cluster.spec.imported.edits.items():  # a key is like 'worker-2'
         for node in cluster.nodes:
@@ -76,7 +90,9 @@ def _find_unapplied_edits(cluster: Cluster) -> dict[Node, Sequence[Edit]]:
     return edits_by_node
 
 
-def _edit_all_nodes(cluster: Cluster, edits_by_node: Mapping[Node, Sequence[Edit]]) -> set[Node]:
+def _edit_all_nodes(
+    cluster: RunningTwin, edits_by_node: Mapping[Node, Sequence[Edit]]
+) -> set[Node]:
     """Edit the nodes' files in parallel, and return the nodes whose kubelet was restarted."""
     edited_static_pods: set[str] = set()
     for node_edits in edits_by_node.values():
@@ -114,7 +130,9 @@ def _edit_node(node: Node, edits: Sequence[Edit], pods_to_restart: Collection[st
     node.run(["sh", "-c", _RESTART, "sh", *components], timeout=120)
 
 
-def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]], console: Reporter) -> None:
+def _await_edits(
+    cluster: RunningTwin, edits: Mapping[Node, Sequence[Edit]], console: Reporter
+) -> None:
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
     # The number of restarts after which a container counts as crash-looping.
     is_full_speed = cluster.slowdown == 1
@@ -171,7 +189,7 @@ def _is_nothing_pending(pending: Sequence[str]) -> CheckResult:
     return True, "all running"
 
 
-def _replace_corefile(cluster: Cluster, console: Reporter) -> None:
+def _replace_corefile(cluster: RunningTwin, console: Reporter) -> None:
     """Give CoreDNS the twin's configuration, if that differs from kubeadm's."""
     twin_corefile = cluster.spec.imported.corefile
     control_planes = filter_by_role(cluster.nodes, "control-plane")

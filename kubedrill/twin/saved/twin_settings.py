@@ -11,10 +11,10 @@ from kubedrill.config.component_settings import Imported
 from kubedrill.config.edits import Edit
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
 from kubedrill.config.spec import MAX_WORKERS
-from kubedrill.config.twins import corefile, twin_directory
-from kubedrill.config.twins.twin_directory import Twin, TwinNode
 from kubedrill.config.value_types import as_number
 from kubedrill.errors import InvalidSpec
+from kubedrill.twin.saved import corefile, twin_directory
+from kubedrill.twin.saved.twin_directory import Twin, TwinNode
 
 _TEST_YOUR_OWN = "to test yours: invoke scenario endpoint-failover --endpoint DIRECTORY"
 
@@ -32,7 +32,7 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
         raise InvalidSpec(f"{file.name} is no file of kubeadm", todo=["save the twin again"])
     if twin_directory.is_temporary(directory):
         file = file.without_origin(f"the twin of {twin.source}")
-    file.is_from_twin = True
+    file.twin_files = twin_directory.FILES
     file = foreign.translate_file(file, say=lambda _: None)
     file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
     file.content["imported"]["addresses"] = twin_directory.read_addresses(directory)

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from kubedrill.config.edits import SettingKey
-from kubedrill.kube.settings import static_pods
-from kubedrill.kube.settings.static_pods import Settings
+from kubedrill.twin.components import static_pods
+from kubedrill.twin.components.static_pods import Settings
 
 # `kubeadm upgrade` reads a node's address and port from this annotation of its API server.
 _ENDPOINT_ANNOTATION = "kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint"

@@ -38,7 +38,7 @@ def load(
 
 def _require_valid_if_unseen(config: Path) -> None:
     """Raise if a twin whose files the user has never seen is invalid even without their flags."""
-    from kubedrill.config.twins import twin_directory
+    from kubedrill.twin.saved import twin_directory
 
     if not twin_directory.is_temporary(config):
         return
@@ -83,7 +83,7 @@ def _load(
     if _has_component_settings(spec):
         spec = _adapt_component_settings(spec, file, directory, say)
     if file and file.is_from_twin:
-        from kubedrill.config.adapting import unchanged_twin
+        from kubedrill.twin.saved import unchanged_twin
 
         spec = unchanged_twin.mark(spec, directory, from_flags.keys())
     return spec
@@ -129,7 +129,9 @@ def _adapt_component_settings(
 ) -> ClusterSpec:
     """Load the files that flags refer to, adapt unsafe settings, and report the changes."""
     # Imported late to save time, since few configurations need these modules.
-    from kubedrill.config.adapting import anonymous_health, cautions, component_files, twin_edits
+    from kubedrill.config.adapting import anonymous_health, cautions
+    from kubedrill.loading import component_files
+    from kubedrill.twin.saved import twin_edits
 
     if file:
         spec = component_files.load_referenced_files(spec, file, directory)
@@ -144,7 +146,7 @@ def _adapt_component_settings(
 def _read(config: Path, flags: Mapping[str, Any], say: Callable[[str], None]) -> ConfigFile:
     """Return a file, or the directory of a twin, with the keys of kubedrill."""
     if expand_home(config).is_dir():
-        from kubedrill.config.twins import twin_settings
+        from kubedrill.twin.saved import twin_settings
 
         return twin_settings.read(expand_home(config), flags)
     file = config_file.read(config, prepared=foreign.expand_k3d_variables)

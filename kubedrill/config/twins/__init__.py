@@ -1,1 +1,0 @@
-"""Read and write saved twins."""

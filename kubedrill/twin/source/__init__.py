@@ -1,0 +1,1 @@
+"""Read the source of a twin through its API, and design the twin. Start with `saving.py`."""
