@@ -9,20 +9,17 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints.running import ApiEndpoint
-from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
+from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.entering import must_be_entered
-from kubedrill.faults.injection import going_back, inject
+from kubedrill.faults.injection import going_back
 from kubedrill.faults.model import ClusterUndo, Fault, Target
-from kubedrill.faults.perform import NoControlPlane
-from kubedrill.faults.targets import NoTarget
-from kubedrill.faults.undo.journal import Entry, Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.clock import Jump
 from kubedrill.judge import recoveries
 from kubedrill.judge import requirements as rules
@@ -49,36 +46,27 @@ from kubedrill.results.run import (
     Restored,
     RunOmission,
 )
-from kubedrill.scenario import awaited_pods, timeouts, workload
+from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline, trust
 from kubedrill.scenario.checks import dns as dns_check
 from kubedrill.scenario.controllers.demands import ControllerDemands
+from kubedrill.scenario.lab_parts import excusing, fault_block
+from kubedrill.scenario.lab_parts.waiter import Waiter
 from kubedrill.scenario.moments import HEARTBEAT_SECONDS, Moments
-from kubedrill.scenario.output.narrator import Narrator, WaitProgress, describe_target
+from kubedrill.scenario.output.narrator import Narrator, describe_target
 from kubedrill.scenario.probe_limits import ProbeLimits
 from kubedrill.scenario.recording.periods import Between, FaultPeriod, as_window
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
-from kubedrill.scenario.sampling import fault_effects, wait_log
+from kubedrill.scenario.sampling import wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.trial import SHORTEST_INTERVAL
 from kubedrill.scenario.user_services.lab_services import Services
 from kubedrill.system import check_results, live_line, wait_words
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 
 T = TypeVar("T")
-# Errors that are expected while a cluster is broken on purpose.
-_TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
 # Seconds between two reads of `expect`, unless a drill sets another interval.
 LOOKS = 0.2
-
-
-class _Injection(NamedTuple):
-    """A fault that was injected, with its entry in the journal, and when its injection began."""
-
-    fault: Fault
-    entry: Entry
-    start: float
 
 
 class Lab:
@@ -124,6 +112,7 @@ class Lab:
         self.api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
         self.cluster_nodes: ClusterNodes = cluster
         self.patience = speed.stretch_factor(cluster.slowdown)
+        self._waiter = Waiter(self, narrator, self._adapt_cause)
         self.services = Services(self)
         self.probe_limits = ProbeLimits(self, self._list_periods, self.services.never_had_pod)
         self.endpoint = ApiEndpoint(cluster, now)
@@ -146,13 +135,6 @@ class Lab:
         self.background: list[str] = []
         self.facts: dict[str, str] = {}
         self.targets: dict[str, str] = {}
-        # The moment from which expectations are timed.
-        self._timed_from = 0.0
-        # The moment at which the newest wait began.
-        self._wait_began = 0.0
-        # The workloads whose pods the current wait has read. If the wait stalls, they are
-        # diagnosed.
-        self._awaited_workloads: set[str] = set()
         self._report_slowness()
 
     def _report_slowness(self) -> None:
@@ -265,7 +247,7 @@ class Lab:
 
     def pods(self, name: str) -> tuple[client.PodSnapshot, ...]:
         """Return the pods with the label `app=NAME` in the drill's namespace."""
-        self._awaited_workloads.add(name)
+        self._waiter.awaited_workloads.add(name)
         return self.api.pods(self.namespace, f"app={name}")
 
     # The event log and the report
@@ -434,46 +416,8 @@ class Lab:
         `role` describes the target of the faults in the report: 'a worker', 'holds a Lease'.
         With `as period`, the block gives what a limit takes as `between`.
         """
-        self._narrator.enter("fault")
-        period = FaultPeriod(self.now)
-        injections: list[_Injection] = []
-        stopped_nodes = fault_effects.list_stopped_nodes(faults, self.cluster)
-        polling_often = partial(self.monitor.recorder.polling_often, stopped_nodes)
-        try:
-            # `undos` unwinds first and undoes the faults. Contexts entered on `during_undo` last
-            # until then.
-            with contextlib.ExitStack() as during_undo, contextlib.ExitStack() as undos:
-                self.services.warn_if_all_pods_hit(
-                    fault_effects.list_emptied_nodes(faults, self.cluster)
-                )
-                with polling_often():
-                    for fault in faults:
-                        injections.append(self._inject(fault, undos))
-                self._timed_from = self.now()
-                if injections:
-                    period.start = injections[0].start
-                try:
-                    yield period
-                finally:
-                    during_undo.enter_context(polling_often())
-                    self._narrator.enter("heal")
-                    during_undo.enter_context(live_line.waiting_for("the fault to be undone"))
-        finally:  # also if a later fault could not be injected
-            self._record_faults(injections, role)
-            period.close(self._timed_from)
-        self._narrator.enter("converge")
-
-    def _inject(self, fault: Fault, undos: contextlib.ExitStack) -> _Injection:
-        """Inject a fault, and add its undo to `undos`."""
-        fault_effects.require_effect(fault, self.cluster)
-        self.rollbacks.prepare(fault)
-        start = self.now()
-        with live_line.waiting_for(f"the fault to take effect: {fault.name} {fault.subject}"):
-            injection = inject(fault, self.cluster_nodes, self._journal, note=self.note)
-            entry = undos.enter_context(injection)
-        means = f" (by {entry.means})" if entry.means else ""
-        self._narrator.step(f"{entry.fault}{means}", "fault")
-        return _Injection(fault, entry, start)
+        with fault_block.in_place(self, faults, role, self._journal, self._narrator) as period:
+            yield period
 
     @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
@@ -485,23 +429,6 @@ class Lab:
         self.rollbacks.require_consent(whole)
         with going_back(whole, self._journal, back), self.rollbacks.recording_losses(whole):
             yield
-
-    def _record_faults(self, injections: Sequence[_Injection], role: str) -> None:
-        """Add to `spans` when each fault of a block was in place.
-
-        A fault that is still in the journal has not been undone, and so has no end.
-        """
-        self._timed_from = self.now()
-        undone_names = []
-        for fault, entry, start in injections:
-            is_undone = not self._journal.has(entry)
-            healed_at = self._timed_from if is_undone else None
-            fault_effects.record_hits(fault, self.cluster, self.services.watched)
-            self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
-            if is_undone:
-                undone_names.append(fault.name)
-        if undone_names:
-            self._narrator.step("undone: " + ", ".join(undone_names), "heal")
 
     # Waiting
 
@@ -518,25 +445,15 @@ class Lab:
 
         Return the run's time.
         """
-        self._timed_from = self.now()
-        return self._timed_from
+        self._waiter.timed_from = self.now()
+        return self._waiter.timed_from
 
     def hold(self, seconds: float) -> None:
         """Let time pass while the probes go on.
 
         `seconds` is multiplied by `cluster.slowdown`, since slow nodes are sampled less often.
         """
-        seconds *= self.cluster.slowdown
-        began_at = self.now()
-        # A pause never gives up, so the line shows no deadline.
-        with live_line.waiting_for(f"{seconds:g} s of samples"), live_line.polling("a pause"):
-            until(
-                lambda: self.now() - began_at,
-                lambda elapsed: (elapsed >= seconds, f"{elapsed:.0f} s"),
-                within=seconds + 30,
-                every=0.1,
-                what="the end of a pause",
-            )
+        self._waiter.hold(seconds)
 
     def expect(
         self,
@@ -567,74 +484,11 @@ class Lab:
                 was overloaded. Before any fault, the wait ends early if the API refuses the awaited
                 pods.
         """
-        began_at = self.now()
-        self._wait_began = began_at
-        self._awaited_workloads.clear()
-        is_before_faults = self._narrator.phase in ("assumptions", "baseline")
-        if is_before_faults and not self.cluster.spec.has_flannel:
-            within += baseline.FIRST_POD_EXTRA_SECONDS
-        progress = WaitProgress(what, self._narrator, self.now)
-        wait_text = wait_words.describe_wait_for_state(what)
+        return self._waiter.expect(what, read, check, within, predicted, every)
 
-        def explain_delay() -> KubedrillError | None:
-            cause = self._explain_missing_pods(is_before_faults)
-            # Before any fault, tell the user the cause immediately: the wait may go on for minutes.
-            if cause and is_before_faults:
-                progress.tell_cause(cause.what)
-            return cause
-
-        try:
-            with live_line.showing(wait_text):
-                state = until(
-                    read,
-                    check,
-                    within=self.cluster.limit(within),
-                    every=every * self.patience,
-                    what=what,
-                    transient=_TRANSIENT,
-                    seen=progress.tell_state,
-                    because=explain_delay,
-                )
-        except Hopeless as error:
-            self._narrator.detail(f"{what}: {error.what}", "fail", summary=f"gave up {wait_text}")
-            raise Inconclusive("; ".join([error.what, *error.todo])) from error
-        except TimedOut as error:
-            line = f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}"
-            self._narrator.detail(line, "fail", summary=f"gave up {wait_text}")
-            raise self._judge_timeout(error, began_at, is_before_faults) from error
-        self._narrator.step(what, "wait", predicted, self.now() - self._timed_from)
-        return state
-
-    def _judge_timeout(
-        self, error: TimedOut, began_at: float, is_before_faults: bool
-    ) -> Unmet | Inconclusive:
-        """Return the exception that ends the drill after a wait of `expect` has timed out."""
-        reason = "; ".join([error.what, *error.evidence, *error.todo])
-        excuse = self.excuse([(began_at, self.now())])
-        own_pods_lack_room = bool(self._awaited_workloads) and awaited_pods.lacks_room(reason)
-        if not is_before_faults and not excuse and not own_pods_lack_room:
-            return Unmet(reason)
-        # An overloaded host explains only slowness, and not an error that kept recurring.
-        valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
-        return Inconclusive(reason, valid_excuse)
-
-    def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
-        """Return why pods of the awaited workloads are missing.
-
-        Before any fault, the result may be a `Hopeless`, which ends the wait. Later it never is.
-        """
-        cause = awaited_pods.explain(
-            self.api,
-            self.cluster,
-            self.namespace,
-            self._awaited_workloads,
-            waited=self.now() - self._wait_began,
-            is_shared=self.shared,
-        )
-        if is_before_faults or cause is None:
-            return cause
-        # A plain KubedrillError explains the delay, but does not end the wait.
-        return KubedrillError(cause.what, todo=cause.todo)
+    def _adapt_cause(self, cause: KubedrillError) -> KubedrillError:
+        """Return why pods are missing, with advice that suits this kind of cluster."""
+        return cause
 
     def assume(
         self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60
@@ -671,9 +525,7 @@ class Lab:
 
         Raise TimedOut if the check does not hold in time.
         """
-        limit = self.cluster.limit(within)
-        pause = every * self.patience
-        return until(read, check, within=limit, every=pause, what=what, transient=_TRANSIENT)
+        return self._waiter.poll(what, read, check, within, every)
 
     def read(self, read: Callable[[], T], *, within: float = 30) -> T:
         """Call `read`, and retry it while the API does not respond. Raise TimedOut in the end."""
@@ -857,7 +709,7 @@ class Lab:
             requirement = Requirement(text, "; ".join(error.evidence), False)
             self.add_requirement(requirement, [(began_at, self.now())])
             return False
-        self.require(text, True, f"after {self.now() - self._timed_from:.1f} s")
+        self.require(text, True, f"after {self.now() - self._waiter.timed_from:.1f} s")
         return True
 
     def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
@@ -881,13 +733,7 @@ class Lab:
             moments: the (start, end) of each delay. By default, the whole run counts.
             at_most: the seconds that each delay was allowed to take.
         """
-        load = self.host_load()
-        delays = moments or [(0.0, self.now())]
-        excuses = []
-        for start, end in delays:
-            excess = end - start - at_most if at_most else None
-            excuses.append(load.excuse((start, end), excess))
-        return excuses[0] if all(excuses) else None
+        return excusing.for_delays(self.host_load(), moments or [(0.0, self.now())], at_most)
 
     @old_parameters(one="requirement")
     def add_requirement(
@@ -904,7 +750,9 @@ class Lab:
             at_most: the seconds that each delay was allowed to take.
         """
         requirement = omissions.accept(requirement, self.accepted_omissions)
-        requirement = self._excuse_if_untested(requirement)
+        requirement = excusing.mark_if_untested(
+            requirement, self.services.untested_reasons, self.monitor
+        )
         excuse = None
         is_about_time = bool(moments) or requirement.kind == "within"
         if not requirement.ok and is_about_time:
@@ -917,18 +765,6 @@ class Lab:
             )
         self.requirements.append(requirement)
         self._narrator.requirement(requirement)
-
-    def _excuse_if_untested(self, requirement: Requirement) -> Requirement:
-        """Add an excuse to a requirement if its probe could not test it, or sent no requests."""
-        probe = requirement.rule.get("lane", "")
-        untested_reason = self.services.untested_reasons.get(probe)
-        if untested_reason:
-            requirement = rules.mark_undecided(requirement, untested_reason)
-        if requirement.state == "undecided":
-            pause_reason = self.monitor.explain_missing_requests(probe)
-            if pause_reason:
-                requirement = rules.mark_undecided(requirement, pause_reason)
-        return requirement
 
     # Names of earlier releases.
     aim = find_watched_node

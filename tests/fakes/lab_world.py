@@ -29,6 +29,7 @@ from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
 from kubedrill.scenario import lab
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.lab_parts import waiter
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.recording.pod_watch import PodWatch
 from kubedrill.scenario.recording.recorder import HistoryRecorder, ServiceSelector
@@ -329,7 +330,7 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
 
     def made(**counts: Any) -> World:
         world = World(tmp_path, **counts)
-        for one in (lab, retry):
+        for one in (waiter, retry):
             monkeypatch.setattr(one, "until", partial(until, clock=world.clock))
         return world
 

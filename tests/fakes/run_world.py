@@ -23,7 +23,9 @@ from kubedrill.scenario import Scenario, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.lab_parts import waiter
 from kubedrill.scenario.recording.recorder import HistoryRecorder
+from kubedrill.scenario.running import run_record
 from kubedrill.scenario.sampling.wait_log import WaitLog
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -212,11 +214,11 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(runner, "Monitor", monitor_of(made))
     for module in (lab_module, baseline):
         monkeypatch.setattr(module, "Kube", FakeKube)
-    monkeypatch.setattr(lab_module, "until", partial(until, clock=Clock()))
+    monkeypatch.setattr(waiter, "until", partial(until, clock=Clock()))
     monkeypatch.setattr(caretaker, "status", SimpleNamespace(cluster_status=made.status))
     monkeypatch.setattr(caretaker, "logs", SimpleNamespace(collect=made.collect))
     monkeypatch.setattr(
-        runner,
+        run_record,
         "report",
         SimpleNamespace(write=made.write, index=lambda _: made.did.append("index of all")),
     )

@@ -42,6 +42,7 @@ from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario import runner
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks import baseline, runbook_session
+from kubedrill.scenario.lab_parts import waiter
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.system import live_line
 from kubedrill.system.shell import Result
@@ -199,7 +200,7 @@ class RunbookWorld:
         self._replace_docker(monkeypatch)
         for module in (lab_module, baseline):
             monkeypatch.setattr(module, "Kube", partial(FakeApi, self))
-        monkeypatch.setattr(lab_module, "until", self._wait)
+        monkeypatch.setattr(waiter, "until", self._wait)
         # No dashboard reads the progress, which is written anew for each line.
         monkeypatch.setattr(live, "publish_progress", lambda *_: contextlib.nullcontext(tuple))
         monkeypatch.setattr(live_line, "showing", self._show_wait)

@@ -174,14 +174,11 @@ class RemoteLab(Lab):
         if reason:
             raise FaultRefused(f"no fault on {node} now: {reason}", todo=["see: kubectl get nodes"])
 
-    def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
+    def _adapt_cause(self, cause: KubedrillError) -> KubedrillError:
         """Return why pods are missing, without advice to change the cluster.
 
         Other users may need the setting that keeps the pods away.
         """
-        cause = super()._explain_missing_pods(is_before_faults)
-        if cause is None:
-            return None
         if cause.todo and all(isinstance(hint, ReadOnlyHint) for hint in cause.todo):
             return cause
         todo = ["others may need it this way: ask the administrator of the cluster"]
@@ -191,7 +188,7 @@ class RemoteLab(Lab):
         """Wait until a probe pod has started."""
 
         def list_probe_pods() -> tuple[PodSnapshot, ...]:
-            self._awaited_workloads.add(POD)
+            self._waiter.awaited_workloads.add(POD)
             return self.api.pods(NAMESPACE, f"app={LABEL}")
 
         if isinstance(self.monitor, RemoteMonitor) and self.monitor.without_secret:

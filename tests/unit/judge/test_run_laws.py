@@ -69,7 +69,7 @@ def test_an_unmet_expectation_is_told_once_when_it_is_judged_again(
             expect_in_vain(lab)
 
     run, directory = world.run(body)
-    monkeypatch.setattr(rejudge, "report", run_world.runner.report)
+    monkeypatch.setattr(rejudge, "report", run_world.run_record.report)
     _, again = rejudge.rejudge(directory)
     assert (again.verdict, again.reason) == ("failed", run.ended)
     assert sentences.list_details(again) == []

@@ -25,6 +25,7 @@ from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, P
 from kubedrill.remote import rights
 from kubedrill.remote.cluster import ForeignNode
 from kubedrill.scenario import lab, workload
+from kubedrill.scenario.lab_parts import waiter
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker, RemoteLab
 from kubedrill.scenario.output.narrator import Narrator
@@ -177,7 +178,7 @@ def test_nobody_is_told_to_remove_what_others_need(
     monkeypatch.setattr(there.api, "nodes", lambda: (tainted,), raising=False)
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
-    found = there._explain_missing_pods(is_before_faults=True)
+    found = there._waiter._explain_missing_pods(0, is_before_faults=True)
     assert type(found) is KubedrillError, "an autoscaler may still announce another node"
     assert (
         found.what
@@ -190,7 +191,7 @@ def test_nobody_is_told_to_remove_what_others_need(
         "events",
         lambda *_: (EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", denied),),
     )
-    found = there._explain_missing_pods(is_before_faults=True)
+    found = there._waiter._explain_missing_pods(0, is_before_faults=True)
     assert isinstance(found, Hopeless)
     assert "unsigned" in found.what
     assert "delete" not in str(found)
@@ -202,14 +203,18 @@ def test_hints_that_change_nothing_are_kept(make: Make, monkeypatch: pytest.Monk
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
     assert (
-        there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe pod hello-1")
+        there._waiter._explain_missing_pods(0, is_before_faults=True)
+        .todo[0]
+        .endswith("describe pod hello-1")
     )
 
     message = "maximum cpu usage per Container is 10m"
     refusal = EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", message)
     monkeypatch.setattr(there.api, "events", lambda *_: (refusal,))
     assert (
-        there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe limitrange")
+        there._waiter._explain_missing_pods(0, is_before_faults=True)
+        .todo[0]
+        .endswith("describe limitrange")
     )
 
 
@@ -318,7 +323,7 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
     monkeypatch.setattr(there.api, "nodes", forbidden, raising=False)
     clock, told = Clock(), dict[str, float]()
     there.now = clock.monotonic
-    monkeypatch.setattr(lab, "until", partial(until, clock=clock))
+    monkeypatch.setattr(waiter, "until", partial(until, clock=clock))
     monkeypatch.setattr(there._narrator, "_tell", lambda line: told.setdefault(line, clock.time))
     lacks = "image" if why.startswith("ImagePullBackOff") else ""
     pod = PodSnapshot(

@@ -16,8 +16,8 @@ from run_world import World
 from kubedrill.api import EtcdSnapshot, PutBack, RestoreSnapshot, ShrinkBack
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.results.run import Run
-from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.lab_parts import fault_block
 from kubedrill.scenario.safeguards import rollbacks
 
 world = run_world.world  # a fixture
@@ -91,8 +91,8 @@ class Api:
 def api(world: World, monkeypatch: pytest.MonkeyPatch) -> Api:
     made = Api(world)
     entry = SimpleNamespace(fault="a fault", means="")
-    monkeypatch.setattr(lab_module, "inject", lambda *_, **__: contextlib.nullcontext(entry))
-    monkeypatch.setattr(Lab, "_record_faults", lambda *_: None)
+    monkeypatch.setattr(fault_block, "inject", lambda *_, **__: contextlib.nullcontext(entry))
+    monkeypatch.setattr(fault_block, "_record", lambda *_: [])
     monkeypatch.setattr(
         rollbacks.node_files,
         "list_filled",

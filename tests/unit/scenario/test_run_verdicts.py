@@ -29,6 +29,7 @@ from kubedrill.results import history, run
 from kubedrill.results.run import Requirement
 from kubedrill.scenario import Scenario, discovery, rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.running import run_record
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
@@ -160,7 +161,7 @@ class TestVerdicts:
         def full(*_: object) -> None:
             raise OSError(errno.ENOSPC, "No space left on device")
 
-        monkeypatch.setattr(runner.report, "write", full)
+        monkeypatch.setattr(run_record.report, "write", full)
         with pytest.raises(OSError, match="No space"):
             world.run(good)
         assert world.did[-1] == "clear"
@@ -369,7 +370,7 @@ def test_a_run_that_slept_has_no_verdict(
     assert done.reason.startswith(
         "the host stays awake: it slept for 10.0 s, until 10 s after the start"
     )
-    monkeypatch.setattr(rejudge, "report", runner.report)
+    monkeypatch.setattr(rejudge, "report", run_record.report)
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
 

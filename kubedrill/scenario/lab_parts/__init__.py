@@ -1,0 +1,1 @@
+"""How `Lab` waits, keeps faults in place, and excuses missed requirements."""

@@ -1,0 +1,153 @@
+"""Turn what a lab has collected into a judged `Run`, and save it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+from kubedrill import report
+from kubedrill.errors import TimedOut
+from kubedrill.host import cpu
+from kubedrill.host.clock import RunClock
+from kubedrill.judge.verdict import (
+    Ending,
+    RunDoubt,
+    judge,
+    void_doubted,
+)
+from kubedrill.results import observed
+from kubedrill.results import run as run_files
+from kubedrill.results.run import ClusterEvent, Run
+from kubedrill.scenario import Scenario, rejudge
+from kubedrill.scenario.caretaker import Caretaker
+from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.output import removed_cluster
+from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.safeguards import kept_secrets
+from kubedrill.scenario.sampling import docker_cores
+from kubedrill.system import live_line, version
+
+# The drills' own probes whose requests go to a Service.
+_SERVICE_PROBES = ("service", "address", "pod-service", "pod-dns", "pod-api")
+
+
+def build(
+    drill: Scenario,
+    caretaker: Caretaker,
+    lab: Lab,
+    narrator: Narrator,
+    clock: RunClock,
+    ending: Ending,
+    doubts: Sequence[RunDoubt],
+) -> Run:
+    """Judge a drill that has ended, and collect all that its report holds."""
+    cluster = caretaker.cluster
+    monitor = lab.monitor
+    judgement = judge(ending, lab.requirements, doubts)
+    requirements = lab.requirements
+    # Mark the failures that rest on a doubt as undecided, so the verdict names only certain ones.
+    if judgement.verdict == "failed":
+        requirements = void_doubted(ending, requirements, doubts)
+        reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
+        for reason in reasons:
+            lab.note(f"also: {reason}")
+    return Run(
+        drill=drill.name,
+        title=drill.title,
+        verdict=judgement.verdict,
+        reason=judgement.reason,
+        started=datetime.fromtimestamp(clock.started, UTC).isoformat(timespec="seconds"),
+        duration=round(lab.now(), 1),
+        cluster=caretaker.settings(),
+        kubernetes=cluster.spec.version(),
+        machine=docker_cores.describe_machine(cluster),
+        parts=cluster.parts,
+        phases=tuple(narrator.phases),
+        steps=tuple(narrator.steps),
+        faults=tuple(lab.spans),
+        events=kept_secrets.remove_from_events(_read_events(lab, clock), monitor.own_services),
+        lanes=tuple(monitor.list_probes()) if monitor.names() else (),
+        figures=tuple(map(lab.figures, monitor.samples())),
+        requirements=tuple(requirements),
+        ended=ending.error,
+        targets=lab.targets,
+        facts=lab.facts,
+        cause=judgement.cause,
+        overload=judgement.overload,
+        lanes_in_reason=judgement.probes,
+        notes=tuple(lab.notes),
+        by_requirements=judgement.by_requirements,
+        summary=lab.summary,
+        endpoint=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
+        holders=tuple(lab.endpoint.holders),
+        failovers=tuple(lab.endpoint.failovers),
+        readings=tuple(lab.readings),
+        tasks=tuple(lab.tasks),
+        placement=lab.services.watched.placement,
+        background=tuple(lab.background),
+        version=version.describe(),
+        plugin=caretaker.plugin,
+        omissions=tuple(dict.fromkeys(lab.omissions)),
+    )
+
+
+def save(
+    caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.TimeAndLoad, final_run: Run
+) -> None:
+    """Save a run with its report and its line of history.
+
+    If it has not passed, save the cluster's logs, too.
+    """
+    monitor = lab.monitor
+    if final_run.verdict != "passed":
+        caretaker.keep_logs(directory / "logs")
+        kept_secrets.remove_from_logs(directory / "logs", monitor.own_services, lab.secrets)
+    run_files.save(final_run, directory)
+    rejudge.save_load(lab.host_load(), directory)
+    observed.save(monitor.recorder.read(), directory)
+    report.write(final_run, monitor.samples(), directory)
+    report.index(directory.parent)
+    caretaker.record(final_run, cpu_usage)
+
+
+def note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
+    """Note that the limits on Services were chosen for kube-proxy, if a plugin may route them."""
+    limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
+    if plugin and not limited_probes.isdisjoint(_SERVICE_PROBES):
+        role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
+        lab.note(
+            f"the drill's limits on Services rest on kube-proxy's timing; here {plugin} {role} them"
+        )
+
+
+def drop_advice_on_cluster(
+    lab: Lab, ending: Ending, doubts: Sequence[RunDoubt]
+) -> tuple[Ending, list[RunDoubt]]:
+    """Take such advice out of the lab's results. Return the ending and the doubts without it."""
+    drop = removed_cluster.drop_advice
+    lab.requirements = list(map(removed_cluster.drop_from_requirement, lab.requirements))
+    lab.notes = list(map(drop, lab.notes))
+    lab.background = list(map(drop, lab.background))
+    bare_doubts = [replace(doubt, reason=drop(doubt.reason)) for doubt in doubts]
+    return replace(ending, error=drop(ending.error)), bare_doubts
+
+
+def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
+    """Return the cluster's events since the run began, oldest first; none without the API."""
+    try:
+        # A kept connection may lead to a node that no longer holds the API's address.
+        with live_line.waiting_for("the cluster's events"):
+            cluster_events = lab.read(lab.api.events, within=0 if lab.is_judged_broken else 6)
+    except TimedOut:
+        return ()
+    events = []
+    for event in cluster_events:
+        run_time = clock.convert_wall_time(event.at)
+        # Keep events from up to a second before the start: their timestamps are whole seconds.
+        if run_time >= -1:
+            events.append(
+                ClusterEvent(round(run_time, 1), event.subject, event.reason, event.message)
+            )
+    return tuple(sorted(events, key=lambda event: event.time))
