@@ -207,7 +207,7 @@ def test_files_are_read_alike_in_any_locale(tmp_path: Path) -> None:
     config.write_text("workers: 5  # 五个\n", encoding="utf-8")
     program = (
         "import locale, pathlib, sys; from kubedrill import course\n"
-        "from kubedrill.config import spec_loader\n"
+        "from kubedrill.loading import spec_loader\n"
         "print(locale.getencoding(), spec_loader.load(pathlib.Path(sys.argv[1]), {}).workers, "
         "len(course.lessons()) > 1)"
     )
