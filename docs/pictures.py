@@ -14,7 +14,6 @@ import re
 import shutil
 import sys
 import tempfile
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from selenium.webdriver import Chrome, ChromeOptions
@@ -27,7 +26,7 @@ from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
 from kubedrill.report.summary import stored
 from kubedrill.results import run as history
-from kubedrill.system import paths, shell
+from kubedrill.system import parallel, paths, shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
@@ -63,13 +62,13 @@ def run_failover(chrome: Chrome) -> Path:
     """Run ha-failover, and photograph the dashboard while etcd has no quorum."""
     hub = Hub()
     feed = Feed(cluster.local_platform(Console()).provider, NAME, paths.state() / "runs", hub)
-    with Server(hub, 0) as server, ThreadPoolExecutor(2) as pool:
+    with Server(hub, 0) as server, parallel.Pool(2) as pool:
         feed.start()
-        pool.submit(server.serve_forever, 0.1)
+        pool.start(server.serve_forever, 0.1)
         try:
             resize(chrome, 800)
             chrome.get(server.url)
-            drill = pool.submit(run_drill, "ha-failover")
+            drill = pool.start(run_drill, "ha-failover")
             text = until(
                 lambda: str(chrome.find_element("tag name", "main").get_property("innerText")),
                 lambda text: (shows_lost_quorum(text) or drill.done(), "the API is not down yet"),

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future
 from datetime import datetime
 
 import pytest
@@ -39,6 +38,7 @@ from kubedrill.report.index import IndexEntry
 from kubedrill.results import run
 from kubedrill.scenario.pytest_plugin import DrillItem
 from kubedrill.scenario.sampling.monitor import INTERVAL, Monitor
+from kubedrill.system.parallel import Future
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 

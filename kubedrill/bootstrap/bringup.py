@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
 from kubedrill._renamed import OldName, old_parameters
@@ -32,6 +31,8 @@ from kubedrill.kube import client, network
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY_MARKER_FILE, has_file
+from kubedrill.system import parallel
+from kubedrill.system.parallel import Future
 from kubedrill.terminal.console import Reporter
 
 _CA_PATH = "/etc/kubernetes/pki/ca.crt"
@@ -52,7 +53,7 @@ class _State:
         late_dns_installs: holds the installation of CoreDNS, if that waits for Ready workers.
     """
 
-    pool: ThreadPoolExecutor
+    pool: parallel.Pool
     publish: Callable[[str], str]
     first_key: str
     further_keys: list[str]
@@ -166,29 +167,27 @@ class BringUp:
 
         first_key, *further_keys = self._list_control_planes_joined_first()
         worker_keys = [key for key in self.spec.node_keys() if key.startswith("worker")]
-        pool = ThreadPoolExecutor(max_workers=16, thread_name_prefix="up")
+        pool = parallel.Pool()
         state = _State(pool, publish, first_key, further_keys, worker_keys)
         try:
             with self.provider.kept_open():
                 for step in self.steps():
                     step.after(state)
                     step.begin(state)
+            pool.finish()
         except BaseException:
-            # Tell the steps that are polling in other threads to stop.
+            # Tell the steps that are polling in other threads to stop. Do not wait for them, since
+            # kubeadm may run for minutes.
             self._context.failed.set()
-            pool.shutdown(wait=False, cancel_futures=True)
+            pool.abandon()
             # Let nodes that are being created finish, so that deleting the cluster finds them.
-            wait([boot for boot in self._boots if not boot.done()])
+            parallel.await_end(self._boots)
             raise
-        pool.shutdown()
 
     def create_bare_nodes(self) -> None:
         """Create all nodes and prepare them for kubeadm, which a learner runs."""
         balancer_keys = [BALANCER] if self.spec.control_planes > 1 else []
-        with (
-            self.provider.kept_open(),
-            ThreadPoolExecutor(max_workers=16, thread_name_prefix="up") as pool,
-        ):
+        with self.provider.kept_open(), parallel.Pool() as pool:
             boots = self._begin_boots(pool, [*balancer_keys, *self.spec.node_keys()])
             for key, boot in boots.items():
                 node = boot.result()
@@ -272,7 +271,7 @@ class BringUp:
             context.base_facts = node_specs.with_facts_of_host(context.base_facts, leader)
         etcd_nodes = {key: state.nodes[key].result() for key in self.spec.etcd_keys()}
         before_joins.start_external_etcd(context, etcd_nodes, leader)
-        state.host_name = state.pool.submit(
+        state.host_name = state.pool.start(
             HostName, context, leader, is_docker_remote=bool(self.proxy)
         )
 
@@ -298,9 +297,9 @@ class BringUp:
             state.leader, state.may_boot_other_nodes, balancer
         )
         state.new_cluster = cluster
-        state.pool.submit(self.once_serving, state.leader)
+        state.pool.start(self.once_serving, state.leader)
         if not init_phases.is_dns_delayed(self.spec):
-            state.pool.submit(
+            state.pool.start(
                 lambda: state.host_name.result().add_to_new_coredns(cluster.api, cluster.init.done)
             )
         return cluster
@@ -336,7 +335,7 @@ class BringUp:
         if not state.has_further_control_planes:
             return
         boots = {key: state.nodes[key] for key in state.further_keys}
-        joins = state.pool.submit(
+        joins = state.pool.start(
             self._joins.join_control_planes,
             state.leader,
             boots,
@@ -384,7 +383,7 @@ class BringUp:
             api_ready.set()
 
         for key in state.worker_keys:
-            join = state.pool.submit(
+            join = state.pool.start(
                 self._joins.join_worker, state.nodes[key], key, state.discovery_file, api_ready
             )
             state.worker_joins.append(join)
@@ -426,7 +425,7 @@ class BringUp:
         """Install CoreDNS in the background, if `kubeadm init` has left it out."""
         host_name = state.host_name.result()
         if init_phases.is_dns_delayed(self.spec):
-            state.late_dns_installs = [state.pool.submit(self._install_dns, state, host_name)]
+            state.late_dns_installs = [state.pool.start(self._install_dns, state, host_name)]
 
     def _install_dns(self, state: _State, host_name: HostName) -> None:
         """Install CoreDNS once its nodes are Ready, unless an earlier `up` has installed it."""
@@ -443,11 +442,8 @@ class BringUp:
         ):
             return
         await_dns_nodes(context, state.api, keys)
-        with (
-            context.step("CoreDNS"),
-            ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as pool,
-        ):
-            phase = pool.submit(
+        with context.step("CoreDNS"), parallel.Pool() as pool:
+            phase = pool.start(
                 context.run_kubeadm,
                 leader,
                 init_phases.install_coredns(),
@@ -465,7 +461,7 @@ class BringUp:
         """Wait until the cluster is Ready, add the DNS name of the host, and mark the success."""
         host_name = state.host_name.result()
         nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
-        hosts_files = state.pool.submit(host_name.add_to_nodes, nodes)
+        hosts_files = state.pool.start(host_name.add_to_nodes, nodes)
         await_ready_cluster(self._context, state.api, state.leader, self.suspect)
         if self.spec.network == "none":  # the user installs a network plugin by hand
             plugin_readiness.spread_dns(self._context, state.api, state.leader)
@@ -488,7 +484,7 @@ class BringUp:
         )
 
     def _begin_boots(
-        self, pool: ThreadPoolExecutor, keys: Iterable[str], after: threading.Event | None = None
+        self, pool: parallel.Pool, keys: Iterable[str], after: threading.Event | None = None
     ) -> dict[str, Future[Node]]:
         """Boot nodes in the background, once the event `after` is set.
 
@@ -510,7 +506,7 @@ class BringUp:
                 node.write(self.plane_files)
             return node
 
-        boots = {key: pool.submit(boot, key) for key in keys}
+        boots = {key: pool.start(boot, key) for key in keys}
         self._boots += boots.values()
         return boots
 

@@ -9,7 +9,6 @@ Every etcd node gets the key of etcd's CA, so any of them can be lost and replac
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
@@ -30,6 +29,7 @@ from kubedrill.kube.components.etcd import ETCDCTL, forget_member
 from kubedrill.kube.network import Addresses, etcd_peer, to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED_MARKER_FILE, has_file
+from kubedrill.system import parallel
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 
@@ -70,8 +70,7 @@ class Members:
         ca = _read_ca(first)
         for node in others:
             node.write(ca)
-        with ThreadPoolExecutor(max_workers=len(self.nodes)) as pool:
-            list(pool.map(_prepare_kubelet, self.nodes.values()))
+        parallel.each(_prepare_kubelet, self.nodes.values())
         _run_phase(first, "certs", "apiserver-etcd-client")
         for member_count, key in enumerate(self.nodes, start=1):
             running_member = None if member_count == 1 else first

@@ -14,7 +14,6 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -31,7 +30,7 @@ from kubedrill.providers import node_clock
 from kubedrill.providers.base import KUBERNETES_ROLES, Node, Role, State, names
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.nodes import filter_by_role
-from kubedrill.system import dry_run, live_line
+from kubedrill.system import dry_run, live_line, parallel
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Steps
 
@@ -497,26 +496,12 @@ def _await_etcd(node: Node, within: float) -> None:
 
 
 def _change_in_parallel(nodes: Sequence[Node], change: Callable[[Node], None]) -> None:
-    """Call `change` for several nodes at the same time.
-
-    If it fails for one node, the others still finish.
-    """
-
-    def attempt(node: Node) -> KubedrillError | None:
-        try:
-            change(node)
-        except KubedrillError as error:
-            return error
-        return None
-
-    with ThreadPoolExecutor(max_workers=16) as pool:
-        errors = list(pool.map(attempt, nodes))
+    """Call `change` for several nodes at the same time, and raise one error for all that fail."""
     evidence: list[str] = []
     hints: list[str] = []
-    for node, error in zip(nodes, errors, strict=True):
-        if error:
-            evidence += [f"{node.name}: {error.what}", *error.evidence]
-            hints += error.todo
+    for node, error in parallel.failures(change, nodes):
+        evidence += [f"{node.name}: {error.what}", *error.evidence]
+        hints += error.todo
     if evidence:
         raise KubedrillError(
             "the command failed on some nodes",

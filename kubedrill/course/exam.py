@@ -18,7 +18,6 @@ import hashlib
 import json
 import time
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -29,7 +28,7 @@ from kubedrill.course import catalogue, curriculum, practice, questions
 from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
 from kubedrill.course.practice import LabProgress
 from kubedrill.results.run import Gap
-from kubedrill.system import paths
+from kubedrill.system import parallel, paths
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Passing, Reporter
 
@@ -257,8 +256,7 @@ def _check_tasks(cluster: Cluster, labs: Sequence[CourseLab], form: str) -> list
     # Retry twice as long as usual, since the learner has no second try.
     retry_seconds = 2 * questions.DEFAULT_RETRY_SECONDS
     check_lab = partial(practice.check, cluster, within=retry_seconds)
-    with ThreadPoolExecutor(max_workers=3) as pool:
-        return list(pool.map(check_lab, labs))
+    return parallel.each(check_lab, labs, limit=3)
 
 
 def compute_earned_share(results: TaskResults) -> float:

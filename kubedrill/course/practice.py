@@ -7,7 +7,6 @@ import json
 import secrets
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -36,7 +35,7 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.namespaces import EXPECTED_IN_LABS
 from kubedrill.results.run import Gap
 from kubedrill.scenario import Scenario
-from kubedrill.system import paths
+from kubedrill.system import parallel, paths
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console, Reporter
 
@@ -397,8 +396,7 @@ def check(
         # mistake for a measurement.
         return lab_check, (has_passed, "" if has_passed else detail)
 
-    with ThreadPoolExecutor(max_workers=len(lab.checks)) as pool:
-        results = list(pool.map(run_and_label, lab.checks))
+    results = parallel.each(run_and_label, lab.checks, limit=len(lab.checks))
     if lab.forbids_downtime:
         progress = load_progress(cluster.spec.name)
         if progress:

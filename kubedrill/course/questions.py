@@ -11,7 +11,6 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
@@ -25,6 +24,7 @@ from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers import speed
 from kubedrill.providers.base import ClusterNodes
+from kubedrill.system import parallel
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal import terminal_text
@@ -218,8 +218,7 @@ class _NewPods:
             return _retry_until_success(run, within)
 
         pods = list(self._node_of_pod)
-        with ThreadPoolExecutor(max_workers=len(pods)) as pool:
-            failures = list(pool.map(run_in, pods))
+        failures = parallel.each(run_in, pods, limit=len(pods))
         return {pod: failure for pod, failure in zip(pods, failures, strict=True) if failure}
 
     def _await_start(self, deadline: float) -> Mapping[str, str]:

@@ -6,7 +6,6 @@ import re
 import threading
 import time
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -23,7 +22,7 @@ from kubedrill.kube.watch import Watches
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.http import Unanswered, ask_once
 from kubedrill.providers.base import Node, Provider
-from kubedrill.system import connection_errors
+from kubedrill.system import connection_errors, parallel
 
 # Kubernetes objects are watched, but the power state of nodes, /readyz and the roles of etcd's
 # members can only be polled. Polling costs under 2 % of a core.
@@ -56,10 +55,8 @@ class Feed:
         self._removed_at = 0.0
         # The states of the nodes and API servers at the last poll.
         self._last_health: object = None
-        self._request_pool = ThreadPoolExecutor(6, thread_name_prefix="dashboard-ask")
-        self._cluster_thread = self._build_thread("cluster", POLL_SECONDS, self._poll_cluster)
         self._threads = [
-            self._cluster_thread,
+            self._build_thread("cluster", POLL_SECONDS, self._poll_cluster),
             self._build_thread("etcd", ETCD_POLL_SECONDS, self._poll_etcd),
             self._build_thread("drill", POLL_SECONDS, self._poll_drill),
         ]
@@ -77,10 +74,6 @@ class Feed:
             self._watches.stop()
         for thread in self._threads:
             thread.join(_REQUEST_TIMEOUT + 1)
-        # Keep the pool if the cluster thread hangs, as when Docker does not respond: it may still
-        # use the pool later. It is a daemon thread, so it ends with this process.
-        if not self._cluster_thread.is_alive():
-            self._request_pool.shutdown()
 
     # --- called by the watches (kube.watch.Sink)
 
@@ -178,7 +171,7 @@ class Feed:
         control_planes = [node for node in current_cluster.nodes if node.role == "control-plane"]
         server_urls = [f"https://{node.address}:6443" for node in control_planes]
         check_readiness = partial(_check_readiness, api_access)
-        results = list(self._request_pool.map(check_readiness, [_API_ENDPOINT, *server_urls]))
+        results = parallel.each(check_readiness, [_API_ENDPOINT, *server_urls])
         endpoint_result, *server_results = results
         names = [node.name for node in control_planes]
         servers = dict(zip(names, server_results, strict=True))

@@ -20,7 +20,6 @@ import secrets
 import signal
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from types import FrameType
 from typing import TYPE_CHECKING, TypeVar
@@ -43,7 +42,7 @@ from kubedrill.faults.undo import older_entries
 from kubedrill.kube import client
 from kubedrill.kube.components.static_manifest import FRESH, SettingsClash
 from kubedrill.providers.base import ClusterNodes
-from kubedrill.system import endings
+from kubedrill.system import endings, parallel
 
 if TYPE_CHECKING:  # callers pass the journal: this module needs only its types
     from kubedrill.faults.undo.journal import Entry, Journal
@@ -394,14 +393,11 @@ def _try_undo(
 
 def _run_steps(run_step: Callable[[_Step], None], steps: Iterable[_Step], *, at_once: bool) -> None:
     """Run steps one after another, or all at the same time."""
-    if not at_once:
-        for step in steps:
-            run_step(step)
+    if at_once:
+        parallel.each(run_step, steps)
         return
-    with ThreadPoolExecutor(max_workers=16) as pool:
-        futures = [pool.submit(run_step, step) for step in steps]
-        for future in futures:
-            future.result()
+    for step in steps:
+        run_step(step)
 
 
 @contextlib.contextmanager

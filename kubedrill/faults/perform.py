@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from kubedrill.errors import CommandFailed, NotFound, TimedOut
@@ -28,6 +27,7 @@ from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.control_planes import NoControlPlane as NoControlPlane
 from kubedrill.providers.control_planes import is_running, run_on_any
 from kubedrill.providers.control_planes import running_control_planes as running_control_planes
+from kubedrill.system import parallel
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 
@@ -70,10 +70,7 @@ def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str
     elif isinstance(action, Evictions):
         evict(cluster, action)
     elif isinstance(action, Together):
-        with ThreadPoolExecutor(max_workers=16) as pool:
-            futures = [pool.submit(perform, cluster, part) for part in action.actions]
-            for future in futures:
-                future.result()
+        parallel.each(lambda part: perform(cluster, part), action.actions)
     else:
         _change_power(cluster, action)
     return ""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -23,7 +22,8 @@ from kubedrill.images.prebuilt import conda_forge, debian_programs, official_dow
 from kubedrill.images.selection import sources
 from kubedrill.images.selection.failures import FAILURES
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.system import background
+from kubedrill.system import parallel
+from kubedrill.system.parallel import Future
 
 # The store gets this binary as a separate file if etcd is official, because the official images of
 # etcd before 3.6.5 lack it.
@@ -239,7 +239,7 @@ class Builder:
         compiled = [part for part in missing_parts if part.origin == COMPILED]
         prebuilt = [part for part in missing_parts if part.origin != COMPILED]
         # Three more workers: for the base image, the base layers and the node image.
-        with background.workers(len(missing_parts) + 3) as workers:
+        with parallel.Pool(len(missing_parts) + 3, kills_commands=True) as workers:
             base = workers.start(self._ensure_base)
             fetches = {part.name: workers.start(self._fetch, part, base) for part in prebuilt}
             steps = [*fetches.values(), workers.start(self._collect_base_layers, base)]

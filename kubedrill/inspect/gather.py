@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from importlib import resources
 
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.inspect import parse
 from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.providers.base import Node
+from kubedrill.system import parallel
 
 # Seconds for a whole script. Each request in it has its own limit of a few seconds, and an
 # overloaded node may need several of these in turn.
@@ -30,9 +30,9 @@ def gather(
     Args:
         control_planes: nodes from which the API may be read. The first one that responds is used.
     """
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        api_facts = pool.submit(_inspect_api, nodes, control_planes)
-        inspected_nodes = list(pool.map(_inspect_node, nodes))
+    with parallel.Pool(8) as pool:
+        api_facts = pool.start(_inspect_api, nodes, control_planes)
+        inspected_nodes = parallel.results(pool.start_each(_inspect_node, nodes))
         return inspected_nodes, api_facts.result()
 
 

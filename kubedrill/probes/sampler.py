@@ -9,12 +9,12 @@ are never sent later in a burst.
 
 from __future__ import annotations
 
-import concurrent.futures
+import concurrent.futures  # noqa: TID251
 import math
 import threading
 import time
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor  # noqa: TID251
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol, TextIO
@@ -174,7 +174,7 @@ class Sampler:
         self.halt()
         self._thread.join(self._timeout + _GRACE_SECONDS)
         open_requests = tuple(self._open_requests)
-        _, late_requests = concurrent.futures.wait(
+        _, late_requests = concurrent.futures.wait(  # noqa: TID251
             open_requests, timeout=self._timeout + _GRACE_SECONDS
         )
         if self._thread.is_alive() or late_requests:

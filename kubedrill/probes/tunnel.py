@@ -12,17 +12,17 @@ import itertools
 import random
 import socket
 import time
-from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
 from kubedrill.host import proxy as proxies
+from kubedrill.system import parallel
 
 # How long resolved addresses are reused. The requests should measure the cluster, not this host's
 # resolver.
 _CACHE_SECONDS = 5.0
 # How much of a proxy's error response is read to find the reason.
 _REASON_BYTES = 1000
-_resolver = ThreadPoolExecutor(4, thread_name_prefix="resolver")
+_resolver = parallel.Pool(4, name="resolver")
 # For each host name: when it was resolved, and its addresses.
 _address_cache: dict[str, tuple[float, list[str]]] = {}
 # Linux's ephemeral ports, and the number of the next one that `_connect_from_fresh_port` tries.
@@ -125,7 +125,7 @@ def _resolve(host: str, deadline: float) -> list[str]:
     if cached and time.monotonic() < cached_at + _CACHE_SECONDS:
         return cached
     # getaddrinfo has no timeout of its own.
-    lookup = _resolver.submit(socket.getaddrinfo, host, None, type=socket.SOCK_STREAM)
+    lookup = _resolver.start(socket.getaddrinfo, host, None, type=socket.SOCK_STREAM)
     # Leave time to connect to a cached address.
     timeout = seconds_until(deadline) / 2 if cached else seconds_until(deadline)
     try:

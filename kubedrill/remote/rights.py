@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, Protocol
 
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import manifest
+from kubedrill.system import parallel
 from kubedrill.system.shell import Result
 
 # Namespace of the privileged pod through which kubedrill breaks a node.
@@ -177,10 +178,8 @@ def list_missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
         rights += rule.rights()
     rights = list(dict.fromkeys(rights))
     batches = [rights[start : start + _BATCH_SIZE] for start in range(0, len(rights), _BATCH_SIZE)]
-    verdicts = []
-    with ThreadPoolExecutor(_PROCESSES) as pool:
-        for batch_verdicts in pool.map(lambda batch: _review_access(kubectl, batch), batches):
-            verdicts += batch_verdicts
+    reviews = parallel.each(lambda batch: _review_access(kubectl, batch), batches, limit=_PROCESSES)
+    verdicts = itertools.chain.from_iterable(reviews)
     return [right for right, is_allowed in zip(rights, verdicts, strict=True) if not is_allowed]
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -25,6 +24,7 @@ from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import File, Node
 from kubedrill.runbooks import scheduled_jobs
 from kubedrill.runbooks.assets import read_asset
+from kubedrill.system import parallel
 
 # kubedrill's working directory in each node, and in the runbook's container.
 HOME = "/var/lib/kubedrill-runbook"
@@ -180,8 +180,7 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
         File(f"{_UNIT_DIRECTORY}/kubedrill-guard.service", _GUARD_UNIT),
         File(f"{_UNIT_DIRECTORY}/service.d/zz-kubedrill-runbook.conf", _DROP_CAPABILITIES),
     ]
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(partial(_start_guard, cluster, files), cluster.nodes))
+    parallel.each(partial(_start_guard, cluster, files), cluster.nodes)
 
 
 def _require_guardable(cluster: Cluster) -> None:
@@ -250,8 +249,7 @@ def prepare_servers(
         node.run(register, timeout=cluster.limit(120))
         node.run(["sh", f"{HOME}/prepare.sh", *users], timeout=cluster.limit(120))
 
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(prepare_server, list_servers(cluster)))
+    parallel.each(prepare_server, list_servers(cluster))
 
 
 def list_leftovers(node: Node) -> list[str]:

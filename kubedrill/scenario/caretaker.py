@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -33,6 +32,7 @@ from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
+from kubedrill.system import parallel
 from kubedrill.terminal.console import Console
 from kubedrill.twin.running import omissions
 from kubedrill.twin.saved import twin_edits
@@ -113,8 +113,7 @@ class Caretaker:
         terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
         self._clear_leftovers(lab, terminating)
         nodes = filter_by_role(self.cluster.nodes, "control-plane", "worker")
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes))
+        parallel.each(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes)
         if manifest.NAMESPACE in self._own_namespaces:
             _create_probe_namespace(lab)
 

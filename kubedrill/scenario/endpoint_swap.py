@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial, wraps
 
@@ -24,7 +23,7 @@ from kubedrill.providers.base import Node
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import live_line
+from kubedrill.system import live_line, parallel
 
 # Seconds in which a set-up must serve the API, beyond what its own timers take.
 _START_SECONDS = 20
@@ -163,8 +162,7 @@ def _restart_clients(lab: Lab) -> None:
     """
     lab.say("restarting kubelets and kube-proxy, so that they connect through it at once")
     nodes = [*lab.control_planes(), *lab.workers()]
-    with ThreadPoolExecutor() as pool:
-        have_proxy = list(pool.map(_restart_node_clients, nodes))
+    have_proxy = parallel.each(_restart_node_clients, nodes)
     proxy_nodes = [node for node, has_proxy in zip(nodes, have_proxy, strict=True) if has_proxy]
 
     def list_unsynced() -> list[str]:

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TextIO
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.system import background, endings, live_line, locales
+from kubedrill.system import endings, live_line, locales, parallel
 from kubedrill.system.redaction import without_logins as without_logins
 
 # File descriptors.
@@ -111,10 +111,9 @@ def _run_to_end(
     timeout: float | None,
     sink: TextIO | None,
 ) -> Result:
-    """Run a command like subprocess.run, but allow a background worker to be cancelled.
+    """Run a command like subprocess.run, but let a `parallel.Pool` kill it.
 
-    In a worker thread, the command gets its own process group, so that cancelling also terminates
-    its children.
+    In such a pool, the command gets its own process group, so that its children end with it.
     """
     with subprocess.Popen(
         list(argv),
@@ -125,7 +124,7 @@ def _run_to_end(
         stdin=subprocess.DEVNULL if stdin is None else subprocess.PIPE,
         stdout=sink or subprocess.PIPE,
         stderr=subprocess.STDOUT if sink else subprocess.PIPE,
-        process_group=0 if background.is_worker_thread() else None,
+        process_group=0 if parallel.is_stoppable() else None,
     ) as process:
 
         def stop() -> None:
@@ -133,7 +132,7 @@ def _run_to_end(
                 os.killpg(process.pid, signal.SIGTERM)
 
         try:
-            with background.stoppable(stop):
+            with parallel.stoppable(stop):
                 stdout, stderr = process.communicate(stdin, timeout)
         except BaseException:
             process.kill()

@@ -5,7 +5,6 @@ and what follows from that.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from place import Place, booted, docker
@@ -13,6 +12,7 @@ from test_provider import TestFiles, TestRun  # noqa: F401 (collected here again
 
 from kubedrill.errors import NotFound
 from kubedrill.providers.base import File, Node
+from kubedrill.system import parallel
 from kubedrill.system.wait import until
 
 # Those that are kept in a container.
@@ -81,8 +81,7 @@ def test_many_at_once_do_not_mix(steady: Node) -> None:
         found = steady.run(["sh", "-c", f"cat; echo {number} >&2"], stdin=f"{number}\n" * 5000)
         return found.stdout, found.stderr
 
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        answers = list(pool.map(ask, range(40)))
+    answers = parallel.each(ask, range(40), limit=8)
     assert answers == [(f"{number}\n" * 5000, f"{number}\n") for number in range(40)]
 
 
@@ -107,10 +106,10 @@ def test_they_are_shared_while_they_are_kept_and_gone_afterwards(
 
 
 def test_a_node_that_dies_under_a_command_ends_it(subject: Node, apart: Place) -> None:
-    with apart.provider.kept_open(), ThreadPoolExecutor(max_workers=1) as pool:
+    with apart.provider.kept_open(), parallel.Pool(1) as pool:
         subject.run(["true"])
         assert subject.run(SHELLS).stdout
-        running = pool.submit(
+        running = pool.start(
             subject.run, ["sh", "-c", "echo begun >/run/begun; exec sleep 60"], check=False
         )
         until(

@@ -7,7 +7,6 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -30,8 +29,9 @@ from kubedrill.loading import spec_loader
 from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of
-from kubedrill.system import paths, shell
+from kubedrill.system import parallel, paths, shell
 from kubedrill.system.locks import lock_cluster
+from kubedrill.system.parallel import Future
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -102,8 +102,8 @@ class Kind:
         file.write_text(config.build_cluster_config(spec, self.image, facts.cgroup_version()))
         create = ("create", "cluster", "--config", str(file), "--retain", "--wait", "0s")
         # Run kind in a thread, so that flannel can be applied while kind is still working.
-        with ThreadPoolExecutor(1, thread_name_prefix="kind") as pool:
-            creation = pool.submit(self._run_kind, *create, within=_CREATE_TIMEOUT)
+        with parallel.Pool() as pool:
+            creation = pool.start(self._run_kind, *create, within=_CREATE_TIMEOUT)
             try:
                 api = self._install_flannel(spec, creation)
                 creation.result()

@@ -6,7 +6,6 @@ import contextlib
 import itertools
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -26,6 +25,8 @@ from kubedrill.kube.components.storage import volumes_manifest
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED_MARKER_FILE
+from kubedrill.system import parallel
+from kubedrill.system.parallel import Future
 from kubedrill.system.wait import CheckResult
 
 T = TypeVar("T")
@@ -128,12 +129,10 @@ class FirstControlPlane:
             balancer: the load balancer's node; None if there is only one control plane.
         """
         api_and_ca: Future[tuple[Kube, str]] = Future()
-        # Use a separate pool. In the shared pool, this work could queue behind booting nodes.
-        pool = ThreadPoolExecutor(max_workers=3, thread_name_prefix="init")
-        init = pool.submit(self._run_init, leader, api_and_ca, pool, kubelet_started, balancer)
+        # In the shared pool, this work could queue behind booting nodes.
+        init = parallel.start(self._run_init, leader, api_and_ca, kubelet_started, balancer)
 
         def pass_on_failure(ended_init: Future[None]) -> None:
-            pool.shutdown(wait=False)
             # If `kubeadm init` has failed, nothing needs to wait for the API any longer.
             error = ended_init.exception()
             if error:
@@ -196,7 +195,6 @@ class FirstControlPlane:
         self,
         node: Node,
         api_and_ca: Future[tuple[Kube, str]],
-        pool: Executor,
         kubelet_started: threading.Event,
         balancer: Node | None,
     ) -> None:
@@ -218,7 +216,7 @@ class FirstControlPlane:
         if self.context.has_slow_nodes():
             self._run_phases_in_turn(node, api_and_ca)
         else:
-            self._run_phases_overlapping(node, api_and_ca, pool, kubelet_started, balancer)
+            self._run_phases_overlapping(node, api_and_ca, kubelet_started, balancer)
 
     def _run_phases_in_turn(self, node: Node, api_and_ca: Future[tuple[Kube, str]]) -> None:
         """Run `kubeadm init` on a slow node: first etcd and the API server, then all the rest."""
@@ -239,7 +237,6 @@ class FirstControlPlane:
         self,
         node: Node,
         api_and_ca: Future[tuple[Kube, str]],
-        pool: Executor,
         kubelet_started: threading.Event,
         balancer: Node | None,
     ) -> None:
@@ -270,12 +267,12 @@ class FirstControlPlane:
 
             # The API server responds. Wait for /readyz, except for its checks of the built-in roles
             # and PriorityClasses, which super-admin.conf does not need.
-            controllers_start = pool.submit(self._start_controllers, node, api)
+            controllers_start = parallel.start(self._start_controllers, node, api)
             self.await_ready_api(node, api, client.ROLES_CHECK, client.PRIORITY_CLASSES_CHECK)
             api_and_ca.set_result((api, ca))
 
             # Other threads use the API from here on.
-            api_phases_run = pool.submit(run_part, self._build_api_phases(), "-meanwhile")
+            api_phases_run = parallel.start(run_part, self._build_api_phases(), "-meanwhile")
             controllers_start.result()
             api_phases_run.result()
             self._finish_init(node, api, balancer, logs)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Mapping
-from concurrent.futures import Future, ThreadPoolExecutor
 
 from kubedrill._renamed import MovedMember, OldName, old_parameters
 from kubedrill.bootstrap import join_phases, kubeadm_config, node_specs
@@ -19,6 +18,8 @@ from kubedrill.kube import network
 from kubedrill.kube.components import etcd
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED_MARKER_FILE
+from kubedrill.system import parallel
+from kubedrill.system.parallel import Future
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 
@@ -79,29 +80,24 @@ class Joins:
         Their etcd members must join one after another. Everything else runs in parallel.
         `second_member_joined` is set once the first of these nodes has joined etcd.
         """
-        # Use a separate pool, so that this work cannot queue behind joining workers. Each control
-        # plane submits up to four tasks.
-        pool = ThreadPoolExecutor(max_workers=4 * len(boots), thread_name_prefix="up_planes")
+        # In the shared pool, this work could queue behind joining workers.
         work: list[Future[None]] = []
-        try:
-            preparations = {
-                key: pool.submit(self.prepare_control_plane, boot, key, discovery)
-                for key, boot in boots.items()
-            }
-            for key, boot in boots.items():
-                node = boot.result()
-                preparations[key].result()
-                if self._context.spec.etcd == "stacked":  # etcd runs on the control planes
-                    member_start = pool.submit(self.start_etcd_member, node)
-                    work.append(member_start)
-                    self.await_etcd_vote(leader, node, member_start)
-                last_phases = pool.submit(self.finish_control_plane, node)
-                work += [last_phases, pool.submit(self.wake_kubelet, node, last_phases)]
-                second_member_joined.set()
-            for future in work:
-                future.result()
-        finally:
-            pool.shutdown(wait=False, cancel_futures=True)
+        preparations = {
+            key: parallel.start(self.prepare_control_plane, boot, key, discovery)
+            for key, boot in boots.items()
+        }
+        for key, boot in boots.items():
+            node = boot.result()
+            preparations[key].result()
+            if self._context.spec.etcd == "stacked":  # etcd runs on the control planes
+                member_start = parallel.start(self.start_etcd_member, node)
+                work.append(member_start)
+                self.await_etcd_vote(leader, node, member_start)
+            last_phases = parallel.start(self.finish_control_plane, node)
+            work += [last_phases, parallel.start(self.wake_kubelet, node, last_phases)]
+            second_member_joined.set()
+        for future in work:
+            future.result()
 
     @old_parameters(made="boot")
     def prepare_control_plane(self, boot: Future[Node], key: str, discovery: str) -> None:
@@ -211,9 +207,7 @@ class Joins:
 
     def _join_with_held_kubelet(self, node: Node, api_ready: threading.Event) -> None:
         """Start `kubeadm join` immediately, but release the kubelet only when the API is ready."""
-        pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_held")
-        join = pool.submit(self._run_last_phases, node, join_phases.ALL_PHASES)
-        pool.shutdown(wait=False)
+        join = parallel.start(self._run_last_phases, node, join_phases.ALL_PHASES)
         try:
             self._context.wait(
                 lambda: api_ready.is_set() or join.done(),

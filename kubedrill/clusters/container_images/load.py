@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -23,7 +22,7 @@ from kubedrill.images.formats import archives
 from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.nodes import filter_by_role
-from kubedrill.system import paths
+from kubedrill.system import parallel, paths
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import several
 
@@ -303,23 +302,19 @@ def _load_on_each(
 ) -> None:
     """Call `load_on` for all nodes in parallel, and wait until each kubelet sees the images."""
 
-    def find_problem(node: Node) -> str | None:
-        try:
-            load_on(node)
-            for name in names:
-                inspect = ["crictl", "inspecti", "--quiet", name]
-                until(
-                    partial(node.run, inspect, check=False, show=False),
-                    lambda result: (result.status == 0, result.output.strip()),
-                    within=_KUBELET_SECONDS,
-                    what=f"the kubelet sees {name}",
-                )
-        except KubedrillError as error:
-            return f"{node.name}: {error}"
-        return None
+    def load_and_check(node: Node) -> None:
+        load_on(node)
+        for name in names:
+            inspect = ["crictl", "inspecti", "--quiet", name]
+            until(
+                partial(node.run, inspect, check=False, show=False),
+                lambda result: (result.status == 0, result.output.strip()),
+                within=_KUBELET_SECONDS,
+                what=f"the kubelet sees {name}",
+            )
 
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        problems = [problem for problem in pool.map(find_problem, nodes) if problem]
+    failures = parallel.failures(load_and_check, nodes, limit=8)
+    problems = [f"{node.name}: {error}" for node, error in failures]
     if problems:
         successes = len(nodes) - len(problems)
         raise KubedrillError(

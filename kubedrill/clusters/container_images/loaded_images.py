@@ -16,7 +16,6 @@ import shlex
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -27,7 +26,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.host import cache
 from kubedrill.providers.base import KUBERNETES_ROLES, CheckpointStore, Node, Provider, names
 from kubedrill.providers.nodes import filter_by_role
-from kubedrill.system import paths
+from kubedrill.system import parallel, paths
 from kubedrill.terminal.console import Reporter
 
 _T = TypeVar("_T")
@@ -127,18 +126,18 @@ def _remove_untagged_images(nodes: Sequence[Node]) -> None:
     replaced_by_node = _read_from_each(nodes, _list_replaced)
     if not any(replaced_by_node.values()):
         return
-    containers_json = "".join(_map_in_parallel(nodes, _describe_containers))
+    containers_json = "".join(parallel.each(_describe_containers, nodes, limit=8))
 
     def remove_from(node: Node) -> None:
         _remove_unused(node, replaced_by_node[node.name], containers_json)
 
-    _map_in_parallel(nodes, remove_from)
+    parallel.each(remove_from, nodes, limit=8)
 
 
 def _remove_unlinked_layers(provider: Provider, cluster_name: str, nodes: Sequence[Node]) -> None:
     """Remove the layers in the shared volume to which no node links."""
     linked_layers: set[str] = set()
-    for node_layers in _map_in_parallel(nodes, shared_images.list_linked):
+    for node_layers in parallel.each(shared_images.list_linked, nodes, limit=8):
         linked_layers |= node_layers
     # Keep the layers from before the last checkpoint, which may link to them.
     checkpoint_age = _seconds_since_checkpoint(provider, cluster_name)
@@ -177,12 +176,7 @@ def _remove_unused(node: Node, images: Sequence[Sequence[str]], containers: str)
 
 def _read_from_each(nodes: Sequence[Node], read: Callable[[Node], _T]) -> dict[str, _T]:
     """Call `read` for all nodes in parallel, and return the results by node name."""
-    return dict(zip(names(nodes), _map_in_parallel(nodes, read), strict=True))
-
-
-def _map_in_parallel(nodes: Sequence[Node], function: Callable[[Node], _T]) -> list[_T]:
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        return list(pool.map(function, nodes))
+    return dict(zip(names(nodes), parallel.each(read, nodes, limit=8), strict=True))
 
 
 def _list_names(node: Node) -> _ImageNames:

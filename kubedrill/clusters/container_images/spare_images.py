@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kubedrill._renamed import old_parameters
@@ -24,7 +23,7 @@ from kubedrill.images.saved import loaded
 from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.nodes import filter_by_role
-from kubedrill.system import dry_run, paths, shell
+from kubedrill.system import dry_run, parallel, paths, shell
 
 METRICS_SERVER = "metrics-server"
 AGNHOST = "agnhost"
@@ -87,9 +86,8 @@ def load_into_nodes(cluster: Cluster, spare: str, say: Callable[[str], None]) ->
         return
     image = full_name(spare, cluster.spec.kubernetes)
     nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        presence = pool.map(lambda node: _has_image(node, image), nodes)
-        lacking = [node for node, is_present in zip(nodes, presence, strict=True) if not is_present]
+    presence = parallel.each(lambda node: _has_image(node, image), nodes, limit=8)
+    lacking = [node for node, is_present in zip(nodes, presence, strict=True) if not is_present]
     if not lacking:
         return
     with build_archive(spare, cluster.spec.kubernetes, say) as file:

@@ -6,7 +6,6 @@ Data in memory (tmpfs, or an emptyDir with medium Memory) does not survive a sto
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
 from kubedrill.application import volumes as pod_volumes
@@ -16,6 +15,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.nodes import filter_by_role
+from kubedrill.system import parallel
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -55,10 +55,7 @@ def warn_about_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
     # Do not call the API if a node is paused, because the request might hang.
     api_objects = None if "paused" in states.values() else _read_pods_and_volumes(cluster)
     pods, volumes = api_objects or ((), ())
-    with ThreadPoolExecutor(max_workers=16) as pool:
-        reports = list(
-            pool.map(lambda node: _describe_losses(cluster, node, pods, volumes), running)
-        )
+    reports = parallel.each(lambda node: _describe_losses(cluster, node, pods, volumes), running)
     for report in reports:
         for line in report or ():
             say(line)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import ssl
 import time
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import old_parameters
@@ -22,7 +21,7 @@ from kubedrill.kube.components import static_pods
 from kubedrill.kube.network import etcd_client, to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import filter_by_role
-from kubedrill.system import dry_run
+from kubedrill.system import dry_run, parallel
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -63,8 +62,7 @@ def find_expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
         )
         return parse_expired(result.stdout, time.time())
 
-    with ThreadPoolExecutor(max_workers=8) as pool:
-        results = list(pool.map(read_expired, running))
+    results = parallel.each(read_expired, running, limit=8)
     return {
         node.name: expiries for node, expiries in zip(running, results, strict=True) if expiries
     }
@@ -125,8 +123,7 @@ def renew(cluster: Cluster, console: Steps) -> bool:
         for node in running:
             if kubeadm_config.KUBELET_CERTIFICATE in expired_by_node.get(node.name, {}):
                 _renew_kubelet(cluster, control_planes[0], node)
-        with ThreadPoolExecutor(max_workers=8) as pool:
-            list(pool.map(_restart, nodes_to_restart))
+        parallel.each(_restart, nodes_to_restart, limit=8)
     publishing.republish(cluster, renewed=True)
     return True
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 import base64
 import contextlib
 import io
+import itertools
 import tarfile
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers import files
 from kubedrill.providers.base import Node
-from kubedrill.system import dry_run, writable
+from kubedrill.system import dry_run, parallel, writable
 
 # The trees to copy. /etc/kubernetes/pki and the kubeconfigs are left out, because they hold keys.
 _TREES = (
@@ -55,11 +55,8 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
             evidence=[str(error)],
             todo=["choose another directory: invoke logs --out DIRECTORY"],
         ) from error
-    problems = []
-    with ThreadPoolExecutor(max_workers=4) as pool:
-        for node_problems in pool.map(lambda node: _collect(node, folder / node.name), nodes):
-            problems += node_problems
-    return problems
+    problems = parallel.each(lambda node: _collect(node, folder / node.name), nodes, limit=4)
+    return list(itertools.chain.from_iterable(problems))
 
 
 def _collect(node: Node, directory: Path) -> list[str]:

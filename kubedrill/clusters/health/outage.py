@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from kubedrill.bootstrap.repair import crash_loops, reset_nodes
@@ -14,6 +13,7 @@ from kubedrill.kube.components import etcd
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import has_file
+from kubedrill.system import parallel
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -119,9 +119,8 @@ def find_lost_quorum(cluster: Cluster) -> Hopeless | None:
     members = etcd.etcd_nodes(cluster.nodes)
     # Count the nodes of an external etcd, or else the control planes, including missing ones.
     member_count = len(cluster.spec.etcd_keys()) or cluster.spec.control_planes
-    with ThreadPoolExecutor(max_workers=len(members) or 1) as pool:
-        descriptions = pool.map(lambda node: _describe_member(node, cluster.slowdown), members)
-        states = dict(zip([node.name for node in members], descriptions, strict=True))
+    descriptions = parallel.each(lambda node: _describe_member(node, cluster.slowdown), members)
+    states = dict(zip([node.name for node in members], descriptions, strict=True))
     running_count = sum(state in (_MEMBER_RUNS, _MEMBER_STARTS) for state in states.values())
     quorum = member_count // 2 + 1
     if running_count >= quorum:

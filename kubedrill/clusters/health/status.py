@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Collection, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 
 from kubedrill._renamed import OldName
@@ -24,6 +23,7 @@ from kubedrill.kube.components import etcd, metallb
 from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.metadata import describe_unfinished_restore
 from kubedrill.providers.record import describe, resume_command
+from kubedrill.system import parallel
 
 # Time limit for one response of the API or a node.
 _RESPONSE_SECONDS = 5
@@ -170,11 +170,11 @@ def cluster_status(
             node, has_etcd_member=node in etcd_nodes, timeout=cluster.limit(_RESPONSE_SECONDS)
         )
 
-    with ThreadPoolExecutor(max_workers=16) as pool:
+    with parallel.Pool() as pool:
         # The nodes are checked in the background while this thread reads the API.
-        responses = pool.map(check_node, nodes_to_check)
+        checks = pool.start_each(check_node, nodes_to_check)
         status = _build_status(cluster, states, _read_api(cluster, states, also))
-        problems = NodeProblems.from_results(nodes_to_check, list(responses))
+        problems = NodeProblems.from_results(nodes_to_check, parallel.results(checks))
     has_node_problems = bool(problems.reset or problems.without_etcd)
     return replace(
         status,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 import requests
@@ -12,6 +11,7 @@ from kubedrill._renamed import moved_names
 from kubedrill.host import tls
 from kubedrill.images.prebuilt.official_downloads import mirror as mirror
 from kubedrill.images.prebuilt.official_downloads import sites as sites
+from kubedrill.system import parallel
 
 # Seconds until a site counts as unreachable.
 _CONNECT_SECONDS = 3
@@ -33,8 +33,7 @@ def unreachable() -> tuple[str, ...]:
     The sites are checked in parallel, because each blocked site takes 3 s to time out.
     """
     urls = sites()
-    with ThreadPoolExecutor(max_workers=len(urls)) as pool:
-        results = list(pool.map(_responds, urls))
+    results = parallel.each(_responds, urls, limit=len(urls))
     return tuple(url for url, responds in zip(urls, results, strict=True) if not responds)
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 from kubedrill._renamed import old_parameters
@@ -13,6 +12,7 @@ from kubedrill.images.compiled import kubernetes_modules
 from kubedrill.images.prebuilt import official_packages
 from kubedrill.images.selection import releases
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.system import parallel
 
 
 class VersionRow(NamedTuple):
@@ -77,10 +77,9 @@ def _list_official_versions() -> Iterator[str]:
     minors = [versions.OLDEST_MINOR]
     while minors[-1] != last_minor:
         minors.append(versions.next_minor(minors[-1]))
-    with ThreadPoolExecutor() as pool:
-        for patch in pool.map(official_packages.newest_patch, minors):
-            if patch:
-                yield patch.removeprefix("v")
+    for patch in parallel.each(official_packages.newest_patch, minors):
+        if patch:
+            yield patch.removeprefix("v")
 
 
 def _join_versions(exact_versions: Iterable[str]) -> str:

@@ -23,7 +23,7 @@ from kubedrill.providers.docker.sdk.connection import CALL_TIMEOUT
 from kubedrill.providers.docker.sdk.docker_errors import stopped_is_not_found, translating_errors
 from kubedrill.providers.docker.sdk.image_calls import ImageCalls
 from kubedrill.providers.files import save_file
-from kubedrill.system import background, dry_run
+from kubedrill.system import dry_run, parallel
 from kubedrill.system.shell import Result
 
 # Label of temporary containers, which build, copy or inspect something and are then removed.
@@ -237,7 +237,7 @@ class Docker(ImageCalls):
         # Wait without a timeout: a download may take an hour on a slow connection, and the programs
         # in the container detect stalled downloads themselves. If this runs as a background job and
         # the job is cancelled, the container is killed.
-        with background.stoppable(lambda: self._kill_if_running(container)):
+        with parallel.stoppable(lambda: self._kill_if_running(container)):
             status = self._api.wait(container, timeout=None)["StatusCode"]
         stdout = self._api.logs(container, stdout=True, stderr=False)
         stderr = self._api.logs(container, stdout=False, stderr=True)

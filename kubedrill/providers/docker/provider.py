@@ -6,7 +6,6 @@ import contextlib
 import os
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any, cast
 
 from kubedrill._renamed import old_parameters
@@ -38,6 +37,7 @@ from kubedrill.providers.docker.storage.disks import DockerDisks
 from kubedrill.providers.errors import DisksInUse
 from kubedrill.providers.nodes import sort_by_role_and_number
 from kubedrill.providers.record import PROXY
+from kubedrill.system import parallel
 from kubedrill.system.wait import until
 
 # Directory in a node under which the image stores are mounted.
@@ -394,15 +394,14 @@ class _RemovalAttempt:
 
     def remove_nodes_and_volumes(self) -> None:
         """Remove the nodes, and then the volumes that no container of the user mounts."""
-        with ThreadPoolExecutor(max_workers=8) as pool:
-            nodes = docker_labels.nodes(self._docker, self._cluster)
-            list(pool.map(self._remove_node, nodes))  # list() waits for all calls
-            unused_volumes = [
-                volume
-                for volume in docker_labels.volume_names(self._docker, self._cluster)
-                if not guests.find_volume_users(self._docker, self._cluster, volume)
-            ]
-            list(pool.map(self._remove_volume, unused_volumes))
+        nodes = docker_labels.nodes(self._docker, self._cluster)
+        parallel.each(self._remove_node, nodes, limit=8)
+        unused_volumes = [
+            volume
+            for volume in docker_labels.volume_names(self._docker, self._cluster)
+            if not guests.find_volume_users(self._docker, self._cluster, volume)
+        ]
+        parallel.each(self._remove_volume, unused_volumes, limit=8)
 
     def remove_checkpoint_images(self) -> None:
         for image in list_checkpoint_images(self._docker, self._cluster):

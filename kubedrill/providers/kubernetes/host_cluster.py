@@ -8,7 +8,6 @@ import random
 import secrets
 import socket
 from collections.abc import Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -17,7 +16,7 @@ from kubedrill._renamed import OldName
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.providers import way
-from kubedrill.system import shell
+from kubedrill.system import parallel, shell
 from kubedrill.system.shell import Result
 
 # The kubelet's port, used to test whether this machine can reach a node. If the node accepts or
@@ -132,9 +131,8 @@ def _is_ready(node: Mapping[str, Any]) -> bool:
 def filter_reachable(addresses: Iterable[str]) -> list[str]:
     """Return the addresses that respond, in the given order. A refused connection counts."""
     candidates = list(addresses)
-    with ThreadPoolExecutor(max_workers=32) as pool:
-        has_responded = pool.map(_responds, candidates)
-        return list(itertools.compress(candidates, has_responded))
+    has_responded = parallel.each(_responds, candidates, limit=32)
+    return list(itertools.compress(candidates, has_responded))
 
 
 def _responds(address: str) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import shutil
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
 from ipaddress import IPv4Network
 from pathlib import Path
 
@@ -27,8 +26,9 @@ from kubedrill.providers.vagrant.spec import FILE, Driver, Vm, VmCluster, networ
 from kubedrill.providers.vagrant.vagrant_cli import Machines
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.providers.vagrant.virtualbox import VBox
-from kubedrill.system import paths, shell
+from kubedrill.system import parallel, paths, shell
 from kubedrill.system.locks import file_lock
+from kubedrill.system.parallel import Future
 from kubedrill.system.wait import until
 
 # Metadata key of the cluster's driver, and its possible values.
@@ -182,8 +182,7 @@ class VagrantProvider:
         if not state.exists(directory):
             return []
         nodes = list(self.nodes(cluster))
-        with ThreadPoolExecutor(max_workers=4) as pool:
-            list(pool.map(lambda node: node.remove(), nodes))
+        parallel.each(lambda node: node.remove(), nodes, limit=4)
         removed = [f"node {node.name}" for node in nodes]
         vm_cluster = state.load(directory)
         hypervisor = self._hypervisor(vm_cluster)
@@ -282,13 +281,13 @@ class VagrantProvider:
                 # Create VirtualBox VMs one at a time, as Vagrant itself does. If they were created
                 # in parallel, each would get its own host-only network.
                 stack.enter_context(file_lock(paths.state() / "virtualbox.lock"))
-            pool = stack.enter_context(ThreadPoolExecutor(max_workers=1))
+            pool = stack.enter_context(parallel.Pool())
             is_box_ready = is_virtualbox or hypervisor.has_volume(f"{vm.box}_vagrant_box_image")
             if is_box_ready:
-                vagrant_up = pool.submit(machines.up, vm.name)
+                vagrant_up = pool.start(machines.up, vm.name)
             else:
                 with file_lock(paths.state() / f"box-{vm.box}.lock"):
-                    vagrant_up = pool.submit(machines.up, vm.name)
+                    vagrant_up = pool.start(machines.up, vm.name)
                     _await_import(vagrant_up, hypervisor, vm)
             try:
                 _await_boot(vagrant_up, console)
@@ -345,7 +344,7 @@ def _await_import(vagrant_up: Future[None], hypervisor: Hypervisor, vm: Vm) -> N
 
 def _await_boot(vagrant_up: Future[None], console: SerialConsole) -> None:
     """Wait until Vagrant has started a VM. Errors include the last lines of the VM's console."""
-    while not wait([vagrant_up], timeout=_CONSOLE_POLL_SECONDS).done:
+    while not parallel.await_end([vagrant_up], _CONSOLE_POLL_SECONDS):
         console.require_booting()
     try:
         vagrant_up.result()

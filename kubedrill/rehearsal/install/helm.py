@@ -13,7 +13,6 @@ import shlex
 import shutil
 import signal
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
@@ -24,7 +23,8 @@ from kubedrill.checkup.fixes import component
 from kubedrill.host import kubectl
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub
-from kubedrill.system import shell
+from kubedrill.system import parallel, shell
+from kubedrill.system.parallel import Future
 from kubedrill.system.wait import until
 
 # The most revisions that a release gets here: an installation, an upgrade and a rollback.
@@ -143,8 +143,8 @@ class Helm:
         flags.append(f"--kubeconfig={self._directory / 'kubeconfig'}")
         helm = [rendering.find_helm(), verb, *flags, *rest]
         command = ["sh", "-c", _WATCHDOG_SCRIPT, str(pid_file), *helm]
-        with ThreadPoolExecutor(1) as pool:
-            result = pool.submit(shell.run, command, env=self._environment, check=False)
+        with parallel.Pool() as pool:
+            result = pool.start(shell.run, command, env=self._environment, check=False)
             try:
                 yield result
             finally:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
@@ -21,7 +20,7 @@ from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPl
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers import audit_log
 from kubedrill.scenario.pool import Pool
-from kubedrill.system import dry_run
+from kubedrill.system import dry_run, parallel
 from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal.console import Console
 
@@ -140,15 +139,16 @@ def _get_cluster_with_images(
     """
     with (
         contextlib.ExitStack() as open_files,
-        ThreadPoolExecutor(_PARALLEL_IMAGES) as background,
+        parallel.Pool(_PARALLEL_IMAGES) as background,
     ):
         read_image = partial(_read_image, console, open_files)
         # Read the images of `--image` first, so that a missing one fails before a cluster
         # exists.
-        images = list(background.map(read_image, dict.fromkeys(plan.settings.image)))
+        given_names = dict.fromkeys(plan.settings.image)
+        images = parallel.results(background.start_each(read_image, given_names))
         # Export the other images from Docker in the background, while the cluster comes up.
         exports = [
-            background.submit(_try_to_read, read_image, console, name)
+            background.start(_try_to_read, read_image, console, name)
             for name in _find_in_docker(plan, console, images)
         ]
         cluster = _get_cluster(pool, needs, plan)
@@ -159,9 +159,9 @@ def _get_cluster_with_images(
                 f"apply the application to {runner.describe_cluster(cluster)}, drain and "
                 "kill its workers, and remove the application"
             )
-            exported = filter(None, (future.result() for future in as_completed(exports)))
+            exported = filter(None, (call.result() for call in parallel.as_completed(exports)))
             load_image = partial(_load_into_nodes, cluster, console)
-            images = list(background.map(load_image, chain(images, exported)))
+            images = parallel.results(background.start_each(load_image, chain(images, exported)))
             if is_borrowed and images:
                 provider = local_platform(console).provider
                 loaded_images.remove_replaced(provider, cluster, console)

@@ -10,7 +10,6 @@ import io
 import json
 import tarfile
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import PurePosixPath
@@ -26,7 +25,7 @@ from kubedrill.providers.base import KUBERNETES_ROLES, File, Node
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
-from kubedrill.system import paths
+from kubedrill.system import parallel, paths
 
 _REGISTRY = "registry.k8s.io"
 _KUBECTL = ("kubectl", "--namespace=kube-system")
@@ -43,8 +42,7 @@ def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
         for name, image in offer.bundle.images.items()
         if name.startswith(f"{_REGISTRY}/") and name not in present
     ]
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(partial(_load_image, nodes), missing))
+    parallel.each(partial(_load_image, nodes), missing)
     for name in offer.bundle.pulled:
         _run_on_each(nodes, ["crictl", "pull", name])
 
@@ -184,5 +182,4 @@ def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:
 
 
 def _run_on_each(nodes: Sequence[Node], command: Sequence[str]) -> None:
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda node: node.run(command, timeout=_PULL_TIMEOUT), nodes))
+    parallel.each(lambda node: node.run(command, timeout=_PULL_TIMEOUT), nodes)

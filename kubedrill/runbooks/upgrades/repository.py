@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 
 from kubedrill.config import versions
 from kubedrill.providers.base import File, Node
@@ -16,6 +15,7 @@ from kubedrill.providers.docker.provider import STORES
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
+from kubedrill.system import parallel
 
 HOST = "pkgs.k8s.io"
 _CERTIFICATE = "/usr/local/share/ca-certificates/kubedrill-runbook.crt"
@@ -31,8 +31,8 @@ def url_for_version(version: str) -> str:
 @contextlib.contextmanager
 def starting(jump_host: Node, offer: UpgradeOffer | None) -> Iterator[None]:
     """Run `serve` during this context, if there is an upgrade."""
-    with ThreadPoolExecutor() as pool:
-        serving = pool.submit(serve, jump_host, offer) if offer else None
+    with parallel.Pool() as pool:
+        serving = pool.start(serve, jump_host, offer) if offer else None
         yield
         if serving:
             serving.result()
@@ -55,5 +55,4 @@ def configure_apt(jump_host: Node, nodes: Sequence[Node], offer: UpgradeOffer) -
         node.write([certificate, keyring])
         node.run(command, timeout=_TIMEOUT)
 
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(configure_node, [*nodes, jump_host]))
+    parallel.each(configure_node, [*nodes, jump_host])

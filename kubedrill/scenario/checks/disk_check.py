@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 
 from kubedrill.endpoints import causes
 from kubedrill.errors import TimedOut
@@ -20,7 +19,7 @@ from kubedrill.kube.network import API_PORT
 from kubedrill.scenario.checks import baseline, disk_steps
 from kubedrill.scenario.checks.disk_steps import DiskStep
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import live_line
+from kubedrill.system import live_line, parallel
 
 _MANAGER = "kube-controller-manager"
 _CONFIG_MAP = "slow-disk"
@@ -213,9 +212,9 @@ class DiskCheck:
             return False
 
         write_seconds = []
-        with ThreadPoolExecutor(len(self._servers)) as pool:
+        with parallel.Pool(len(self._servers)) as pool:
             # The threads watch the API servers while this thread writes.
-            were_unready = pool.map(becomes_unready, self._servers)
+            watches = pool.start_each(becomes_unready, self._servers)
             began_at = lab.now()
             while began_at < ends_at:
                 with contextlib.suppress(TimedOut):
@@ -223,7 +222,7 @@ class DiskCheck:
                 write_seconds.append(min(lab.now() - began_at, lab.cluster.limit(_WRITE_TIMEOUT)))
                 lab.hold(0.2)
                 began_at = lab.now()
-            return max(write_seconds), sum(were_unready)
+            return max(write_seconds), sum(parallel.results(watches))
 
     def _write(self) -> None:
         """Write over a new connection, so that the load balancer chooses a server."""
@@ -281,8 +280,7 @@ class DiskCheck:
             url = self._metrics_urls[member]
             return self._lab.read(lambda: etcd_metrics.read(node, url, timeout))
 
-        with ThreadPoolExecutor() as pool:
-            return dict(zip(members, pool.map(read_member, members), strict=True))
+        return dict(zip(members, parallel.each(read_member, members), strict=True))
 
 
 def _count_leader_changes(

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -34,7 +33,7 @@ from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline, prepare_step, recovery
 from kubedrill.scenario.checks.runbook_session import RunbookSession
 from kubedrill.scenario.lab import Lab, names
-from kubedrill.system import live_line
+from kubedrill.system import live_line, parallel
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
 
@@ -268,8 +267,7 @@ class RestoreCheck:
     def _examine_restore(self) -> _Miss | None:
         """Return the first miss of etcd or of the API servers. Certain ones come first."""
         prefix = f"/registry/configmaps/{self._lab.namespace}/"
-        with ThreadPoolExecutor() as pool:
-            views = list(pool.map(lambda node: members.read(node, prefix), self._etcd_nodes))
+        views = parallel.each(lambda node: members.read(node, prefix), self._etcd_nodes)
         self._members = views
         traces = self._read_traces()
         final_views = problems.keep_final_responses(views, traces)

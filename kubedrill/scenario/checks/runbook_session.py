@@ -6,7 +6,6 @@ import contextlib
 import math
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
 from kubedrill.clusters import cluster as clusters
@@ -50,7 +49,7 @@ from kubedrill.runbooks.upgrades.offer import UpgradeOffer
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario.checks import runbook_wait
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import live_line
+from kubedrill.system import live_line, parallel
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
@@ -184,8 +183,9 @@ class RunbookSession:
         for node in self.servers:
             key = self._shorten_node_name(node.name)
             nodes.append(InventoryNode(node.name, key, node.role, node.address))
-        with ThreadPoolExecutor() as pool:
-            loading_future = pool.submit(
+        # Loading may build the image of Ansible, for which Ctrl-C should not have to wait.
+        with parallel.Pool(kills_commands=True) as pool:
+            loading_future = pool.start(
                 loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
             )
             self._preparation = prepare_file.load(self.runbook, self._files, nodes, lab.say)
@@ -197,8 +197,8 @@ class RunbookSession:
     def _serve_upgrade(self, upgrade: UpgradeOffer) -> None:
         """Make the packages and images of the new version available to the nodes."""
         lab = self._lab
-        with ThreadPoolExecutor() as pool:
-            apt = pool.submit(repository.configure_apt, self.jump_host.node, self.servers, upgrade)
+        with parallel.Pool() as pool:
+            apt = pool.start(repository.configure_apt, self.jump_host.node, self.servers, upgrade)
             unchanged_components = images.offer_to_kubeadm(
                 lab.cluster, self.jump_host.node, upgrade
             )

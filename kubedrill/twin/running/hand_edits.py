@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol
 
 from kubedrill.bootstrap.repair import crash_loops
@@ -21,6 +20,7 @@ from kubedrill.providers import text_files
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import filter_by_role
+from kubedrill.system import parallel
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 from kubedrill.twin.components import comparison, live
@@ -107,8 +107,7 @@ def _edit_all_nodes(
     def edit_and_restart(node: Node) -> None:
         _edit_node(node, edits_by_node.get(node, ()), edited_static_pods)
 
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(edit_and_restart, nodes_to_restart))
+    parallel.each(edit_and_restart, nodes_to_restart)
     return nodes_to_restart
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import itertools
 import time
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
@@ -17,6 +16,7 @@ import yaml
 
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
+from kubedrill.system import parallel
 from kubedrill.terminal.console import several
 from kubedrill.twin.components import live
 from kubedrill.twin.components.static_pods import Settings
@@ -217,9 +217,8 @@ def _read_kubelets(api: Kube, survey: SourceSurvey) -> None:
     # Query one kubelet alone first, so that a missing permission causes only one refused request.
     for name in names[:1]:
         read_kubelet(name)
-    with ThreadPoolExecutor(_PARALLEL_REQUESTS) as pool:
-        for _ in range(_TRIES):
-            list(pool.map(read_kubelet, names))
+    for _ in range(_TRIES):
+        parallel.each(read_kubelet, names, limit=_PARALLEL_REQUESTS)
     if refusals and not survey.live_kubelet_settings:
         raise refusals[0]
     unread = [node for node in nodes if node.name not in survey.live_kubelet_settings]

@@ -11,7 +11,6 @@ import signal
 import sys
 import tarfile
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -30,7 +29,7 @@ from kubedrill.images.saved import loaded, loading, saved_build, saved_location,
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
-from kubedrill.system import paths, shell
+from kubedrill.system import parallel, paths, shell
 from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.engine
@@ -288,8 +287,7 @@ def test_two_loads_at_once_and_one_while_a_node_uses_the_store(
 ) -> None:
     exact = save(engine, tiny, str(tmp_path / "build.tar"))
     command = [sys.executable, "-m", "kubedrill", "build", "--load", exact]
-    with ThreadPoolExecutor() as pool:
-        said = "".join(result.output for result in pool.map(shell.run, [command, command]))
+    said = "".join(result.output for result in parallel.each(shell.run, [command, command]))
     assert said.count("unpacking the image store") == 1
     assert said.count("create a cluster from it: kubedrill up\n") == 2
     got = loaded.list_builds()[0].built()

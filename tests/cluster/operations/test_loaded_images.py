@@ -9,7 +9,6 @@ import json
 import os
 import tarfile
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -25,6 +24,7 @@ from kubedrill.clusters.container_images import load, shared_images
 from kubedrill.config.node_paths import LOADED_IMAGES
 from kubedrill.images.nodes import store
 from kubedrill.providers.base import Node
+from kubedrill.system import parallel
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
@@ -150,8 +150,7 @@ def test_images_with_a_common_base_are_loaded_at_once(
         random_layers.write(
             file, f"kubedrill.local/sibling:{file.stem}", [*base, [entry(file.stem)]]
         )
-    with ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda file: load.load(place.docker, str(file), lab.nodes), files))
+    parallel.each(lambda file: load.load(place.docker, str(file), lab.nodes), files, limit=4)
     assert len(shared_images.list_linked(lab.node("worker-1")) - before) == 3 + 4
 
 

@@ -375,7 +375,7 @@ class TestSecrets:
 def ended() -> None:
     """Wait until no thread of bring-up runs any more."""
     until(
-        lambda: [thread.name for thread in threading.enumerate() if thread.name.startswith("up_")],
+        lambda: [thread.name for thread in threading.enumerate() if "parallel" in thread.name],
         lambda left: (not left, f"still running: {left}"),
         within=SOON,
         every=0.01,

@@ -9,7 +9,6 @@ import os
 import shutil
 import stat
 import tarfile
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -21,7 +20,7 @@ from tars import tar_bytes
 from kubedrill.clusters.container_images import shared_images
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.images.formats import archives, oci
-from kubedrill.system import shell
+from kubedrill.system import parallel, shell
 
 
 def archive_of(place: Path, *layers: bytes, kind: str = "", diff_ids: object = None) -> Path:
@@ -120,8 +119,8 @@ def test_links_are_listed_while_snapshots_are_removed(
     (tmp_path / "own" / "fs").mkdir(parents=True)
     make_snapshot(tmp_path / "kept", "kept")
     numbers = itertools.count()
-    with ThreadPoolExecutor(1) as pool:
-        listed = pool.submit(lambda: [shared_images.list_linked(LocalNode()) for _ in range(100)])
+    with parallel.Pool(1) as pool:
+        listed = pool.start(lambda: [shared_images.list_linked(LocalNode()) for _ in range(100)])
         while not listed.done():
             # containerd never uses a number twice.
             snapshots = [tmp_path / str(next(numbers)) for _ in range(10)]

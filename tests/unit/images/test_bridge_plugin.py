@@ -7,13 +7,12 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from kubedrill.system import paths, shell
+from kubedrill.system import parallel, paths, shell
 
 Run = Callable[..., shell.Result]
 LEASE = (
@@ -72,8 +71,8 @@ def test_a_pod_that_is_removed_waits_for_nothing(plugin: Run) -> None:
 
 
 def test_after_a_boot_it_waits_for_the_lease(plugin: Run, tmp_path: Path) -> None:
-    with ThreadPoolExecutor(1) as pool:
-        said = pool.submit(plugin, "ADD", 600)
+    with parallel.Pool(1) as pool:
+        said = pool.start(plugin, "ADD", 600)
         with pytest.raises(TimeoutError):
             said.result(0.3)
         (tmp_path / "subnet.env").write_text("FLANNEL_SUBNET=10.244.1.1/24\n")

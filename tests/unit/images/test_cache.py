@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from pathlib import Path
 from threading import Barrier
@@ -10,6 +9,7 @@ from threading import Barrier
 import pytest
 
 from kubedrill.host import cache
+from kubedrill.system import parallel
 
 
 def test_processes_that_need_the_same_build_share_it(tmp_path: Path) -> None:
@@ -29,9 +29,8 @@ def test_processes_that_need_the_same_build_share_it(tmp_path: Path) -> None:
         all_begin.wait(10)
         return cache.ensure(folder, make, report)
 
-    with ThreadPoolExecutor() as pool:
-        report = [cache.timed(said.append, "building etcd", "built etcd") for _ in range(3)]
-        assert set(pool.map(need, report)) == {folder}
+    report = [cache.timed(said.append, "building etcd", "built etcd") for _ in range(3)]
+    assert set(parallel.each(need, report)) == {folder}
     assert len(made) == 1
     assert said == ["building etcd", "built etcd in 0 s"]
     assert (folder / "program").read_text() == "x"

@@ -6,14 +6,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from kubedrill.bootstrap import join_phases
 from kubedrill.errors import TimedOut
-from kubedrill.system import paths, shell
+from kubedrill.system import parallel, paths, shell
 from kubedrill.system.wait import until
 
 Run = Callable[[], shell.Result]
@@ -83,8 +82,8 @@ def test_it_waits_where_it_is_held(script: Run, tmp_path: Path) -> None:
     put(tmp_path, join_phases.HOLD_KUBELET_MARKER)
     turn = tmp_path / "run/kubedrill-turn"
 
-    with ThreadPoolExecutor(1) as pool:
-        running = pool.submit(script)
+    with parallel.Pool(1) as pool:
+        running = pool.start(script)
         with pytest.raises(TimedOut):
             until(
                 running.done,

@@ -10,7 +10,6 @@ import platform
 import signal
 import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import filelock
@@ -21,6 +20,7 @@ from kubeconfigs import ADMIN, FOREIGN, SERVER, files, names, read
 
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.kube.access import kubeconfig, kubeconfig_lock
+from kubedrill.system import parallel
 from kubedrill.system.wait import until
 
 # fixtures.
@@ -70,8 +70,7 @@ def test_eight_threads_at_once_lose_nothing(config: Path) -> None:
         if number % 2:
             kubeconfig.remove_from(config, f"c{number}")
 
-    with ThreadPoolExecutor(8) as pool:
-        list(pool.map(work, range(8)))
+    parallel.each(work, range(8), limit=8)
     assert sorted(kubeconfig.list_clusters(config)) == ["c0", "c2", "c4", "c6"]
     assert files(config.parent) == ["config"]
 
@@ -112,8 +111,8 @@ def test_a_kubectl_at_the_same_time_loses_nothing(config: Path) -> None:
         for number in range(20):
             kubeconfig.merge_into(config, f"c{number}", ADMIN, SERVER)
 
-    with ThreadPoolExecutor(2) as pool:
-        for future in [pool.submit(kubectl), pool.submit(kubedrill)]:
+    with parallel.Pool(2) as pool:
+        for future in [pool.start(kubectl), pool.start(kubedrill)]:
             future.result()
     expected = {f"k{number}" for number in range(20)} | {
         f"kubedrill-c{number}" for number in range(20)
@@ -145,8 +144,8 @@ def test_a_foreign_lock_is_waited_for_and_never_removed(mark: str, config: Path)
 def test_a_lock_that_is_let_go_in_time_is_no_error(config: Path) -> None:
     lock = config.with_name("config.lock")
     lock.touch()
-    with ThreadPoolExecutor(1) as pool:
-        merging = pool.submit(kubeconfig.merge_into, config, "lab", ADMIN, SERVER)
+    with parallel.Pool(1) as pool:
+        merging = pool.start(kubeconfig.merge_into, config, "lab", ADMIN, SERVER)
         with pytest.raises(TimeoutError):
             merging.result(timeout=0.2)
         assert not config.exists()
@@ -159,10 +158,10 @@ def test_a_lock_that_is_let_go_in_time_is_no_error(config: Path) -> None:
 def test_another_kubedrill_that_takes_too_long_is_named(config: Path) -> None:
     with (
         kubeconfig_lock.hold_lock(config),
-        ThreadPoolExecutor(1) as pool,
+        parallel.Pool(1) as pool,
         pytest.raises(Busy, match=f"process {os.getpid()} holds it"),
     ):
-        pool.submit(kubeconfig.merge_into, config, "lab", ADMIN, SERVER).result()
+        pool.start(kubeconfig.merge_into, config, "lab", ADMIN, SERVER).result()
     assert not config.exists()
     assert files(config.parent) == []
 

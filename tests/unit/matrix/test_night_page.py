@@ -6,7 +6,6 @@ import json
 import re
 import shutil
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -21,7 +20,7 @@ from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.results import history, nights
 from kubedrill.results.nights import NightCell, NightPlan
 from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.system import dry_run, paths
+from kubedrill.system import dry_run, parallel, paths
 from kubedrill.terminal.console import Console
 
 
@@ -71,8 +70,7 @@ def test_shards_of_two_machines_are_joined(
 
 
 def test_two_shards_at_once(out: Path) -> None:
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda shard: run_part(out, shard), ["1/2", "2/2"]))
+    parallel.each(lambda shard: run_part(out, shard), ["1/2", "2/2"])
     assert "PASSED: 4 passed" in (out / "index.html").read_text()
 
 

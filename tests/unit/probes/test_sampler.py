@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from kubedrill.probes.base import ProbeResult
 from kubedrill.probes.sampler import RunPace, Sampler, next_number, stop_all
 from kubedrill.results import run
 from kubedrill.results.run import ProbeInfo, Sample
+from kubedrill.system.parallel import Future
 
 LANE = ProbeInfo("x", "X", 0.1, "read", "new")
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -14,7 +13,7 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.providers.vagrant import provider as vagrant
-from kubedrill.system import paths
+from kubedrill.system import parallel, paths
 from kubedrill.system.shell import Result
 
 world = vm_world.world  # a fixture
@@ -133,10 +132,9 @@ class TestCreation:
 
         world.importing, world.booting = importing, booting
         provider = world.cluster()
-        with ThreadPoolExecutor(max_workers=2) as pool:
-            nodes = list(
-                pool.map(lambda number: provider.create_node("lab", world.spec(number)), (1, 2))
-            )
+        nodes = parallel.each(
+            lambda number: provider.create_node("lab", world.spec(number)), (1, 2)
+        )
         assert [node.name for node in nodes] == ["lab-worker-1", "lab-worker-2"]
         assert not boot.broken
 
@@ -149,17 +147,10 @@ class TestCreation:
 
         world.booting, world.volume = booting, True
         provider = world.cluster(**{vagrant.DRIVER: "virtualbox"})
-        with ThreadPoolExecutor(max_workers=2) as pool:
-            assert (
-                len(
-                    list(
-                        pool.map(
-                            lambda number: provider.create_node("lab", world.spec(number)), (1, 2)
-                        )
-                    )
-                )
-                == 2
-            )
+        nodes = parallel.each(
+            lambda number: provider.create_node("lab", world.spec(number)), (1, 2)
+        )
+        assert len(nodes) == 2
 
     @pytest.mark.parametrize(
         ("driver", "expected"), [("emulation", "libvirt"), ("virtualbox", "virtualbox")]

@@ -35,7 +35,16 @@ def test_imports_point_downwards() -> None:
 
 
 @pytest.mark.parametrize(
-    "only", ["subprocess", "time.sleep", "tenacity", "docker", "kubernetes", "vagrant"]
+    "only",
+    [
+        "subprocess",
+        "time.sleep",
+        "tenacity",
+        "docker",
+        "kubernetes",
+        "vagrant",
+        "concurrent.futures",
+    ],
 )
 def test_the_lint_rule_catches_the_wrong_place(only: str) -> None:
     """A rule that never fires would keep nothing."""

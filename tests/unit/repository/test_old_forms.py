@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable
-from concurrent.futures import Future
 from datetime import UTC, datetime
 from pathlib import Path
 from types import SimpleNamespace
@@ -33,6 +32,7 @@ from kubedrill.report.index import IndexEntry, entry
 from kubedrill.results import run
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.system.parallel import Future
 from kubedrill.system.shell import Result
 
 OVERTAKEN = '"applied snapshot"'

@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -21,7 +20,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy
 from kubedrill.host import facts
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.system import locks
+from kubedrill.system import locks, parallel
 
 
 @pytest.fixture(autouse=True)
@@ -51,8 +50,7 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
     def make(spec: ClusterSpec) -> None:
         new_cluster.create_network(Platform(engine, provider, frozenset()), spec, made_of, {})
 
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(make, [ClusterSpec(name=name) for name in ("one", "two")]))
+    parallel.each(make, [ClusterSpec(name=name) for name in ("one", "two")])
     assert len(set(made)) == 2
 
 
@@ -80,8 +78,8 @@ def test_only_the_clean_up_of_an_ended_command_is_awaited(
             is_held.set()
             threading.Event().wait(0.5)
 
-    with ThreadPoolExecutor() as pool:
-        pool.submit(clean_up)
+    with parallel.Pool() as pool:
+        pool.start(clean_up)
         assert is_held.wait(10)
         with (
             contextlib.nullcontext() if has_ended else pytest.raises(Busy),

@@ -14,8 +14,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Collection, Mapping, Sequence
 from ipaddress import IPv4Network
 from typing import Any
 
@@ -29,6 +28,7 @@ from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELP
 from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.record import RESTORING
+from kubedrill.system import parallel
 
 # Label of a checkpoint's index volume. Its value is the index, as JSON.
 INDEX = "kubedrill.checkpoint.index"
@@ -92,9 +92,9 @@ class DockerCheckpoints:
             self._docker.commit(name, _checkpoint_image(cluster, checkpoint, name), labels)
 
         any_container = next(iter(containers.values()))
-        with ThreadPoolExecutor(max_workers=8) as pool:
-            copying = pool.submit(self.copy, cluster, str(any_container["Image"]), copies)
-            _run_for_each(pool, containers, commit)
+        with parallel.Pool(8) as pool:
+            copying = pool.start(self.copy, cluster, str(any_container["Image"]), copies)
+            parallel.results(pool.start_each(commit, containers))
             return copying.result()
 
     def _write_index(
@@ -157,19 +157,18 @@ class DockerCheckpoints:
         def create_node(name: str) -> None:
             self._create_node(cluster, checkpoint, name, recipes[name])
 
-        with ThreadPoolExecutor(max_workers=8) as pool:
-            old_nodes = docker_labels.nodes(self._docker, cluster)
-            _run_for_each(pool, old_nodes, self._docker.remove_container)
-            # The disks of missing nodes are removed too. Otherwise a new node of the same name
-            # would find the old data later.
-            old_disks = docker_labels.disks(self._docker, cluster)
-            _run_for_each(pool, old_disks, self._docker.remove_volume)
-            for name in recipes:
-                self._docker.create_volume(disk(name), {CLUSTER: cluster})
-            any_image = _checkpoint_image(cluster, checkpoint, next(iter(recipes)))
-            copies = {_saved_disk_volume(cluster, checkpoint, name): disk(name) for name in recipes}
-            self.copy(cluster, any_image, copies)
-            _run_for_each(pool, recipes, create_node)
+        old_nodes = docker_labels.nodes(self._docker, cluster)
+        parallel.each(self._docker.remove_container, old_nodes, limit=8)
+        # The disks of missing nodes are removed too. Otherwise a new node of the same name
+        # would find the old data later.
+        old_disks = docker_labels.disks(self._docker, cluster)
+        parallel.each(self._docker.remove_volume, old_disks, limit=8)
+        for name in recipes:
+            self._docker.create_volume(disk(name), {CLUSTER: cluster})
+        any_image = _checkpoint_image(cluster, checkpoint, next(iter(recipes)))
+        copies = {_saved_disk_volume(cluster, checkpoint, name): disk(name) for name in recipes}
+        self.copy(cluster, any_image, copies)
+        parallel.each(create_node, recipes, limit=8)
 
     def saved(self, cluster: str) -> Sequence[Checkpoint]:
         checkpoints = []
@@ -426,11 +425,3 @@ def _extract_recipe(container: Mapping[str, Any]) -> dict[str, Any]:
         "labels": labels,
         "ports": sorted(config.get("ExposedPorts") or {}),
     }
-
-
-def _run_for_each(
-    pool: ThreadPoolExecutor, names: Iterable[str], function: Callable[[str], None]
-) -> None:
-    """Call a function for all names in parallel. If a call fails, raise its error."""
-    for future in [pool.submit(function, name) for name in names]:
-        future.result()
