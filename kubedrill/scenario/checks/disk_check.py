@@ -12,7 +12,6 @@ from kubedrill.faults import targets
 from kubedrill.faults.control_plane.slow_disk import SlowDisk
 from kubedrill.faults.model import Fault, NotUndone
 from kubedrill.kube import client
-from kubedrill.kube.client import Kube
 from kubedrill.kube.components import etcd, etcd_metrics
 from kubedrill.kube.components.etcd_metrics import EtcdMetrics
 from kubedrill.kube.network import API_PORT
@@ -226,7 +225,7 @@ class DiskCheck:
 
     def _write(self) -> None:
         """Write over a new connection, so that the load balancer chooses a server."""
-        api = Kube(self._admin_conf, timeout=self._lab.cluster.limit(_WRITE_TIMEOUT))
+        api = self._lab.cluster.open_api(_WRITE_TIMEOUT, self._admin_conf)
         data = {"number": str(next(self._write_numbers))}
         api.replace_config_map({"metadata": self._config_map_metadata(), "data": data})
 

@@ -37,7 +37,7 @@ class DiskLab(MagicMock):
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch) -> DiskLab:
-    for module in ("Kube", "etcd_metrics", "targets", "baseline"):
+    for module in ("etcd_metrics", "targets", "baseline"):
         monkeypatch.setattr(disk_check, module, MagicMock())
     disk_check.etcd_metrics.read.return_value = EtcdMetrics(100, 1, 1000, 1, 1)
     disk_check.targets.lease_holder.return_value.node = NODE
@@ -87,7 +87,7 @@ def test_one_stalled_write_among_quick_ones_is_the_figure(lab: DiskLab) -> None:
     def write(_: object) -> None:
         lab.hold(seconds.pop() if seconds else 0.02)
 
-    disk_check.Kube.return_value.replace_config_map = write
+    lab.cluster.open_api.return_value.replace_config_map = write
     check.play("the leader", [NODE], 3000)
     assert check.steps[0].write == pytest.approx(12)
     assert check.steps[0].harms == ["a write took over 1 s"]
