@@ -14,7 +14,6 @@ from typing import Any
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import CpuLog
 from kubedrill.kube import checks
-from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.kube.namespaces import PROBE_APP_NAME
 from kubedrill.kube.network import to_yaml
@@ -48,7 +47,7 @@ class RemoteMonitor(Monitor):
         # Measure this host's total CPU load: the cluster may run here, outside of containers.
         self.cores = CpuLog(self._now)
         self._foreign = cluster
-        self._api = Kube(cluster.admin_conf(), timeout=10)
+        self._api = cluster.open_api(timeout=10)
         self._logs = PodLogs(
             self._list_probe_pods, self._read_log, lambda: self._started + self._now()
         )
@@ -126,7 +125,7 @@ class RemoteMonitor(Monitor):
         # The rest of the response time (`took`) is network latency, which costs no CPU.
         return min(took, _MAX_CPU_SECONDS)
 
-    def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
+    def _build_node_probes(self, api_access: Access) -> list[Probe]:
         """Return no probe: the addresses of nodes may not be reachable from here."""
         return []
 

@@ -5,59 +5,52 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import MovedMember, OldName, moved_names
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import ipv6
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
 from kubedrill.judge import outages
 from kubedrill.judge.recoveries import SUCCESSES_NEEDED, has_clear_ending
 from kubedrill.judge.verdict import Inconclusive
-from kubedrill.judge.writes import WritesCheck, lost_writes
+from kubedrill.judge.writes import WritesCheck
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.probes import api_from_pod, in_pod, manifest
-from kubedrill.probes.access import Access, access
+from kubedrill.probes.access import Access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.cpu import CpuProbe
 from kubedrill.probes.http import Link
-from kubedrill.probes.operations import Operations
 from kubedrill.probes.own_service import UserService
-from kubedrill.probes.read import ApiPing, ApiRead, HttpService
+from kubedrill.probes.read import ApiPing, ApiRead
 from kubedrill.probes.sampler import Recording, RunPace, Sampler, stop_all
 from kubedrill.probes.watch import Watch
-from kubedrill.probes.write import ApiWrite, ledger, save_found
 from kubedrill.providers import speed
-from kubedrill.providers.base import Node
-from kubedrill.results import linearizability, porcupine
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.probe_names import DISPLAY_NAMES
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample, write_samples
 from kubedrill.scenario import workload
 from kubedrill.scenario.recording.recorder import HistoryRecorder
-from kubedrill.scenario.sampling import docker_cores, pod_time, service_probes, wait_log
+from kubedrill.scenario.sampling import (
+    host_probes,
+    service_probes,
+    wait_log,
+)
+from kubedrill.scenario.sampling.instruments import REAL_INSTRUMENTS, Instruments
+from kubedrill.scenario.sampling.pod_samples import PodHandover, PodSampleReader
 from kubedrill.scenario.sampling.trial import (
-    SETTLE_TIMEOUT,
     SHORTEST_INTERVAL,
-    IdleCpu,
     Trial,
     await_settled_cpu,
     calculate_interval,
+    describe_interval,
 )
+from kubedrill.scenario.sampling.write_audit import WriteAudit
 from kubedrill.system import live_line
 from kubedrill.system.wait import until
 
 # Seconds between two requests of a probe, unless there is a reason for fewer requests.
 INTERVAL = SHORTEST_INTERVAL
-# Seconds within which the API must respond after a drill, so that the test writes can be read back.
-READ_BACK = 60
-# Seconds for one attempt to read all test writes. Both limits are longer on slow nodes.
-READ_ALL = 10
-# Seconds for the only try, if the API is not expected to come back.
-_READ_ONCE_SECONDS = 4
 POD = "probe"
 # The name of the pod that takes over after `move_pod`.
 SECOND_POD = f"{POD}-2"
@@ -107,6 +100,7 @@ class Monitor:
         folder: Path,
         kubectl: Callable[..., object],
         clock: RunClock | None = None,
+        instruments: Instruments = REAL_INSTRUMENTS,
     ) -> None:
         self._cluster = cluster
         self._run = run
@@ -115,6 +109,7 @@ class Monitor:
         self._directory = folder
         self._kubectl = kubectl
         self._clock = clock
+        self._instruments = instruments
         # Slow nodes get fewer requests, and more time to respond. Otherwise the requests would be
         # most of their work.
         self._interval = INTERVAL * cluster.slowdown
@@ -136,19 +131,14 @@ class Monitor:
         self.pod_node = ""
         self._pod = POD
         self.standby_node = ""
-        # After `move_pod`: when the second pod took over, and the samples of the first pod.
-        self._handover = 0.0
-        self._first_pod_samples: list[in_pod.PodSamples] = []
+        self._pod_reader = PodSampleReader(cluster, now, started, clock)
+        self._handover = PodHandover()
         self._end = 0.0  # when sampling ended
-        self._writer: ApiWrite | None = None
-        # The probe `api-write` appends numbers to lists in the API, which other probes read. This
-        # is the log of all these operations, for the linearizability checker.
-        self._history = Operations(now)
-        self._stored_writes: dict[str, tuple[int, ...]] | None = None
+        self._writes = WriteAudit(cluster, now, folder)
         self._doubts: list[str] = []
         self._fetch_errors: list[str] = []
         self._pod_node_downtimes: list[tuple[float, float]] = []
-        self.cores = docker_cores.create_cpu_log(cluster, now)
+        self.cores = instruments.cpu_log(cluster, now)
         self.waits = wait_log.WaitLog((), now)
         self._cpu_sampler: Sampler | None = None
         self.recorder = HistoryRecorder(cluster, now)
@@ -197,8 +187,8 @@ class Monitor:
             Inconclusive: a probe never answers.
         """
         self.pod_node = inside
-        api_access = access(self._cluster.admin_conf())
-        self.waits = wait_log.create_for_containers(self._list_containers(), self._now)
+        api_access = self._instruments.access(self._cluster.admin_conf())
+        self.waits = self._instruments.wait_log(self._list_containers(), self._now)
         self.waits.start()
         pace = self._choose_interval(api_access, every)
         pod = self._build_pod(POD, inside) if inside else ""
@@ -254,7 +244,7 @@ class Monitor:
         slow = self._cluster.slowdown
         # The trial requests need the probes' objects, but no pod yet.
         self._create_objects()
-        idle_cpu = await_settled_cpu(self.cores, self._now)
+        idle_cpu = await_settled_cpu(self.cores, self._now, self._cluster.clock)
         cost, probe_count = self._run_trial(api_access)
         # Limits on outages are the same on slow nodes, so lengthen the dense interval less than
         # the others.
@@ -263,21 +253,8 @@ class Monitor:
             self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores
         )
         self._interval = max(affordable_interval, every * slow)
-        return self._describe_interval(cost, probe_count, idle_cpu)
-
-    def _describe_interval(self, cost: float, probe_count: int, idle_cpu: IdleCpu) -> str:
-        """Return the chosen interval and its reasons. `cost` is the seconds of one request."""
-        probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
-        service_note = ""
-        if self._hello_interval() < self._interval:
-            service_note = f" (the Service: {self._dense_interval:g} s)"
-        load_note = (
-            "" if idle_cpu.settled else f", with other work still ending after {SETTLE_TIMEOUT} s"
-        )
-        return (
-            f"every {self._interval:g} s{service_note}: "
-            f"a request takes {1000 * cost:.0f} ms, there {probes}, and "
-            f"{idle_cpu.cores:.1f} cores are free{load_note}"
+        return describe_interval(
+            self._interval, self._hello_interval(), cost, probe_count, idle_cpu
         )
 
     def _run_trial(self, api_access: Access) -> tuple[float, int]:
@@ -288,7 +265,7 @@ class Monitor:
         """
         began_at = self._now()
         probes = self._build_probes(api_access, f"{self._run}-trial")
-        with closing(Trial(probes, self._timeout)) as trial:
+        with closing(Trial(probes, self._timeout, self._cluster.clock)) as trial:
             try:
                 cost = trial.cost(speed.stretch_factor(self._cluster.slowdown))
             except TimedOut as error:
@@ -310,14 +287,14 @@ class Monitor:
     def add(self, name: str, title: str, server: str) -> None:
         """Start a further probe that reads from the API server at the URL `server`."""
         probe = ProbeInfo(name, title, self._interval, "read", "new")
-        api_access = access(self._cluster.admin_conf())
-        lists = self._writer.lists() if self._writer else ()
-        reader = ApiRead(probe, api_access.endpoint(server), lists, self._history)
+        api_access = self._instruments.access(self._cluster.admin_conf())
+        endpoint = api_access.endpoint(server)
+        reader = self._instruments.read(probe, endpoint, self._writes.lists(), self._writes.history)
         self._add_sampler(reader).start()
 
     def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
         """Start a probe that pings these API server URLs in turn, or else the usual endpoint."""
-        api_access = access(self._cluster.admin_conf())
+        api_access = self._instruments.access(self._cluster.admin_conf())
         if servers:
             endpoints = [api_access.endpoint(server) for server in servers]
         else:
@@ -357,6 +334,7 @@ class Monitor:
                 within=seconds,
                 every=1,
                 what="recoveries",
+                clock=self._cluster.clock,
             )
 
     def _list_unproven_recoveries(self) -> list[str]:
@@ -395,38 +373,9 @@ class Monitor:
         A second call repeats only what failed.
         """
         if self._has_stopped:
-            errors = self._fetch_pod_samples() + self._read_back(tries_once)
+            errors = self._fetch_pod_samples() + self._writes.read_back(tries_once)
             # What cannot be fetched is not judged, and spoils nothing that was seen before.
             self._fetch_errors = self._assign_doubts(errors, [])
-
-    def _read_back(self, tries_once: bool) -> list[str]:
-        """Read which writes the API has stored, and save them.
-
-        Return the reason if they cannot be read.
-        """
-        is_already_read = self._stored_writes is not None
-        if self._writer is None or is_already_read:
-            return []
-        timeout = self._cluster.limit(_READ_ONCE_SECONDS if tries_once else READ_ALL)
-        read_back = partial(self._writer.read_back, timeout)
-        limit = 0 if tries_once else self._cluster.limit(READ_BACK)
-        try:
-            # If the API was down when the drill ended, it is on its way back: the fault was undone
-            # a moment ago.
-            with live_line.waiting_for("the API, to read the drill's writes back"):
-                self._stored_writes = until(
-                    read_back,
-                    lambda _: True,
-                    within=limit,
-                    what="the writes",
-                    transient=(KubedrillError,),
-                )
-        except KubedrillError as error:
-            reason = f"the writes could not be read back in {limit:g} s"
-            return ["; ".join([reason, *error.evidence])]
-        save_found(self._stored_writes, self._directory / "writes-found.json")
-        linearizability.save(self._history.all(), self._directory)
-        return []
 
     def works(self, name: str) -> bool:
         """Return whether any of the five newest samples of a probe succeeded."""
@@ -513,11 +462,12 @@ class Monitor:
         limit = self._cluster.limit(90)
         # Wait until the new pod has run for so long that network policies are sure to admit it.
         until(
-            lambda: self._count_second_pod_seconds(node),
+            lambda: self._pod_reader.count_seconds(node, SECOND_POD),
             lambda seconds: seconds > service_probes.POLICY_DELAY_SECONDS,
             within=limit,
             every=1,
             what=f"samples of a pod on {node}",
+            clock=self._cluster.clock,
         )
         handover = self._now()
         until(
@@ -525,21 +475,13 @@ class Monitor:
             lambda now: now > handover + 2 * self._timeout,
             within=limit,
             what="the end of open requests",
+            clock=self._cluster.clock,
         )
-        self._first_pod_samples = self._read_pod_samples_in_run_time()
+        self._handover = PodHandover(handover, self._read_pod_samples_in_run_time())
         self.pod_node = node
         self._pod = SECOND_POD
-        self._handover = handover
         namespace = f"--namespace={manifest.NAMESPACE}"
         self._kubectl("delete", "pod", namespace, POD, "--ignore-not-found", "--wait=false")
-
-    def _count_second_pod_seconds(self, node: str) -> float:
-        """Return for how long the second probe pod, on this node, has been sampling."""
-        log_files = self._cluster.node(node).read_tree(in_pod.POD_LOGS_DIRECTORY)
-        times = []
-        for lines in in_pod.process_logs(log_files, SECOND_POD):
-            times += [logged_at for logged_at, _ in in_pod.list_log_times(lines)]
-        return max(times, default=0) - min(times, default=0)
 
     def explain_missing_requests(self, name: str) -> str:
         """Return why a probe sent no requests for a while: the probe pod's node was down.
@@ -550,7 +492,7 @@ class Monitor:
             return ""
         short_name = self.recorder.shorten_node_name(self.pod_node)
         downtimes = self.recorder.read().list_node_downtimes(short_name)
-        was_down = self._pod_node_downtimes or any(end > self._handover for _, end in downtimes)
+        was_down = self._pod_node_downtimes or any(end > self._handover.at for _, end in downtimes)
         return f"{self.pod_node}, whose pod samples this probe, was down" if was_down else ""
 
     def samples(self) -> dict[str, Sequence[Sample]]:
@@ -576,18 +518,13 @@ class Monitor:
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
         """Compare the acknowledged writes with those that were read back."""
-        if self._stored_writes is None:
-            raise KubedrillError(
-                "the writes could not be read back", todo=["see the cluster: invoke status"]
-            )
-        sent_writes = ledger(self._recordings["api-write"].samples)
-        return lost_writes(sent_writes, self._stored_writes, restored)
+        return self._writes.compare(self.samples().get("api-write", ()), restored)
 
     def linearizable(
         self, say: Callable[[str], None], restored: Restored | None = None
     ) -> Judgement:
         """Check whether one order explains all reads and writes of each list."""
-        return porcupine.check(self._history.all(), restored, self._directory, say)
+        return self._writes.check_order(say, restored)
 
     def doubts(self) -> list[str]:
         if not self._has_stopped:
@@ -596,63 +533,24 @@ class Monitor:
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         """Return all probes that this process samples. `run` names the objects that they write."""
-        read = ProbeInfo("api-read", DISPLAY_NAMES["api-read"], self._interval, "read", "new")
-        kept_read = ProbeInfo(
-            "api-read-kept", DISPLAY_NAMES["api-read-kept"], self._interval, "read", "kept"
-        )
-        write = ProbeInfo("api-write", DISPLAY_NAMES["api-write"], self._interval, "write", "new")
-        watch = ProbeInfo("watch", DISPLAY_NAMES["watch"], self._interval, "watch", "kept")
-        endpoint = api_access.endpoint()
-        # The watch is compared with the newest acknowledged write, if that is at most this many
-        # seconds old.
-        recent = self._interval + 4 * INTERVAL * self._cluster.slowdown
-
-        self._history = Operations(self._now)
-        self._writer = ApiWrite(write, endpoint, run, timeout=self._timeout, history=self._history)
-        lists = self._writer.lists()
+        self._writes = WriteAudit(self._cluster, self._now, self._directory)
+        use, cluster = self._instruments, self._cluster
         return [
-            ApiRead(read, endpoint, lists, self._history),
-            ApiRead(kept_read, endpoint, lists, self._history),
-            self._writer,
-            Watch(watch, endpoint, run, self._writer.newest, recent=recent),
-            *self._build_node_probes(api_access, lists),
+            *host_probes.for_api(use, cluster, api_access, run, self._interval, self._writes),
+            *self._build_node_probes(api_access),
             *service_probes.own_probes(self.own_services, self._interval),
         ]
 
-    def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
-        """Return the probes that call nodes by their addresses.
-
-        These are the probes of `hello`, and one for each API server if there are several.
-        """
-        control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
-        workers = [node for node in self._cluster.nodes if node.role == "worker"]
-        chosen_hosts = [self._cluster.node(name) for name in self.node_port_hosts]
-        probes = self._build_hello_probes(chosen_hosts or workers or control_planes)
-        if len(control_planes) > 1:
-            for node in control_planes:
-                number = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
-                title = f"the API of control-plane-{number}"
-                probe = ProbeInfo(f"cp-{number}", title, self._interval, "read", "new")
-                endpoint = api_access.endpoint(f"https://{node.address}:6443")
-                probes.append(ApiRead(probe, endpoint, lists, self._history))
-        return probes
-
-    def _build_hello_probes(self, nodes: Sequence[Node]) -> list[Probe]:
-        """Return the probes of `hello`: at its node port, and at its load balancer's address."""
-        urls = []
-        for node in nodes:
-            ipv6_host = f"[{ipv6.address(node.address)}]"
-            # Use the address of the cluster's primary IP family.
-            host = self._cluster.spec.select_by_ip_family(node.address, ipv6_host)[0]
-            urls.append(f"http://{host}:{self.node_port}/")
-        probe = ProbeInfo(
-            "service", DISPLAY_NAMES["service"], self._hello_interval(), "service", "new"
-        )
-        probes: list[Probe] = [HttpService(probe, urls, self._cluster.proxy)]
+    def _build_node_probes(self, api_access: Access) -> list[Probe]:
+        """Return the probes that call nodes by their addresses."""
+        use, cluster = self._instruments, self._cluster
+        hosts, port = self.node_port_hosts, self.node_port
+        probes = [host_probes.for_node_port(use, cluster, hosts, port, self._hello_interval())]
         if self.address:
-            probe = ProbeInfo("address", DISPLAY_NAMES["address"], self._interval, "service", "new")
-            host = f"[{self.address}]" if ":" in self.address else self.address
-            probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
+            probes.append(host_probes.for_address(use, cluster, self.address, self._interval))
+        probes += host_probes.for_api_servers(
+            use, cluster, api_access, self._interval, self._writes
+        )
         return probes
 
     def _list_pod_probes(self) -> list[in_pod.PodProbe]:
@@ -688,39 +586,22 @@ class Monitor:
 
     def _read_pod_samples_in_run_time(self) -> list[in_pod.PodSamples]:
         """Return the samples of each process of the pod, in seconds of the run."""
-        processes = self._parse_pod_logs(self.pod_node, self._read_pod_logs())
+        processes = self._pod_reader.read_in_run_time(self.pod_node, self._pod)
         if not self.standby_node:
             return processes
-        log_files = self._cluster.node(self.standby_node).read_tree(in_pod.POD_LOGS_DIRECTORY)
-        standby_logs = in_pod.process_logs(log_files, self._pod)
-        standby_processes = self._parse_pod_logs(self.standby_node, standby_logs)
+        standby_processes = self._pod_reader.read_in_run_time(self.standby_node, self._pod)
         return service_probes.fill_gaps(processes, standby_processes)
-
-    def _parse_pod_logs(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
-        """Return the samples in the logs of a node's pod, with times in seconds of the run."""
-        shared_clock = self._clock if self._cluster.shares_kernel else None
-        fit_clock = pod_time.make_clock_fitter(
-            self._cluster.node(node), shared_clock, self._now, self._started
-        )
-        return [in_pod.convert_times(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
-
-    def _read_pod_logs(self) -> list[list[str]]:
-        log_files = self._cluster.node(self.pod_node).read_tree(in_pod.POD_LOGS_DIRECTORY)
-        return in_pod.process_logs(log_files, self._pod)
 
     def read_newest_pod_samples(self) -> dict[str, Sequence[Sample]]:
         """Return the probe pod's last few samples by probe, except those of the user's services.
 
         Their times are timestamps of the pod's node.
         """
-        tail = self._cluster.node(self.pod_node).run(
-            in_pod.tail_command(self._pod), show=False, timeout=self._cluster.limit(30)
-        )
-        return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).probes)
+        return self._pod_reader.read_newest(self.pod_node, self._pod)
 
     def read_pod_samples(self) -> list[in_pod.PodSamples]:
         """Return the samples of each process of the probe pod so far, timed by its node's clock."""
-        return [in_pod.parse(lines, 0.0) for lines in self._read_pod_logs()]
+        return self._pod_reader.read(self.pod_node, self._pod)
 
     def _keep_pod_samples(self, pods: Sequence[in_pod.PodSamples], source: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled.
@@ -728,12 +609,12 @@ class Monitor:
         Any other output of a pod (`noise`) becomes a doubt, whose message names `source`.
         """
         noise = []
-        for pod in (*self._first_pod_samples, *pods):
+        for pod in (*self._handover.earlier, *pods):
             noise += [f"{source} logged: {line}" for line in pod.noise[:3]]
         self._doubts += self._assign_doubts(noise, self.list_pod_probe_names())
         overhead = max((pod.overhead for pod in pods), default=0.0)
         for name in self.list_pod_probe_names():
-            samples = self._join_pod_samples(name, pods)
+            samples = self._handover.join(name, pods, self._end)
             self._recordings[name] = Recording(samples, overhead, ())
             write_samples(samples, self._directory, name)
         if not any(pod.probes for pod in pods):
@@ -741,19 +622,6 @@ class Monitor:
             # would lose it.
             reason = f"no pod has sampled{self._explain_no_pod()}"
             self._doubts += self._assign_doubts([reason], self.list_pod_probe_names())
-
-    def _join_pod_samples(self, name: str, pods: Sequence[in_pod.PodSamples]) -> tuple[Sample, ...]:
-        """Return a probe's samples: the first pod's until the handover, then those of `pods`."""
-        samples = []
-        for pod in self._first_pod_samples:
-            for sample in service_probes.list_counted_samples(name, pod):
-                if 0 <= sample.start < self._handover:
-                    samples.append(sample)
-        for pod in pods:
-            for sample in service_probes.list_counted_samples(name, pod):
-                if self._handover <= sample.start <= self._end:
-                    samples.append(sample)
-        return tuple(sorted(samples, key=lambda sample: sample.start))
 
     def _explain_no_pod(self) -> str:
         """Return ': ' and the reason why no pod has sampled; '' if the reason is unknown."""
@@ -771,6 +639,8 @@ class Monitor:
 
 # Released names that have moved to other modules.
 _MOVED = {
+    "READ_ALL": "kubedrill.scenario.sampling.write_audit",
+    "READ_BACK": "kubedrill.scenario.sampling.write_audit",
     "INSIDE": "kubedrill._compat.drills",
     "MAX_OVERHEAD": "kubedrill._compat.drills",
     "MAX_STALL": "kubedrill._compat.drills",

@@ -85,6 +85,24 @@ def await_settled_cpu(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = 
     return IdleCpu(idle_share * cpu_log.cores, settled)
 
 
+def describe_interval(
+    interval: float, hello_interval: float, cost: float, probe_count: int, idle_cpu: IdleCpu
+) -> str:
+    """Return the chosen interval and its reasons. `cost` is the seconds of one request."""
+    probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
+    service_note = ""
+    if hello_interval < interval:
+        service_note = f" (the Service: {hello_interval:g} s)"
+    load_note = (
+        "" if idle_cpu.settled else f", with other work still ending after {SETTLE_TIMEOUT} s"
+    )
+    return (
+        f"every {interval:g} s{service_note}: "
+        f"a request takes {1000 * cost:.0f} ms, there {probes}, and "
+        f"{idle_cpu.cores:.1f} cores are free{load_note}"
+    )
+
+
 class Trial:
     """A few requests on each probe, one after another, to measure what they cost."""
 

@@ -6,18 +6,18 @@ import base64
 import json
 import stat
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
-from lab_world import FakeKube
-from remote_world import FakeLogin, foreign
+from monitor_world import ProbeBench
+from monitor_world import bench as bench
 
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.probes import in_pod
 from kubedrill.probes.own_service import add_service_url, parse_service_flag
 from kubedrill.results.run import ClusterEvent
 from kubedrill.runbooks.runbook import Runbook
-from kubedrill.scenario.other_clusters import remote_monitor
 from kubedrill.scenario.safeguards import kept_secrets
 from kubedrill.scenario.sampling import service_probes
 from kubedrill.scenario.user_services.watching import Watching
@@ -97,9 +97,7 @@ def test_the_pod_gets_them_from_a_secret_that_no_log_of_commands_has(tmp_path: P
 
 
 @pytest.mark.parametrize("allowed", [True, False])
-def test_a_user_who_may_not_create_secrets_can_measure(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, allowed: bool
-) -> None:
+def test_a_user_who_may_not_create_secrets_can_measure(bench: ProbeBench, allowed: bool) -> None:
     applied: list[str] = []
 
     def kubectl(*_: str, stdin: str) -> None:
@@ -109,12 +107,10 @@ def test_a_user_who_may_not_create_secrets_can_measure(
             )
         applied.append(stdin)
 
-    monkeypatch.setattr(remote_monitor, "Kube", FakeKube)
-    monitor = remote_monitor.RemoteMonitor(
-        foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, kubectl
-    )
-    monitor.own_services, monitor.pod_node = [CART], "any"
-    monitor._create_objects("a pod")
+    api = SimpleNamespace(pods=lambda *_: (), events=lambda *_: (), items=lambda _: [])
+    monitor = bench.create_remote_monitor(api, kubectl)
+    monitor.own_services = [CART]
+    monitor.start("any")
     assert ("secretRef" in applied[-1], TOKEN in applied[-1]) == (allowed, not allowed)
     assert monitor.without_secret != allowed
 
