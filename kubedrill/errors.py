@@ -74,6 +74,9 @@ class StepFailed(KubedrillError):
 class TimedOut(KubedrillError):
     """Wait that ended without the expected state. The evidence is the last state seen."""
 
+    # That state alone, if `wait.until` raised the error.
+    last_seen = ""
+
 
 class Hopeless(KubedrillError):
     """Wait that ended early, because more waiting cannot remove the obstacle."""

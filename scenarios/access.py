@@ -190,7 +190,7 @@ def await_audited_api_server(lab: Lab, plane: Node, worker: Node) -> None:
     lab.expect(
         f"the API server of {plane.name} runs with an audit log",
         partial(perform.holds, lab.cluster, runs_as_written),
-        _shorten_reason,
+        lambda result: result,
         within=120,
         predicted=API_RESTART_SECONDS,
     )
@@ -404,13 +404,6 @@ def _has_load_balancer(lab: Lab) -> bool:
 
 def _has_status(expected_status: int, response: ApiResponse) -> CheckResult:
     return response.status == expected_status, f"{response.status} {response.message}"
-
-
-def _shorten_reason(result: CheckResult) -> CheckResult:
-    """Drop the failed command from the reason of a check, and keep its status and output."""
-    holds, reason = result
-    _, _, status_and_output = reason.rpartition("exit status ")
-    return holds, status_and_output
 
 
 def _build_curl_command(plane: Node, client: Requester, path: str, options: str = "") -> str:

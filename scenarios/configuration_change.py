@@ -14,7 +14,6 @@ from functools import partial
 from kubedrill.api import (
     NODE_PORT_PROBE,
     ChangeConfigMap,
-    CheckResult,
     Lab,
     Node,
     Reconfigure,
@@ -263,7 +262,7 @@ def _await_healthy(lab: Lab, changed_planes: Sequence[Node]) -> None:
             f"the API server of {node.name} runs with the flags of its manifest, "
             "and its /readyz says ok",
             partial(perform.holds, lab.cluster, runs_as_written),
-            _shorten_reason,
+            lambda result: result,
             within=ROLLOUT_LIMIT_SECONDS,
             predicted=RESTART_SECONDS,
             every=CHECK_INTERVAL_SECONDS,
@@ -305,8 +304,7 @@ def _require_refused_flag(lab: Lab, plane: Node) -> None:
     )
     last_line = log.strip().splitlines()[-1]
     lab.require("the log names the flag", "--no-such-flag" in log, last_line[:160])
-    health = perform.holds(lab.cluster, config_faults.as_written(plane.name, COMPONENT))
-    is_healthy, reason = _shorten_reason(health)
+    is_healthy, reason = perform.holds(lab.cluster, config_faults.as_written(plane.name, COMPONENT))
     lab.require(
         "the health check of the rollout fails, so the rollout stops here", not is_healthy, reason
     )
@@ -397,10 +395,3 @@ def _read_checksums(planes: Sequence[Node]) -> dict[str, str]:
 
 def _read_manifest_checksum(node: Node) -> str:
     return node.run(["sha256sum", f"{MANIFESTS}/{COMPONENT}.yaml"], show=False).stdout.split()[0]
-
-
-def _shorten_reason(result: CheckResult) -> CheckResult:
-    """Drop the failed command from the reason of a check, and keep its status and output."""
-    holds, reason = result
-    _, _, status_and_output = reason.rpartition("exit status ")
-    return holds, status_and_output

@@ -20,10 +20,15 @@ class Omission(NamedTuple):
 
 def describe(omissions: Iterable[Omission]) -> list[str]:
     """Return one line for each reason."""
+    return [f"left out, {line}" for line in list_by_reason(omissions)]
+
+
+def list_by_reason(omissions: Iterable[Omission]) -> list[str]:
+    """Return the lines of `describe` for a place that has 'left out' as its heading."""
     names: dict[str, list[str]] = {}
     for omission in dict.fromkeys(omissions):
         names.setdefault(omission.reason, []).append(omission.name)
-    return [f"left out, {reason}: {join_first_names(names[reason])}" for reason in names]
+    return [f"{reason}: {join_first_names(names[reason])}" for reason in names]
 
 
 def join_first_names(names: Sequence[str]) -> str:

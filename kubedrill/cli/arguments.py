@@ -200,10 +200,7 @@ class _TaskReader:
         has_remainder = len(self._unread) > 1
         wants_help = "--help" in self._core_tokens
         if isinstance(self._task, CommandTask) and has_remainder and not wants_help:
-            raise ParseError(
-                f"kubedrill: nothing may follow '--' here, but '{self._unread[1]}' does; "
-                "nothing was changed"
-            )
+            raise build_refusal(f"nothing may follow '--' here, but '{self._unread[1]}' does")
         self._task_tokens += self._unread
         self._unread.clear()
 
@@ -347,7 +344,7 @@ class _TaskReader:
             return flag, [word]
         value = self._unread.popleft()
         if value in ("-R", "--dry"):
-            raise ParseError(f"kubedrill: {flag} needs a value before {value}; nothing was changed")
+            raise build_refusal(f"{flag} needs a value before {value}")
         return flag, [word, value]
 
 

@@ -19,7 +19,9 @@ from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.arguments import convert_positionals_to_flags, has_only_our_tasks, is_our_task
 from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
+from kubedrill.cli.invoke_flags import RefusedLine
 from kubedrill.cli.task import CommandTask, GateTask
+from kubedrill.errors import InvalidSpec
 from kubedrill.system import endings
 
 
@@ -42,7 +44,8 @@ def _parse_tasks(self: Program) -> None:
         if "--json" in typed:
             from kubedrill.cli.drill_runs import document
 
-            document.print_refusal(typed, str(error))
+            reason = error.reason if isinstance(error, RefusedLine) else InvalidSpec(str(error))
+            document.print_refusal(typed, reason)
         if _begins_with_gate_task(self, typed):
             raise Exit(str(error), code=GATE_ERROR_STATUS) from None
         raise

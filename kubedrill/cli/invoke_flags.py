@@ -19,6 +19,8 @@ from invoke.util import enable_logging
 from kubedrill.cli import default_cluster
 from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.cli.task import CommandTask, MayNameCluster
+from kubedrill.errors import InvalidSpec
+from kubedrill.terminal.program_name import adapt_hints
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
 # Invoke. Each maps to the advice that is appended to its warning.
@@ -38,6 +40,14 @@ _ONLY_BEFORE_COMMAND = (
     "hide",
     "print-completion-script",
 )
+
+
+class RefusedLine(ParseError):
+    """Command line that kubedrill rejects, as the kind of error that Invoke prints."""
+
+    def __init__(self, reason: InvalidSpec) -> None:
+        super().__init__(f"kubedrill: {reason}")
+        self.reason = reason
 
 
 def check(program: Program) -> None:
@@ -96,11 +106,8 @@ def _require_no_misplaced_flag(program: Program) -> None:
 
 def build_refusal(problem: str, *todo: str) -> ParseError:
     """Return the error that rejects a command line. Each `todo` is a line of advice."""
-    from kubedrill.errors import InvalidSpec
-    from kubedrill.terminal.program_name import adapt_hints
-
-    error = InvalidSpec(f"{problem}; nothing was changed", todo=todo)
-    return ParseError(adapt_hints(f"kubedrill: {error}"))
+    advice = [adapt_hints(line) for line in todo]
+    return RefusedLine(InvalidSpec(adapt_hints(f"{problem}; nothing was changed"), todo=advice))
 
 
 def _configures_invoke(file: Path) -> bool:

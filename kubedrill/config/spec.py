@@ -601,7 +601,7 @@ def _convert_validation_error(
         for path, reason in _explain_pydantic_error(problem):
             line_number = find_line(path)
             evidence.append(f"line {line_number}: {reason}" if line_number else reason)
-            if line_number and reason.startswith("kubernetes:"):
+            if line_number and path[0] == "kubernetes":
                 has_wrong_version_in_file = True
     todo = ["nothing was created; correct the settings and run the command again"]
     if has_wrong_version_in_file:

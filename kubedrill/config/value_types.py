@@ -46,10 +46,13 @@ def valid_subnet(text: str) -> str:
 
 def did_you_mean(word: str, known: tuple[str, ...] | list[str]) -> str:
     """Return the end of an error message: '; did you mean X?', or else all known words."""
+    return suggest_similar(word, known) or f"; known: {', '.join(known) or 'none'}"
+
+
+def suggest_similar(word: str, known: tuple[str, ...] | list[str]) -> str:
+    """Return '; did you mean X?', or '' if no known word is similar."""
     similar_words = difflib.get_close_matches(word, known, n=1, cutoff=0.5)
-    if similar_words:
-        return f"; did you mean '{similar_words[0]}'?"
-    return f"; known: {', '.join(known) or 'none'}"
+    return f"; did you mean '{similar_words[0]}'?" if similar_words else ""
 
 
 def _normalize(text: str) -> str:

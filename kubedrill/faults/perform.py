@@ -141,7 +141,7 @@ def await_before(cluster: ClusterNodes, check: Check) -> CheckResult:
     try:
         return _await_check(cluster, check, _PRECHECK_SECONDS, str(check))
     except TimedOut as error:
-        return False, "; ".join(error.evidence).removeprefix("last seen: ")
+        return False, error.last_seen
 
 
 def _await_check(

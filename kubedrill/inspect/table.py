@@ -108,8 +108,10 @@ def _build_overview_row(component: Component) -> tuple[str, ...]:
     # The name of a static pod only repeats the names of component and node.
     if component.started.kind == "static pod":
         started_by = "static pod"
+    elif component.started.kind == "systemd unit":
+        started_by = f"unit {component.started.name}"
     else:
-        started_by = str(component.started).removeprefix("systemd ")
+        started_by = str(component.started)
 
     if component.state == "running" and not component.healthy:
         state = "UNHEALTHY"

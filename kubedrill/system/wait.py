@@ -175,9 +175,12 @@ def _timeout_error(message: str, last_seen: str, reason: KubedrillError | None) 
     """Return the error of a wait that ran out of time, with its reason if that is known."""
     evidence = [f"last seen: {last_seen}"]
     if reason is None:
-        return TimedOut(message, evidence=evidence)
-    evidence += reason.evidence
-    return TimedOut(f"{message}: {reason.what}", evidence=evidence, todo=reason.todo)
+        error = TimedOut(message, evidence=evidence)
+    else:
+        evidence += reason.evidence
+        error = TimedOut(f"{message}: {reason.what}", evidence=evidence, todo=reason.todo)
+    error.last_seen = last_seen
+    return error
 
 
 def _describe_error(error: Exception) -> str:

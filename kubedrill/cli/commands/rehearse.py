@@ -8,7 +8,7 @@ from pathlib import Path
 from kubedrill.cli.commands import drills
 from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.config.spec import did_you_mean
+from kubedrill.config.value_types import suggest_similar
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal import steps
 from kubedrill.rehearsal.plan import rehearsal_plan
@@ -72,9 +72,7 @@ def _find_named_drills(events: Sequence[str]) -> list[Scenario]:
     drill_by_name = {drill.name: drill for drill in drills.load_drills(discovery.folders())}
     for name in drill_names:
         if name not in drill_by_name:
-            # If no name is similar, `did_you_mean` returns "; known: ..." with all names. Drop that
-            # list.
-            guess, _, _ = did_you_mean(name, [*EVENTS, *drill_by_name]).partition("; known")
+            guess = suggest_similar(name, [*EVENTS, *drill_by_name])
             raise InvalidSpec(
                 f"there is no event or drill '{name}'{guess}",
                 todo=[_describe_events(), "see all drills: invoke scenario --list"],

@@ -46,7 +46,7 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
 
     statuses = [report.status for report in reports]
     if as_json:
-        document = json.dumps([asdict(status) for status in statuses], indent=1)
+        document = json.dumps([_describe_for_json(status) for status in statuses], indent=1)
         raw(adapt_hints(document, keep_names=True) + "\n")
     elif not cluster_names:
         console.line("there is no cluster; create one with: invoke up")
@@ -63,6 +63,12 @@ def _read_status(named_cluster: Cluster) -> _StatusReport:
         named_cluster, lambda api: pending_services.extend(without_address(named_cluster, api))
     )
     return _StatusReport(status, pending_services)
+
+
+def _describe_for_json(status: ClusterStatus) -> dict[str, object]:
+    fields = asdict(status)
+    del fields["has_version_advice"], fields["has_api_advice"]
+    return fields
 
 
 def _print_status(console: Console, status: ClusterStatus, pending_services: list[str]) -> None:
@@ -129,16 +135,11 @@ def _list_next_steps(status: ClusterStatus) -> list[str]:
         lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(status.name, name)}")
     if status.left_faults:
         return [*lines, *fault_journals.describe_leftover_faults(status.name, status.left_faults)]
-    # After an interrupted command, such as an upgrade, the text in `status.kubernetes` or
-    # `status.api` already names the command that continues it. Do not advise another one.
-    if _suggests_command(status.kubernetes):
+    # An interrupted command, such as an upgrade, must be continued. Do not advise another one.
+    if status.has_version_advice:
         return lines
     if status.reset or unregistered:
         lines.append(f"repair the cluster: invoke up --name {status.name}")
-    elif status.api != ANSWERS and not _suggests_command(status.api):
+    elif status.api != ANSWERS and not status.has_api_advice:
         lines.append(f"if it is not starting just now, repair it: invoke up --name {status.name}")
     return lines
-
-
-def _suggests_command(text: str) -> bool:
-    return "invoke " in text

@@ -50,19 +50,16 @@ def reporting(command: str, *, as_json: bool) -> Iterator[Ledger]:
         print_document(command, ledger, ending)
 
 
-def print_refusal(words: Sequence[str], message: str) -> None:
+def print_refusal(words: Sequence[str], reason: KubedrillError) -> None:
     """Print the document for a command line that cannot be parsed, if its command has one.
 
     Args:
         words: the command line, starting with the name of the command.
-        message: the parser's error: "kubedrill: PROBLEM", then a line "  -> ADVICE" for each
-            advice.
     """
     command = words[0]
     runs_matrix = command == "matrix" and "--run" in words
     if command in ("scenario", "rehearse", "measure") or runs_matrix:
-        problem, *advice = message.removeprefix("kubedrill: ").split("\n  -> ")
-        print_document(command, Ledger(), KubedrillError(problem, todo=advice))
+        print_document(command, Ledger(), reason)
 
 
 def print_document(command: str, ledger: Ledger, ending: BaseException | None) -> None:

@@ -71,6 +71,8 @@ class ClusterStatus:
         without_etcd: the running nodes whose member of etcd does not run.
         plugin: the user's network plugin, with its version.
         plugin_problem: which pods of that plugin are not ready.
+        has_version_advice: whether `kubernetes` says how to continue an interrupted command.
+        has_api_advice: whether `api` names a command that brings the API back.
     """
 
     name: str
@@ -88,6 +90,8 @@ class ClusterStatus:
     without_etcd: tuple[str, ...] = ()
     plugin: str = ""
     plugin_problem: str = ""
+    has_version_advice: bool = False
+    has_api_advice: bool = False
 
     @property
     def does_api_respond(self) -> bool:
@@ -199,9 +203,11 @@ class _ApiReport:
 
     Args:
         state: ANSWERS, or the reason why the API does not respond.
+        has_advice: whether that reason names a command that helps.
     """
 
     state: str = ANSWERS
+    has_advice: bool = False
     nodes: Mapping[str, NodeSnapshot] = field(default_factory=dict)
     hollow_ready: int = 0
     plugin: plugins.Plugin | None = None
@@ -218,9 +224,9 @@ def _read_api(
     """
     if half_restored_checkpoint := cluster.restoring:
         reason = describe_unfinished_restore(cluster.spec.name, half_restored_checkpoint)
-        return _ApiReport(state=reason)
+        return _ApiReport(state=reason, has_advice=True)
     if reason := _explain_stopped_endpoint(cluster, states):
-        return _ApiReport(state=reason)
+        return _ApiReport(state=reason, has_advice=True)
     report = _ApiReport()
     try:
         api = Kube(cluster.admin_conf(), timeout=cluster.limit(_RESPONSE_SECONDS))
@@ -236,16 +242,14 @@ def _read_api(
     except NotFound as error:
         report.state = error.what
     except client.ApiUnavailable as error:
-        report.state = _explain_outage(cluster, error)
+        # During a lab, do not reveal the cause: the learner has to find it.
+        cause = None if fault_journals.has_lab(cluster.spec.name) else outage.find_cause(cluster)
+        if cause:
+            report.state = "; ".join([cause.what, *cause.todo])
+            report.has_advice = bool(cause.todo)
+        else:
+            report.state = f"{error.what}: {'; '.join(error.evidence)}"[:120]
     return report
-
-
-def _explain_outage(cluster: Cluster, error: client.ApiUnavailable) -> str:
-    # During a lab, do not reveal the cause: the learner has to find it.
-    reason = None if fault_journals.has_lab(cluster.spec.name) else outage.find_cause(cluster)
-    if reason:
-        return "; ".join([reason.what, *reason.todo])
-    return f"{error.what}: {'; '.join(error.evidence)}"[:120]
 
 
 def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiReport) -> ClusterStatus:
@@ -280,6 +284,8 @@ def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiRepor
         lost_claims=report.lost_claims,
         plugin=str(report.plugin or ""),
         plugin_problem="" if is_plugin_ready else plugin_state,
+        has_version_advice=any(task != "restore" for task in cluster.unfinished),
+        has_api_advice=report.has_advice,
     )
 
 

@@ -154,8 +154,7 @@ class Attempts:
 
         If a better source was skipped because its first cluster failed, say how to retry it.
         """
-        is_requested = choice.why == "as requested"
-        if choice.is_built or is_requested or self._sources.is_suspect(choice):
+        if choice.is_built or choice.is_requested or self._sources.is_suspect(choice):
             return choice.why
         suspect_sources = {name for name, _version in self._sources.suspects.sources}
         better_sources = sources.NAMES[: sources.NAMES.index(choice.name)]

@@ -22,6 +22,7 @@ AUTO = "auto"
 SOURCES = (AUTO, *sources.NAMES)
 # The `why` of a choice that needs no build.
 BUILT = "built already"
+_REQUESTED = "as requested"
 
 
 @dataclass(frozen=True)
@@ -42,6 +43,10 @@ class SourceChoice:
     def is_built(self) -> bool:
         """Whether this choice was made because its build exists already."""
         return self.why == BUILT
+
+    @property
+    def is_requested(self) -> bool:
+        return self.why == _REQUESTED
 
     def version(self) -> str:
         """Return the exact version, such as 'v1.37.2'."""
@@ -69,7 +74,7 @@ def choose(
     """
     require_known_source(source)
     if source != AUTO:
-        return SourceChoice(source, "as requested")
+        return SourceChoice(source, _REQUESTED)
     for name in sources.NAMES:
         if name in built:
             return SourceChoice(name, BUILT)

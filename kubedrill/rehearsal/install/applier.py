@@ -168,7 +168,7 @@ class Applier:
         objects = manifests.copy_for_install(self._site.images)
         left_out = guards.list_objects_without_crd(objects, self._list_api_groups())
         if left_out:
-            self._lab.note(guards.describe_left_out(left_out))
+            self._lab.note(f"left out, {guards.explain_left_out(left_out)}")
             guards.require_no_pods(left_out)
         return [item for item in objects if item not in left_out], left_out
 

@@ -49,10 +49,10 @@ def list_objects_without_crd(
     return [item for item in objects if "." in api_group(item) and api_group(item) not in groups]
 
 
-def describe_left_out(left_out: Sequence[Located]) -> str:
-    """Return the note on the objects of `list_objects_without_crd`."""
+def explain_left_out(left_out: Sequence[Located]) -> str:
+    """Return why the objects of `list_objects_without_crd` are left out."""
     kinds = sorted({item["kind"] for item in left_out})
-    note = f"left out, since the cluster lacks their CRDs: {', '.join(kinds)}"
+    note = f"since the cluster lacks their CRDs: {', '.join(kinds)}"
     return f"{note}; the rules of an HTTPRoute are still measured" if "HTTPRoute" in kinds else note
 
 

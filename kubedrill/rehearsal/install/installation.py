@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from kubedrill.application import omissions
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
@@ -108,7 +109,7 @@ def install(
         Inconclusive: the cluster is refused, lacks something, or the time ran out.
         Unmet: the API refuses an object, a Job fails, a pod crashes, or a route is broken.
     """
-    for note in plan.omissions:
+    for note in [*omissions.describe(plan.skipped), *plan.omissions]:
         lab.note(note)
     if plan.routes.broken:
         raise Unmet("; ".join(plan.routes.broken))

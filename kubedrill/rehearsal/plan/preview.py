@@ -6,6 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from kubedrill.application import omissions
 from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import api_group
 from kubedrill.application.objects import Located, list_hooks
@@ -32,9 +33,10 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     left_out = guards.list_objects_without_crd(everything, built_in)
     objects = [item for item in plan.manifests.namespaced_objects if item not in left_out]
     fitted = fitting.fit(objects, plan.manifests.inventory, _predict_cluster_resources(plan))
-    omissions = [*plan.omissions, *plan.routes.notes, *plan.rows.notes]
+    skipped = omissions.list_by_reason(plan.skipped)
+    skipped += [*plan.omissions, *plan.routes.notes, *plan.rows.notes]
     if left_out:
-        omissions.append(guards.describe_left_out(left_out))
+        skipped.append(guards.explain_left_out(left_out))
     sections = {
         "images": plan.images(),
         "installation": _describe_installation_steps(plan, objects),
@@ -42,7 +44,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
         "what is tested": _describe_rows(plan),
         "release": list(_describe_release(plan.release)),
         "events": _list_event_names(plan),
-        "left out": [line.removeprefix("left out, ") for line in omissions],
+        "left out": skipped,
         "expected from a Job or an operator": list(foresight.list_expected(plan)),
         "would stop it": list(dict.fromkeys(foresight.list_obstacles(plan, left_out))),
     }

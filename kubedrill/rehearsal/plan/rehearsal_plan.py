@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from kubedrill.application import objects, omissions
 from kubedrill.application.metadata import key_of, namespaced_name
 from kubedrill.application.objects import Installation
+from kubedrill.application.omissions import Omission
 from kubedrill.application.releases import charts, versions
 from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory
@@ -42,7 +43,8 @@ class RehearsalPlan:
     """The valid input of a rehearsal.
 
     Args:
-        omissions: notes for the user on input that is skipped.
+        omissions: notes for the user on settings and events that are skipped.
+        skipped: the files and objects that are not installed.
         drills: the drills that `--event` names.
         rows: the rows of the table. `with_routes` adds the rows of the routes later.
         routes: the rules of Ingresses and HTTPRoutes that are measured.
@@ -61,6 +63,7 @@ class RehearsalPlan:
     events: Sequence[Event]
     drills: Sequence[Scenario]
     limits: UserLimits
+    skipped: Sequence[Omission] = ()
     rows: Rows = Rows()  # noqa: RUF009
     routes: PlannedRoutes = PlannedRoutes()  # noqa: RUF009
     release: RehearsalPlan | None = None
@@ -266,12 +269,13 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     chosen_names = dict.fromkeys(settings.event or EVENTS)
     chosen_events = [EVENTS[name] for name in chosen_names if name in EVENTS]
     events = [event for event in chosen_events if not event.needs_old_version]
-    left_out = omissions.describe([*needed.omissions, *app_versions.new.omissions])
+    skipped = [*needed.omissions, *app_versions.new.omissions]
+    notes = []
     is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
     if is_for_controllers and not any(drill.controllers for drill in drills):
-        left_out = [*left_out, _NO_CONTROLLER_DRILL]
+        notes.append(_NO_CONTROLLER_DRILL)
     limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
-    plan = RehearsalPlan(settings, manifests, needs, left_out, events, drills, limits)
+    plan = RehearsalPlan(settings, manifests, needs, notes, events, drills, limits, skipped)
     if settings.baseline and plan.tests_controllers:
         times = given_limits.read_controller_times(expand_home(settings.baseline))
         plan = replace(plan, controller_times=times)
@@ -356,6 +360,7 @@ def _with_release(
         settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
         manifests=old,
         omissions=release_notes,
+        skipped=(),
         events=events,
         drills=(),
         upgrade=Upgrade(new, plan.rows, plan.routes),
@@ -367,8 +372,8 @@ def _with_release(
         release = release.with_rows_for(
             old.inventory, allow_unknown=release.operator_may_add_services
         )
-        other_omissions = [line for line in plan.omissions if objects.NEVER_INSTALLED not in line]
-        return replace(plan, release=release, omissions=other_omissions)
+        skipped = [item for item in plan.skipped if item.reason != objects.NEVER_INSTALLED]
+        return replace(plan, release=release, skipped=skipped)
     except InvalidSpec as error:
         problem = f"the release was not measured: in the old version, {error.what}"
     return _without_release(plan, problem)

@@ -149,7 +149,7 @@ class RunbookCheck:
 
     def _judge_unhealthy_cluster(self, timeout: TimedOut, wait_began: float) -> None:
         lab = self._lab
-        last_state = timeout.evidence[0].removeprefix("last seen: ").splitlines()[0]
+        last_state, _, _ = timeout.last_seen.partition("\n")
         damage = wholeness.list_stopped_balancers(lab)
         waited = (wait_began, lab.now())
         # A node that is down has lost all its programs, which says nothing new.

@@ -49,16 +49,15 @@ def show_verdict(summary: RunSummary, page: Path, console: Console) -> None:
 
 
 def lay_out_limits(summary: RunSummary) -> list[str]:
-    others_met = ""
-    if summary.others_met > 0:
-        others_met = f"{several(summary.others_met, 'more requirement')} met"
     if not summary.groups:
-        return [others_met.replace("more ", "")] if others_met else []
+        met = f"{several(summary.others_met, 'requirement')} met"
+        return [met] if summary.others_met > 0 else []
     headings = ["measured", "allowed"]
     if summary.earlier and summary.has_earlier_figures:
         headings.append(f"before ({summary.earlier.verdict})")
     table = _build_table(summary, headings)
-    if others_met:
+    if summary.others_met > 0:
+        others_met = f"{several(summary.others_met, 'more requirement')} met"
         _mention_others_met(table, len(summary.groups[-1].rows), others_met)
     return _align(table)
 

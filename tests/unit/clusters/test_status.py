@@ -210,6 +210,16 @@ def test_services_that_wait_for_an_address_are_named(monkeypatch: pytest.MonkeyP
     assert without_address(cluster.attach(world.provider, "lab")) == ["shop/web"]
 
 
+def test_a_stopped_cluster_gets_one_advice(world: World, capsys: Capture) -> None:
+    world.provider.node("lab-control-plane-1").stop()
+    status_command.status(Console(), "lab", as_json=False)
+    printed = capsys.readouterr().out
+    assert "(run: invoke start)" in printed
+    assert "repair" not in printed
+    status_command.status(Console(), "lab", as_json=True)
+    assert "advice" not in capsys.readouterr().out
+
+
 def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> None:
     seen = status.ClusterStatus(
         "shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ()
