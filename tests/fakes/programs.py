@@ -44,6 +44,7 @@ etcdctl get --consistency= --keys-only --prefix --rev=
 etcdctl member add --peer-urls=
 etcdctl member list --consistency=
 etcdctl member remove
+etcdctl move-leader
 etcdctl snapshot save
 etcdctl version
 kubeadm certs renew --config=
