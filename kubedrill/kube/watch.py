@@ -34,8 +34,6 @@ _STREAM_SECONDS = 50
 _SILENCE_SECONDS = 60
 _CONNECT_SECONDS = 2
 _LIST_SECONDS = 10
-# Seconds between the end of a stream and the next request.
-_PAUSE_SECONDS = 0.5
 # Stands in place of a resourceVersion when the objects must be listed before the next watch.
 _NEEDS_LIST = ""
 
@@ -63,10 +61,12 @@ class Gone(Exception):
 class Watches:
     """Watches of nodes, pods, leases and events, each in a thread of its own.
 
-    `kubeconfig` is the text, not a path.
+    Args:
+        kubeconfig: the text, not a path.
+        pause: seconds between the end of a stream and the next request.
     """
 
-    def __init__(self, kubeconfig: str, sink: Sink) -> None:
+    def __init__(self, kubeconfig: str, sink: Sink, pause: float = 0.5) -> None:
         self._connection = client.create_library_client(kubeconfig)
         self._stop = threading.Event()
         self._watches = [
@@ -74,7 +74,9 @@ class Watches:
         ]
         # Daemon threads, so that a program that forgets to stop them can still end.
         self._threads = [
-            threading.Thread(target=watch.run, name=f"watch-{watch.kind}", daemon=True)
+            threading.Thread(
+                target=watch.run, args=(pause,), name=f"watch-{watch.kind}", daemon=True
+            )
             for watch in self._watches
         ]
 
@@ -114,7 +116,7 @@ class _Watch:
         # Counts the calls of `interrupt`, so that the thread notices one even between two streams.
         self._interruptions = 0
 
-    def run(self) -> None:
+    def run(self, pause: float) -> None:
         """List and watch the objects until stopped."""
         version = _NEEDS_LIST
         interruptions_seen = 0
@@ -135,7 +137,7 @@ class _Watch:
                 if not self._stop.is_set():
                     self._sink.lost(self.kind, "; ".join([error.what, *error.evidence])[:300])
             # Sleep on the event, so that `stop` can cut the pause short.
-            self._stop.wait(_PAUSE_SECONDS)
+            self._stop.wait(pause)
 
     def interrupt(self) -> None:
         """Break the current stream, if there is one."""

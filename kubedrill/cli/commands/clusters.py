@@ -26,6 +26,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.host import kubectl
 from kubedrill.kube.access import kubeconfig as user_config
 from kubedrill.kube.access import kubeconfig_files
+from kubedrill.kube.environment import REAL, Environment
 from kubedrill.loading import spec_loader
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import dry_run, live_line, shell
@@ -120,7 +121,14 @@ def _load_twin_spec(console: Console, context: str, flags: Mapping[str, Any]) ->
     return twin_spec
 
 
-def save_twin(console: Console, like: str | None, target: str, *, has_other_flags: bool) -> None:
+def save_twin(
+    console: Console,
+    like: str | None,
+    target: str,
+    *,
+    has_other_flags: bool,
+    environment: Environment = REAL,
+) -> None:
     """Write the configuration of a twin into the directory `target`: `up --like CONTEXT --save`.
 
     Args:
@@ -142,7 +150,7 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
         )
     directory = expand_home(target)
     twin_directory.require_unused(directory)
-    with saving.save_temporarily(like, console.say) as temporary_twin:
+    with saving.save_temporarily(like, console.say, environment) as temporary_twin:
         if dry_run.is_on():
             spec_loader.load(temporary_twin, {}, console.say)
         dry_run.stop_before_change(f"save the twin of {like} in {target}")

@@ -187,7 +187,9 @@ class NodeRemoval:
         if self._has_etcd_member:
             with console.step(f"{self._name}: removed from etcd"):
                 addresses = clusters.addresses(provider, self._new_spec.name)
-                etcd.forget_member(first_control_plane, addresses.node(self._key))
+                etcd.forget_member(
+                    first_control_plane, addresses.node(self._key), self._cluster.clock
+                )
 
     def _delete_node(self, first_control_plane: Node, volumes: Sequence[Data]) -> bool:
         """Delete the Node object, its container or VM, and its pods.

@@ -474,7 +474,9 @@ class _UpgradeSteps:
 
     def _await_add_ons(self, version: str) -> None:
         spec = self._cluster.spec
-        pods = MissingPods(self._api, spec.name, names(self._nodes), ["kube-system"])
+        pods = MissingPods(
+            self._api, spec.name, names(self._nodes), ["kube-system"], clock=self._cluster.clock
+        )
         if spec.has_kube_proxy:
             with self._console.step(f"kube-proxy {version} on every node"):
                 pods.until_rolled_out(

@@ -14,7 +14,7 @@ import math
 import ssl
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
@@ -47,6 +47,7 @@ class Credentials:
 
     Args:
         kubeconfig: the text, not a path; its current context is used.
+        now: returns the Unix time.
 
     Raises:
         BrokenKubeconfig: an entry is missing or unusable. The message does not quote the
@@ -54,14 +55,15 @@ class Credentials:
         KubedrillError: the login plugin failed.
     """
 
-    def __init__(self, kubeconfig: str) -> None:
+    def __init__(self, kubeconfig: str, now: Callable[[], float] = time.time) -> None:
         self._kubeconfig = kubeconfig
+        self._now = now
         self._renewal_lock = threading.Lock()
         self._load()
 
     def headers(self) -> Mapping[str, str]:
         """Return a request's headers. If the login expires soon, renew it in the background."""
-        if time.time() >= self._renew_at and self._renewal_lock.acquire(blocking=False):
+        if self._now() >= self._renew_at and self._renewal_lock.acquire(blocking=False):
             threading.Thread(target=self._renew_in_background, name="login", daemon=True).start()
         return self._headers
 
@@ -81,13 +83,13 @@ class Credentials:
         with self._renewal_lock:
             if self._headers is not refused:
                 return True  # another thread has logged in again since the request was sent
-            if not self._lifetime.renewable and time.time() >= self._lifetime.expires_at:
+            if not self._lifetime.renewable and self._now() >= self._lifetime.expires_at:
                 raise LoginEnded(
                     "the token in the kubeconfig has ended", todo=["log in again, as for kubectl"]
                 )
             if not self._lifetime.renewable:
                 return False
-            has_just_logged_in = time.time() < self._loaded_at + _SECONDS_BETWEEN_LOGINS
+            has_just_logged_in = self._now() < self._loaded_at + _SECONDS_BETWEEN_LOGINS
             if has_just_logged_in:
                 return False
             self._load()
@@ -166,7 +168,7 @@ class Credentials:
         """
         try:
             with contextlib.suppress(KubedrillError):
-                self._renew_at = time.time() + _SECONDS_BETWEEN_LOGINS
+                self._renew_at = self._now() + _SECONDS_BETWEEN_LOGINS
                 self._load()
         finally:
             self._renewal_lock.release()
@@ -183,7 +185,7 @@ class Credentials:
         try:
             config = yaml.safe_load(self._kubeconfig)
             impersonation = _impersonation_headers(_current_entry(config, "user"))
-            self._lifetime = _log_in(config)
+            self._lifetime = _log_in(config, self._now)
             self._settings = _create_library_settings(config)
         except ConfigException as error:  # names a missing key or file
             raise BrokenKubeconfig(
@@ -198,7 +200,7 @@ class Credentials:
                 ],
                 todo=_KUBECTL_HINTS,
             ) from None
-        self._loaded_at = time.time()
+        self._loaded_at = self._now()
         self._renew_at = self._lifetime.renew_at
         # If the cached property `tls` was already built, load the new client certificate into it.
         is_tls_cached = "tls" in self.__dict__
@@ -267,7 +269,7 @@ def _create_library_settings(config: dict[str, Any]) -> Any:
     return settings
 
 
-def _log_in(config: dict[str, Any]) -> _Lifetime:
+def _log_in(config: dict[str, Any], now: Callable[[], float]) -> _Lifetime:
     """Resolve the current user's login plugin or token file, and return the login's lifetime.
 
     `config` is changed in place: the resulting token or certificate replaces the plugin or the
@@ -276,10 +278,10 @@ def _log_in(config: dict[str, Any]) -> _Lifetime:
     user = _current_entry(config, "user")
     if user.get("tokenFile"):
         user["token"] = Path(user.pop("tokenFile")).read_text().strip()
-        return _Lifetime(renewable=True, renew_at=time.time() + _TOKEN_FILE_SECONDS)
+        return _Lifetime(renewable=True, renew_at=now() + _TOKEN_FILE_SECONDS)
     plugin = user.pop("exec", None)
     if plugin and not _has_static_login(user):
-        return _log_in_with_plugin(plugin, user, _current_entry(config, "cluster"))
+        return _log_in_with_plugin(plugin, user, _current_entry(config, "cluster"), now)
     if (user.get("auth-provider") or {}).get("name") == "oidc":
         # Use the stored OIDC token, and never refresh it. A refresh by this process would
         # invalidate the token that kubectl keeps in the kubeconfig.
@@ -295,7 +297,7 @@ def _has_static_login(user: dict[str, Any]) -> bool:
 
 
 def _log_in_with_plugin(
-    plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str, Any]
+    plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str, Any], now: Callable[[], float]
 ) -> _Lifetime:
     """Run a login plugin, and store the token or certificate that it prints in `user`."""
     credential = _run_plugin(plugin, cluster)
@@ -310,9 +312,9 @@ def _log_in_with_plugin(
     if not credential.get("expirationTimestamp"):
         return _Lifetime(renewable=True)
 
-    now = time.time()
+    issued_at = now()
     expires_at = datetime.fromisoformat(credential["expirationTimestamp"]).timestamp()
-    earliest_renewal = now + _RENEW_AFTER_SHARE * (expires_at - now)
+    earliest_renewal = issued_at + _RENEW_AFTER_SHARE * (expires_at - issued_at)
     renew_at = max(expires_at - _RENEW_AHEAD_SECONDS, earliest_renewal)
     return _Lifetime(renewable=True, renew_at=renew_at, expires_at=expires_at)
 

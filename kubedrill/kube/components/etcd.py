@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -19,7 +20,7 @@ from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.kube.network import etcd_peer
 from kubedrill.providers import text_files
 from kubedrill.providers.base import ClusterNodes, Node
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, Clock, until
 
 # Seconds within which an etcd that has just started must have a leader again.
 _QUORUM_SECONDS = 60
@@ -152,7 +153,7 @@ def alone(name: str) -> bool:
     return re.search(r"-etcd-\d+$", name) is not None
 
 
-def forget_member(leader: Node, address: str) -> None:
+def forget_member(leader: Node, address: str, clock: Clock = time) -> None:
     """Remove the etcd member at an address, if there is one.
 
     The address identifies the member, because a member that never started has no name yet. If etcd
@@ -173,6 +174,7 @@ for id in $(echo "$members" | {select_id}); do {ETCDCTL} member remove $id; done
         within=_QUORUM_SECONDS,
         every=1,
         what=f"removal of etcd's member at {address}",
+        clock=clock,
     )
 
 

@@ -13,7 +13,7 @@ from kubedrill.kube import checks
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnapshot, PodSnapshot
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.providers.base import Node
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 
 # Seconds for one call of `kubectl rollout status`, which itself waits for the rollout's end.
 _ROLLOUT_SECONDS = 5
@@ -56,6 +56,7 @@ class MissingPods:
     since: float = field(default_factory=time.time)
     starting: float = 0
     foreign: bool = False
+    clock: Clock = time
 
     def why(self, workloads: Collection[str] = ()) -> KubedrillError | None:
         """Return the first reason found; None if Kubernetes gives none.
@@ -98,6 +99,7 @@ class MissingPods:
             every=0.5,
             what=f"the new pods of {name}",
             because=self.why,
+            clock=self.clock,
         )
 
     def _find_refusal(self, namespace: str, workloads: Collection[str]) -> KubedrillError | None:

@@ -21,7 +21,7 @@ from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import parallel
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, Clock, until
 from kubedrill.terminal.console import Reporter
 from kubedrill.twin.components import comparison, live
 from kubedrill.twin.running import edited_files
@@ -54,8 +54,10 @@ class RunningTwin(Protocol):
     def nodes(self) -> Sequence[Node]: ...
     @property
     def slowdown(self) -> float: ...
+    @property
+    def clock(self) -> Clock: ...
     def limit(self, seconds: float) -> float: ...
-    def admin_conf(self) -> str: ...
+    def open_api(self, timeout: float) -> Kube: ...
 
 
 def apply(
@@ -132,11 +134,11 @@ def _edit_node(node: Node, edits: Sequence[Edit], pods_to_restart: Collection[st
 def _await_edits(
     cluster: RunningTwin, edits: Mapping[Node, Sequence[Edit]], console: Reporter
 ) -> None:
-    api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
+    api = cluster.open_api(timeout=3)
     # The number of restarts after which a container counts as crash-looping.
     is_full_speed = cluster.slowdown == 1
     restart_limit = crash_loops.RESTART_LIMIT if is_full_speed else crash_loops.SLOW_RESTART_LIMIT
-    checked_at = time.monotonic()
+    checked_at = cluster.clock.monotonic()
     leader = filter_by_role(cluster.nodes, "control-plane")[0]
     # These kubelets serve nothing, not even their settings, until their certificate is approved.
     requesters = []
@@ -147,8 +149,8 @@ def _await_edits(
     def read_unless_failing() -> list[str]:
         """Return what is still pending. Fail early if an edit keeps a component from starting."""
         nonlocal checked_at
-        if time.monotonic() - checked_at > _FAILURE_CHECK_SECONDS:
-            checked_at = time.monotonic()
+        if cluster.clock.monotonic() - checked_at > _FAILURE_CHECK_SECONDS:
+            checked_at = cluster.clock.monotonic()
             for node in edits:
                 crash_loops.require_no_crash_loop(node, restart_limit)
         if requesters:
@@ -163,6 +165,7 @@ def _await_edits(
             every=1,
             what="the hand edits",
             transient=(ApiUnavailable,),
+            clock=cluster.clock,
         )
     except KubedrillError as error:
         todo = ["correct or remove that hand edit in twin.yaml, which --save writes"]
@@ -194,7 +197,7 @@ def _replace_corefile(cluster: RunningTwin, console: Reporter) -> None:
     control_planes = filter_by_role(cluster.nodes, "control-plane")
     if not twin_corefile or any(has_file(node, _COREFILE_DONE_MARKER) for node in control_planes):
         return
-    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    api = cluster.open_api(timeout=5)
     config_map = api.config_map("kube-system", "coredns")
     current_corefile = config_map["data"]["Corefile"]
     # The twin's Corefile was cleaned of addresses and comments, so compare cleaned texts.

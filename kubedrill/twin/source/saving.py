@@ -12,7 +12,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
-from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.client import ApiUnavailable
+from kubedrill.kube.environment import REAL, Environment
 from kubedrill.remote.login import Login
 from kubedrill.terminal.terminal_text import printable
 from kubedrill.twin.saved import corefile, twin_directory, unchanged_twin
@@ -26,9 +27,11 @@ _MAX_NAMES_SHOWN = 3
 
 
 @contextlib.contextmanager
-def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]:
+def save_temporarily(
+    context: str, say: Callable[[str], None], environment: Environment = REAL
+) -> Iterator[Path]:
     """Read the cluster of a kubeconfig context, and yield a temporary directory with its twin."""
-    source = _read_source(context)
+    source = _read_source(context, environment)
     texts, twin_outline = render(source, context)
     say(f"read {context}: Kubernetes {printable(source.version)}")
     # Show which source nodes each twin node stands for. Node names often contain addresses, so this
@@ -80,7 +83,7 @@ def _clean_corefile(source: SourceSurvey, hosts: SourceAddresses) -> tuple[str, 
     return text, [*changes, *further_changes]
 
 
-def _read_source(context: str) -> SourceSurvey:
+def _read_source(context: str, environment: Environment) -> SourceSurvey:
     if not context:
         raise InvalidSpec("--like is empty", todo=["give it a context of your kubeconfig"])
     try:
@@ -90,7 +93,8 @@ def _read_source(context: str) -> SourceSurvey:
         raise NotFound(error.what, evidence=error.evidence, todo=todo) from None
     login.begin()
     try:
-        return survey.read(Kube(login.kubeconfig, timeout=survey.KUBELET_SECONDS), context)
+        api = environment.api_client(login.kubeconfig, timeout=survey.KUBELET_SECONDS)
+        return survey.read(api, context)
     except ApiUnavailable as error:
         raise KubedrillError(
             f"cannot read the cluster {context}; nothing was created",

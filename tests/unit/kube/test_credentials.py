@@ -30,6 +30,15 @@ def bearer(login: Credentials) -> str | None:
     return login.headers().get("Authorization")
 
 
+class WallClock:
+    """The real time, and as many seconds as a test has skipped."""
+
+    skipped = 0.0
+
+    def __call__(self) -> float:
+        return time.time() + self.skipped
+
+
 @pytest.fixture
 def plugin(tmp_path: Path) -> Callable[..., dict[str, Any]]:
     """A stand-in for `aws eks get-token`: its n-th run gives the token tN."""
@@ -142,28 +151,29 @@ def test_a_plugin_that_fails_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_a_plugin_is_asked_once_and_again_after_a_refusal(
-    plugin: Callable[..., dict[str, Any]], monkeypatch: pytest.MonkeyPatch
+    plugin: Callable[..., dict[str, Any]],
 ) -> None:
-    login = Credentials(kubeconfig(plugin()))
+    clock = WallClock()
+    login = Credentials(kubeconfig(plugin()), clock)
     first = login.headers()
     assert [bearer(login) for _ in range(3)] == ["Bearer t1"] * 3
     assert not login.renew(first), (
         "an API that refuses each login must not start a plugin for each request"
     )
-    monkeypatch.setattr(credentials, "_SECONDS_BETWEEN_LOGINS", 0)
+    clock.skipped = 10
     assert login.renew(first)
     assert login.renew(first), "another thread has renewed it"
     assert bearer(login) == "Bearer t2"
 
 
 def test_a_token_is_renewed_before_its_end_and_nobody_waits(
-    plugin: Callable[..., dict[str, Any]], monkeypatch: pytest.MonkeyPatch
+    plugin: Callable[..., dict[str, Any]],
 ) -> None:
-    login = Credentials(kubeconfig(plugin(expirationTimestamp=later(1000))))
-    now = time.time
-    monkeypatch.setattr(credentials.time, "time", lambda: now() + 930)
+    clock = WallClock()
+    login = Credentials(kubeconfig(plugin(expirationTimestamp=later(1000))), clock)
+    clock.skipped = 930
     assert bearer(login) == "Bearer t1"
-    monkeypatch.setattr(credentials.time, "time", lambda: now() + 945)
+    clock.skipped = 945
     assert bearer(login) == "Bearer t1"
     deadline = time.monotonic() + PLENTY
     while bearer(login) != "Bearer t2":
@@ -190,13 +200,14 @@ def test_a_plugin_that_fails_says_why_and_how_to_install_it(tmp_path: Path) -> N
     assert "3" in str(caught.value)
 
 
-def test_a_file_with_a_token_is_read_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_with_a_token_is_read_again(tmp_path: Path) -> None:
     file = tmp_path / "token"
     file.write_text("one\n")
-    login = Credentials(kubeconfig({"tokenFile": str(file), "token": "other"}))
+    clock = WallClock()
+    login = Credentials(kubeconfig({"tokenFile": str(file), "token": "other"}), clock)
     assert bearer(login) == "Bearer one"
     file.write_text("two\n")
-    monkeypatch.setattr(credentials, "_SECONDS_BETWEEN_LOGINS", 0)
+    clock.skipped = 10
     assert login.renew(login.headers())
     assert bearer(login) == "Bearer two"
 

@@ -9,6 +9,7 @@ from typing import cast
 
 import pytest
 from etcd_node import ALONE, Node
+from lab_world import Clock
 
 from kubedrill.errors import TimedOut
 from kubedrill.kube.components import etcd
@@ -29,8 +30,7 @@ class TestForget:
     )
 
     @pytest.fixture
-    def leader(self, node: Node, monkeypatch: pytest.MonkeyPatch) -> base.Node:
-        monkeypatch.setattr(etcd, "_QUORUM_SECONDS", 0.2)
+    def leader(self, node: Node) -> base.Node:
         return cast(base.Node, node)
 
     def test_it_is_removed_by_its_address(self, node: Node, leader: base.Node) -> None:
@@ -47,7 +47,7 @@ class TestForget:
         """Its node would go all the same, and with it half of the votes."""
         (node.root / "members").unlink()
         with pytest.raises(TimedOut):
-            etcd.forget_member(leader, "172.28.0.13")
+            etcd.forget_member(leader, "172.28.0.13", Clock())
 
 
 class TestNewCluster:
@@ -82,11 +82,8 @@ class TestNewCluster:
         with pytest.raises(TimedOut, match="started with --force-new-cluster"):
             etcd.wait_until_serving(left, 0.1)
 
-    def test_one_that_does_not_start_keeps_no_flag(
-        self, node: Node, left: base.Node, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(etcd, "_RESTART_SECONDS", 1)
+    def test_one_that_does_not_start_keeps_no_flag(self, node: Node, left: base.Node) -> None:
         node.put("bin/crictl", "#!/bin/sh\nexit 1\n")
         with pytest.raises(TimedOut):
-            etcd.form_new_cluster(left)
+            etcd.form_new_cluster(left, patience=0.01)
         assert node.text("kubernetes/manifests/etcd.yaml") == ALONE

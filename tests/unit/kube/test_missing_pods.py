@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from functools import partial
 from typing import Any, cast
 
 import pytest
@@ -13,10 +12,9 @@ from lab_world import Clock
 
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnapshot, PodSnapshot
-from kubedrill.kube.diagnosis import missing_pods, refusals
+from kubedrill.kube.diagnosis import refusals
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 
 NODES = ("lab-control-plane-1", "lab-worker-1")
 SHOP = "ReplicaSet shop-7d4b9"
@@ -239,9 +237,7 @@ def test_an_api_that_does_not_answer_gives_no_reason(api: Api) -> None:
     assert api.why() is None
 
 
-def test_a_rollout_whose_pods_are_refused_ends_early(
-    api: Api, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_rollout_whose_pods_are_refused_ends_early(api: Api) -> None:
     clock = Clock()
 
     def answer(_node: FakeNode, call: Call) -> Result:
@@ -252,9 +248,8 @@ def test_a_rollout_whose_pods_are_refused_ends_early(
         return Result(1, "", "error: timed out waiting for the condition")
 
     (node,) = FakeProvider(script=answer).lab(planes=1).nodes
-    monkeypatch.setattr(missing_pods, "until", partial(until, clock=clock))
     api.refuse(QUOTA, subject="DaemonSet kube-proxy")
-    search = MissingPods(cast(Kube, api), "lab", NODES, ["kube-system"], since=0)
+    search = MissingPods(cast(Kube, api), "lab", NODES, ["kube-system"], since=0, clock=clock)
     with pytest.raises(
         Hopeless, match=r"the API refuses pods of DaemonSet kube-proxy: .* exceeded quota: few"
     ):

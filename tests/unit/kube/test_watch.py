@@ -13,7 +13,6 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from kubeconfigs import login
 
-from kubedrill.kube import watch
 from kubedrill.kube.objects import Object
 from kubedrill.kube.watch import Watches
 
@@ -110,10 +109,9 @@ def api() -> Iterator[Api]:
 
 
 @pytest.fixture
-def heard(api: Api, monkeypatch: pytest.MonkeyPatch) -> Iterator[Heard]:
-    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
+def heard(api: Api) -> Iterator[Heard]:
     sink = Heard()
-    watches = Watches(api.kubeconfig, sink)
+    watches = Watches(api.kubeconfig, sink, pause=0.01)
     watches.start()
     yield sink
     api.streams.put([])
@@ -156,16 +154,13 @@ def test_a_watch_that_is_refused_is_told_and_tried_again(api: Api, heard: Heard)
 
 
 @pytest.mark.parametrize(("status", "told"), [(403, "lost"), (503, "lost"), (410, "all: a")])
-def test_a_status_is_told_or_what_it_says_is_done(
-    api: Api, monkeypatch: pytest.MonkeyPatch, status: int, told: str
-) -> None:
+def test_a_status_is_told_or_what_it_says_is_done(api: Api, status: int, told: str) -> None:
     """403: an API server that starts does not know yet who may do what. 410:
     the version is forgotten.
     """
-    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
     api.statuses.put(status)
     sink = Heard()
-    watches = Watches(api.kubeconfig, sink)
+    watches = Watches(api.kubeconfig, sink, pause=0.01)
     watches.start()
     assert said(sink.told, 2) == ["all: a", told]
     assert said(api.asked, 2 if told == "lost" else 3)[-1] == "watch from 10"
@@ -173,23 +168,17 @@ def test_a_status_is_told_or_what_it_says_is_done(
     watches.stop()
 
 
-def test_a_broken_handshake_is_told_and_tried_again(
-    api: Api, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_broken_handshake_is_told_and_tried_again(api: Api) -> None:
     """So an API server answers that starts, or a port that somebody else has meanwhile."""
-    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
     sink = Heard()
-    watches = Watches(api.kubeconfig.replace("http:", "https:"), sink)
+    watches = Watches(api.kubeconfig.replace("http:", "https:"), sink, pause=0.01)
     watches.start()
     assert said(sink.told, 3) == ["lost"] * 3
     watches.stop()
 
 
-def test_silent_streams_end_and_all_begins_anew_on_reconnect(
-    api: Api, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(watch, "_PAUSE_SECONDS", 0.01)
-    watches = Watches(api.kubeconfig, Heard())
+def test_silent_streams_end_and_all_begins_anew_on_reconnect(api: Api) -> None:
+    watches = Watches(api.kubeconfig, Heard(), pause=0.01)
     watches.start()
     assert said(api.asked, 2) == ["list", "watch from 10"]
     before = threading.active_count()
