@@ -23,6 +23,7 @@ from kubedrill.probes.access import Access, access
 from kubedrill.probes.http import Unanswered, ask_once
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import connection_errors, parallel
+from kubedrill.terminal.console import join_first
 
 # Kubernetes objects are watched, but the power state of nodes, /readyz and the roles of etcd's
 # members can only be polled. Polling costs under 2 % of a core.
@@ -239,8 +240,7 @@ def _check_readiness(api_access: Access, url: str) -> tuple[bool, str]:
     failing = re.findall(r"^\[-\](\S+)", body, re.MULTILINE)
     if not failing:
         return False, f"HTTP status {response.status}"
-    more = f" and {len(failing) - 2} more" if len(failing) > 2 else ""
-    return False, f"failing readiness checks: {', '.join(failing[:2])}{more}"
+    return False, f"failing readiness checks: {join_first(failing, 2)}"
 
 
 # Aliases under which earlier releases exported these names.

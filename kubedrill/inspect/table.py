@@ -10,6 +10,7 @@ from typing import Any
 from kubedrill._renamed import old_parameters
 from kubedrill.inspect import explain
 from kubedrill.inspect.model import Check, Component, ComponentFile, Gate, Source
+from kubedrill.terminal.console import join_first
 
 COLUMNS = ("component", "started by", "state", "version", "on/off", "gates set")
 _STATE_WORDS = {"running": "running", "down": "DOWN", "absent": "not here", "unknown": "unknown"}
@@ -137,9 +138,7 @@ def _select_notable_gates(component: Component) -> list[Gate]:
 
 def _name_notable_gates(component: Component) -> str:
     names = [f"{'+' if gate.on else '-'}{gate.name}" for gate in _select_notable_gates(component)]
-    if len(names) > _MAX_GATE_NAMES:
-        return f"{', '.join(names[:_MAX_GATE_NAMES])} and {len(names) - _MAX_GATE_NAMES} more"
-    return ", ".join(names)
+    return join_first(names, _MAX_GATE_NAMES)
 
 
 def _tabulate_summary(component: Component) -> Block:

@@ -14,7 +14,7 @@ from kubedrill.remote import obstacles, rights
 from kubedrill.remote.platform import platforms
 from kubedrill.remote.rights import Kubectl, Right, Rule
 from kubedrill.remote.safeguards import explain_refusals, is_control_plane, list_unready
-from kubedrill.terminal.console import several
+from kubedrill.terminal.console import join_first, several
 
 # A row names up to this many nodes, and gives the number of the others.
 _MAX_NODE_NAMES = 3
@@ -164,7 +164,5 @@ def _check_node_faults(nodes: Sequence[Object]) -> DoctorFinding:
     if not candidates:
         summary = "; ".join(dict.fromkeys(reasons.values())) or "you may not list nodes"
         return DoctorFinding("faults on nodes", f"not possible: {summary}", "fail")
-    names = ", ".join(candidates[:_MAX_NODE_NAMES])
-    if len(candidates) > _MAX_NODE_NAMES:
-        names += f" and {len(candidates) - _MAX_NODE_NAMES} more"
+    names = join_first(candidates, _MAX_NODE_NAMES)
     return DoctorFinding("faults on nodes", f"stop the kubelet, add a static pod: on {names}", "ok")

@@ -61,6 +61,12 @@ def several(number: int, thing: str) -> str:
     return f"{number} {thing}{'' if number == 1 else 's'}"
 
 
+def join_first(names: Sequence[str], limit: int) -> str:
+    """Return the first names of a list, and the number of the others: 'a, b and 3 more'."""
+    text = ", ".join(names[:limit])
+    return f"{text} and {len(names) - limit} more" if len(names) > limit else text
+
+
 class Steps(Protocol):
     """A console that shows the steps of a task."""
 

@@ -27,7 +27,7 @@ from kubedrill.runbooks.work import Work
 from kubedrill.scenario import Scenario, runbook_drills
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import dry_run
-from kubedrill.terminal.console import Console, several
+from kubedrill.terminal.console import Console, join_first, several
 from kubedrill.terminal.terminal_text import printable
 
 _RESTORING_DRILL = "etcd-disaster"
@@ -66,8 +66,7 @@ def check(
     lines = [f"the runbook would get {file_count} of {runbook_files.directory}"]
     outside = [path for path in runbook_files.contents if path.startswith("../")]
     if outside:
-        more = f" and {len(outside) - _MAX_NAMED} more" if len(outside) > _MAX_NAMED else ""
-        lines.append(f"  of these, from elsewhere: {', '.join(outside[:_MAX_NAMED])}{more}")
+        lines.append(f"  of these, from elsewhere: {join_first(outside, _MAX_NAMED)}")
     for path, reason in runbook_files.left_out.items():
         lines.append(f"  left out: {path} ({reason})")
     if runbook.is_playbook:

@@ -20,6 +20,7 @@ from kubedrill.judge.findings.controller_advice import (
     find_remedy,
 )
 from kubedrill.results.run import CellState, Requirement, Run
+from kubedrill.terminal.console import join_first
 
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")
 REACTION_COLUMNS = ("reaction", "before the fault", "after it")
@@ -363,7 +364,7 @@ def _describe_limit(timed: ControllerRow | ReactionTime) -> str:
 def _join_names(names: Sequence[str]) -> str:
     """Return 'a, b and c', or 'a, b, c and 2 more'."""
     if len(names) > 3:
-        return f"{', '.join(names[:3])} and {len(names) - 3} more"
+        return join_first(names, 3)
     return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from kubedrill.terminal.console import join_first
 from kubedrill.terminal.terminal_text import printable
 
 # By the name of a task: the hosts that it runs on. A line of a script has none.
@@ -42,9 +43,7 @@ def describe(tasks: RunningTasks, columns: int | None = None) -> str:
     """
     phrases = []
     for task, hosts in tasks.items():
-        place = f" on {', '.join(hosts[:_MAX_NAMED_HOSTS])}" if hosts else ""
-        if len(hosts) > _MAX_NAMED_HOSTS:
-            place += f" and {len(hosts) - _MAX_NAMED_HOSTS} more"
+        place = f" on {join_first(hosts, _MAX_NAMED_HOSTS)}" if hosts else ""
         name = task
         if columns is not None:
             name = _shorten(task, columns // len(tasks) - len(f'""{place}'))

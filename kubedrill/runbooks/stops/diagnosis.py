@@ -15,6 +15,7 @@ from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.results.run import Requirement
 from kubedrill.runbooks.stops import known_errors
 from kubedrill.runbooks.stops.model import FailedStep, StopCause, StopContext, StopSide
+from kubedrill.terminal.console import join_first
 
 # The text of the requirement.
 RUNS_TO_ITS_END = "the runbook runs to its end"
@@ -86,7 +87,7 @@ def _doubt_mistake(
     """Return a mistake as it is only if it is certain."""
     lack = known_errors.find_lack(context.output)
     if blocked:
-        doubt = f"the firewall kept it from {_join(blocked)}"
+        doubt = f"the firewall kept it from {join_first(blocked, _MAX_TARGETS)}"
     elif lack:
         doubt = f"before that, {lack}"
     elif step.command is not None and not re.search(mistake.program, step.command):
@@ -108,7 +109,7 @@ def _blame_firewall(targets: Sequence[str], side: StopSide, context: StopContext
         f"no flag opens the firewall: skip that step with {skip}, and supply what it fetches with "
         f"--prepare FILE; or let the runbook go on after it ({go_on}), and only then add --accept"
     )
-    return StopCause(side, f"the firewall kept it from {_join(targets)}", cure)
+    return StopCause(side, f"the firewall kept it from {join_first(targets, _MAX_TARGETS)}", cure)
 
 
 def _describe_unknown(context: StopContext) -> StopCause:
@@ -119,8 +120,3 @@ def _describe_unknown(context: StopContext) -> StopCause:
         "supply it with --prepare FILE or --variable; otherwise correct that step"
     )
     return StopCause(StopSide.UNKNOWN, "its error is of no known kind", cure)
-
-
-def _join(targets: Sequence[str]) -> str:
-    more = f" and {len(targets) - _MAX_TARGETS} more" if len(targets) > _MAX_TARGETS else ""
-    return ", ".join(targets[:_MAX_TARGETS]) + more

@@ -50,7 +50,7 @@ from kubedrill.runbooks.work import Work
 from kubedrill.scenario.checks import runbook_wait
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import live_line, parallel
-from kubedrill.terminal.console import Console
+from kubedrill.terminal.console import Console, join_first
 from kubedrill.terminal.terminal_text import printable
 
 T = TypeVar("T")
@@ -586,6 +586,4 @@ def _is_down(node: Node) -> bool:
 
 
 def join_first_items(items: Sequence[str]) -> str:
-    """Return the first items of a list, and the number of the others."""
-    more = f" and {len(items) - _MAX_NAMED_ITEMS} more" if len(items) > _MAX_NAMED_ITEMS else ""
-    return ", ".join(items[:_MAX_NAMED_ITEMS]) + more
+    return join_first(items, _MAX_NAMED_ITEMS)

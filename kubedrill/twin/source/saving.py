@@ -15,6 +15,7 @@ from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.kube.environment import REAL, Environment
 from kubedrill.remote.login import Login
+from kubedrill.terminal.console import join_first
 from kubedrill.terminal.terminal_text import printable
 from kubedrill.twin.saved import corefile, twin_directory, unchanged_twin
 from kubedrill.twin.saved.source_addresses import SourceAddresses
@@ -37,10 +38,7 @@ def save_temporarily(
     # Show which source nodes each twin node stands for. Node names often contain addresses, so this
     # is only printed, and not saved.
     for twin_node, names in twin_outline.source_names.items():
-        shown_names = printable(", ".join(names[:_MAX_NAMES_SHOWN]))
-        hidden_count = len(names) - _MAX_NAMES_SHOWN
-        others = f" and {hidden_count} more" if hidden_count > 0 else ""
-        say(f"{twin_node} stands for {shown_names}{others}")
+        say(f"{twin_node} stands for {printable(join_first(names, _MAX_NAMES_SHOWN))}")
     with tempfile.TemporaryDirectory(prefix="kubedrill-twin-") as directory:
         # Only this temporary directory gets the source's addresses. A twin that is saved has none.
         texts[twin_directory.ADDRESSES_FILE] = json.dumps(twin_outline.addresses)
