@@ -25,7 +25,7 @@ from kubedrill.dashboard.feed import Feed
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
 from kubedrill.report.summary import stored
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.system import parallel, paths, shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -137,10 +137,10 @@ def photograph_report(chrome: Chrome, folder: Path) -> None:
         chrome.get((folder / "index.html").resolve().as_uri())
         photograph(chrome, "comparison", down_to=".spread tbody:nth-of-type(7)")
         return
-    run = history.load(folder)
+    run = run_files.load(folder)
     if run.drill not in PICTURES:
         sys.exit(f"the manual has no picture of {run.drill}, only of {', '.join(PICTURES)}")
-    samples = {lane.name: history.read_samples(folder, lane.name) for lane in run.lanes}
+    samples = {lane.name: run_files.read_samples(folder, lane.name) for lane in run.lanes}
     with tempfile.TemporaryDirectory() as scratch:
         page = Path(scratch, "index.html")
         page.write_text(report.render(run, samples, stored.read(run, folder)))

@@ -35,7 +35,7 @@ from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.remote import doctor
 from kubedrill.remote.rights import Right
 from kubedrill.report.index import IndexEntry
-from kubedrill.results import run
+from kubedrill.results import run, run_files
 from kubedrill.scenario.pytest_plugin import DrillItem
 from kubedrill.scenario.sampling.monitor import INTERVAL, Monitor
 from kubedrill.system.parallel import Future
@@ -161,7 +161,7 @@ def _read_figure(entry: IndexEntry) -> str:
     """Return the headline result of an entry's run; '' if the run has no readable report."""
     if entry.report_file is None:
         return ""
-    return drills.headline(run.load(entry.report_file.parent))
+    return drills.headline(run_files.load(entry.report_file.parent))
 
 
 figure = property(_read_figure)

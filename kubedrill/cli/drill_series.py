@@ -132,7 +132,9 @@ class SeriesSummary(Summary):
             return attempt
         run, directory = item.ended
         figures = attempts.list_figures(run)
-        return replace(attempt, report=directory.name, placement=run.placement, figures=figures)
+        return replace(
+            attempt, report=directory.name, placement=run.recorded.placement, figures=figures
+        )
 
     def _save_result(self, drill_name: str) -> None:
         if self._directory is None:

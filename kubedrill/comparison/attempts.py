@@ -37,12 +37,12 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
 def _list_drill_figures(run: Run) -> dict[Quantity, Measurement]:
     """Return the figures that the drill has recorded itself: its readings and failovers."""
     table = {}
-    for reading in run.readings:
+    for reading in run.recorded.readings:
         quantity = Quantity(f"{reading.fault}: {reading.name}", reading.unit)
         table[quantity] = Measurement.exact(reading.value)
     # The recovery times of failovers. The undo of a fault is named after that fault.
     title = ""
-    for failover in run.failovers:
+    for failover in run.endpoint.failovers:
         title = f"{title}, undone" if failover.is_return else failover.title
         for probe, figure in failovers.read_recoveries(failover).items():
             table[Quantity(f"{title}: {probe}")] = figure

@@ -12,7 +12,7 @@ from kubedrill.dashboard.probes import CELL_SECONDS, ProbeTail
 from kubedrill.faults.model import Power
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.judge.words import sentences
-from kubedrill.results import live, stored_words
+from kubedrill.results import live, run_files, stored_words
 from kubedrill.results import run as history
 from kubedrill.results.live import Live
 
@@ -140,7 +140,7 @@ def _read_ending(directory: Path) -> tuple[str, str]:
     if (directory / live.FILE).exists():
         return "killed", "its process ended before the drill did"
     try:
-        run = history.load(directory)
-    except (OSError, ValueError, TypeError):
+        run = run_files.load(directory)
+    except (OSError, ValueError):
         return "broken off", "the run wrote no report"
     return run.verdict, sentences.describe_verdict(run)

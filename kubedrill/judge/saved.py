@@ -141,7 +141,7 @@ def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
     """
     if saved.verdict != "inconclusive":
         return saved.requirements, False
-    has_broken_off = saved.reason == saved.ended  # `ended` is the error that stopped the drill
+    has_broken_off = saved.bare_reason == saved.ended  # `ended` is the error that stopped the drill
     has_stored_excuses = bool(saved.cause)  # older versions stored no cause
     if has_stored_excuses or has_broken_off:
         is_final = has_broken_off or saved.cause != "busy"
@@ -152,7 +152,7 @@ def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
 def _parse_old_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
     """Do the work of `restore_excuses` for a reason such as 'TEXT: MEASURED (EXCUSE); ...'."""
     requirements = list(saved.requirements)
-    other_reasons = saved.reason.split("; ")
+    other_reasons = saved.bare_reason.split("; ")
     for number, requirement in enumerate(requirements):
         opening = f"{requirement.text}: {requirement.measured} ("
         for part in [part for part in other_reasons if part.startswith(opening)]:

@@ -58,7 +58,7 @@ def rehearse(
         runs_twice = settings.with_fixes and plan.manifests.has_fixes
         result = _rehearse_once(plan, site, is_last=not runs_twice)
         fixed_result = None
-        if runs_twice and result.run.cells:
+        if runs_twice and result.run.is_rehearsal:
             console.say("the same events again, with the fixes")
             fixed_result = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))
@@ -104,11 +104,11 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         # If the old version does not start, only note that, unless the user has chosen the events.
         # A pull request that repairs a broken application must be able to pass.
         if result.old_version_failed and not plan.settings.event:
-            remarks.append(notes.read_bare_reason(result.run))
+            remarks.append(result.run.bare_reason)
             continue
         results.append(result)
         is_main_run = run_plan is plan and drill is None
-        main_run_has_no_results = is_main_run and not result.run.cells
+        main_run_has_no_results = is_main_run and not result.run.is_rehearsal
         installation_failed = leave_in_place and not kept_installation
         if main_run_has_no_results or installation_failed:
             break  # the application does not even start

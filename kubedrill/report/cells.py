@@ -9,7 +9,7 @@ from kubedrill.bootstrap.slow_nodes import NODE_GRACE
 from kubedrill.judge import failures
 from kubedrill.judge.findings import controllers
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
-from kubedrill.judge.words import cell_sentences, notes, sentences
+from kubedrill.judge.words import cell_sentences, sentences
 from kubedrill.report.formatting import milliseconds
 from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as escape
@@ -214,9 +214,10 @@ def _describe_recovery(cell: Cell) -> list[str]:
 
 def describe_fix_effect(run: Run) -> str:
     """Return a sentence on how many failed cells pass once the fixes are applied."""
-    states_with_fixes = {(cell.service, cell.event): cell.state for cell in run.with_fixes}
+    rehearsal = run.rehearsal
+    states_with_fixes = {(cell.service, cell.event): cell.state for cell in rehearsal.with_fixes}
     failed_before = [
-        (cell.service, cell.event) for cell in run.cells if cell.state in ("failed", "known")
+        (cell.service, cell.event) for cell in rehearsal.cells if cell.state in ("failed", "known")
     ]
     newly_failed = [
         key
@@ -241,17 +242,17 @@ def markdown(run: Run) -> str:
         parts.append("|---" * len(columns) + "|")
         parts += [f"| {' | '.join(map(escape, row))} |" for row in rows]
         parts.append("")
-    parts += _markdown_table(run.cells)
-    if run.with_fixes:
+    parts += _markdown_table(run.rehearsal.cells)
+    if run.rehearsal.with_fixes:
         parts += [
             f"#### {describe_fix_effect(run).capitalize()}",
             "",
-            *_markdown_table(run.with_fixes),
+            *_markdown_table(run.rehearsal.with_fixes),
         ]
     parts += [f"- {escape(note)}" for note in (*sentences.list_details(run), *run.notes)]
     parts.append("")
-    if run.cells:
-        small_print = [notes.read_bare_reason(run), *build_legend([*run.cells, *run.with_fixes])]
+    if run.is_rehearsal:
+        small_print = [run.bare_reason, *build_legend(run.rehearsal.all_cells)]
         parts.append(f"<sub>{'<br>'.join(map(escape, small_print))}</sub>")
     return "\n".join([*parts, ""])
 

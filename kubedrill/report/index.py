@@ -15,6 +15,7 @@ from kubedrill.judge.words.requirement_sentences import shorten_nodes
 from kubedrill.report import combinations, formatting
 from kubedrill.report.page import write_static
 from kubedrill.results import run as runs
+from kubedrill.results import run_files
 
 
 # The decorator keeps the constructor arguments of earlier releases working.
@@ -80,7 +81,7 @@ def entry(file: Path, folder: Path) -> IndexEntry:
     target = page if page.exists() else file
     link = quote(Path(os.path.relpath(target, folder)).as_posix())
     try:
-        return _describe_run(runs.load(file.parent), run_directory, link, file)
+        return _describe_run(run_files.load(file.parent), run_directory, link, file)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         written_at = datetime.fromtimestamp(file.lstat().st_mtime, UTC)
         problem = f"{type(error).__name__}: {formatting.shortened(str(error), 200)}"

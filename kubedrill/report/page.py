@@ -66,16 +66,16 @@ def render(
         summary=summary,
         earlier_row=before.ROW_NAME,
         meanings=probe_names.MEANINGS,
-        earlier_page=f"../{quote(run.previous)}/index.html",
+        earlier_page=f"../{quote(run.invocation.previous)}/index.html",
         tone_of=_choose_tone,
         requirements=_list_requirements(run),
         tables=_list_cell_tables(run),
         lines=cells.format_long,
         line=cells.format_short,
         is_shallow_pass=cells.is_shallow_pass,
-        legend=cells.build_legend([*run.cells, *run.with_fixes]),
-        causes=cells.locate_notes(run.cells),
-        causes_with_fixes=cells.locate_notes(run.with_fixes),
+        legend=cells.build_legend(run.rehearsal.all_cells),
+        causes=cells.locate_notes(run.rehearsal.cells),
+        causes_with_fixes=cells.locate_notes(run.rehearsal.with_fixes),
         about=_list_properties(run),
         columns=figures.COLUMNS,
         rows=figures.table(run),
@@ -217,16 +217,16 @@ def _choose_tone(text: str) -> str:
 
 def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
     titled_cells = (
-        ("Each Service in each event", run.cells),
-        (cells.describe_fix_effect(run).capitalize(), run.with_fixes),
+        ("Each Service in each event", run.rehearsal.cells),
+        (cells.describe_fix_effect(run).capitalize(), run.rehearsal.with_fixes),
     )
     return [(title, cells.CellTable.of(table)) for title, table in titled_cells if table]
 
 
 def _list_properties(run: Run) -> list[tuple[str, str]]:
     # Trends identify the software components of the nodes by a fingerprint.
-    parts = stored_words.modernize(", ".join(part.describe() for part in run.parts))
-    parts_text = f"{parts}; in trends: parts={fingerprint(run.parts)}"
+    parts = stored_words.modernize(", ".join(part.describe() for part in run.software.parts))
+    parts_text = f"{parts}; in trends: parts={fingerprint(run.software.parts)}"
     properties = [
         ("Drill", run.drill),
         ("Started", formatting.calendar(run.started)),
@@ -234,7 +234,7 @@ def _list_properties(run: Run) -> list[tuple[str, str]]:
         ("Kubernetes", run.kubernetes),
         ("Machine", run.machine),
     ]
-    if run.parts:
+    if run.software.parts:
         properties.append(("Parts", parts_text))
     return properties
 

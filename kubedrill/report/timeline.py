@@ -101,14 +101,14 @@ def timeline(
     for history_row in history_rows.list_rows(history or ClusterHistory(), probes):
         rows.append(_draw_history(history_row, len(rows)))
     # If the API has a virtual IP address, show which node held it when.
-    for node in sorted({holder.node for holder in run.holders}):
+    for node in sorted({holder.node for holder in run.endpoint.holders}):
         rows.append(_draw_address_holder(run, node, len(rows)))
     _add_faults(rows, run, end)
     events = rehearsed_events(run)
     if events:
         rows.append(_draw_phases("Rehearsed events", "phases", events, len(rows)))
-    if run.tasks:
-        rows.append(_draw_phases("Tasks of the runbook", "tasks", run.tasks, len(rows)))
+    if run.recorded.tasks:
+        rows.append(_draw_phases("Tasks of the runbook", "tasks", run.recorded.tasks, len(rows)))
     return _assemble(run, rows, end, merged, borders=events)
 
 
@@ -267,7 +267,7 @@ def _draw_history(history_row: HistoryRow, row: int) -> _Row:
 def _draw_address_holder(run: Run, node: str, row: int) -> _Row:
     """Return the row that shows when a node held the API's floating address."""
     title = f"Address held by {shorten_nodes(run, node)}"
-    spans = [(holder.start, holder.end) for holder in run.holders if holder.node == node]
+    spans = [(holder.start, holder.end) for holder in run.endpoint.holders if holder.node == node]
     lines = [[title, f"{moment(start)} to {moment(end)}"] for start, end in spans]
     bars = _draw_bars(f"holder {node}", spans, lines, row, 0.4, "$event")
     return _Row(title, seconds(sum(end - start for start, end in spans)), [bars])

@@ -227,7 +227,7 @@ def build_run_record(
             or limits, so each has series of its own.
     """
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
-    properties = [*made, f"endpoint={run.endpoint}"] if run.endpoint else made
+    properties = [*made, f"endpoint={run.endpoint.name}"] if run.endpoint.name else made
     if entry:
         properties = [*properties, f"entry={entry}"]
     figures = {

@@ -14,7 +14,8 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import NamedTuple, cast
 
-from kubedrill.results.run import ProbeInfo, Step, from_json
+from kubedrill.results.run import ProbeInfo, Step
+from kubedrill.results.run_files import from_json
 from kubedrill.system import paths
 from kubedrill.system.locks import Owner
 

@@ -76,7 +76,7 @@ def is_decided_by_requirements(run: Run) -> bool:
     """Return whether unmet requirements alone explain a run's verdict (`Run.by_requirements`)."""
     if run.by_requirements is not None:
         return run.by_requirements
-    reason = run.bare_reason if run.notes else run.reason
+    reason = run.bare_reason
     # Remove the text of each unmet requirement from the verdict's reason. If nothing else remains,
     # the requirements decided the verdict.
     rest = reason

@@ -1,19 +1,14 @@
-"""The data of one run of a drill, as it is saved in report.json and in samples/."""
+"""The data of one run of a drill. `run_files.py` stores it."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field, is_dataclass, replace
-from functools import cache
-from pathlib import Path
-from typing import Any, Literal, get_args, get_origin, get_type_hints
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Literal
 
-from kubedrill._renamed import old_parameters
-from kubedrill.config.parts import Parts, from_plain
-from kubedrill.results import old_rehearsals
-
-SCHEMA = 1
+from kubedrill._renamed import moved_names, old_parameters
+from kubedrill.config.parts import Parts
 
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]
@@ -37,29 +32,6 @@ Overload = Literal["", "limit", "others", "nodes", "bursts"]
 Window = tuple[float, float]
 # The prefix of the names of probes that call one of the user's Services.
 USER_PROBE_PREFIX = "own-"
-# Keys that are left out of a report if they are empty.
-_REHEARSAL_KEYS = ("cells", "with_fixes", "left_out", "later_controllers")
-_KEYS_OF_SOME_DRILLS = (
-    "summary",
-    "readings",
-    "endpoint",
-    "holders",
-    "failovers",
-    "placement",
-    "tasks",
-    "plugin",
-    "omissions",
-)
-_COMMAND_KEYS = ("command", "cluster_flags", "previous", "background")
-_OPTIONAL_KEYS = (
-    *_REHEARSAL_KEYS,
-    *_KEYS_OF_SOME_DRILLS,
-    *_COMMAND_KEYS,
-    "failed_requests",
-    "lanes_in_reason",
-    "overload",
-    "is_cluster_temporary",
-)
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -495,53 +467,123 @@ class DrillFigure:
 
 
 @dataclass(frozen=True)
+class DrillRecord:
+    """What a drill's own code has recorded, apart from requirements, facts and notes.
+
+    Args:
+        summary: what the drill has found out, as a sentence for the verdict of a pass.
+        readings: the figures that the drill has measured itself.
+        placement: by watched Service and node, the number of ready pods before the first fault.
+        tasks: the tasks of the user's runbook.
+    """
+
+    summary: str = ""
+    readings: tuple[DrillFigure, ...] = ()
+    placement: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    tasks: tuple[Phase, ...] = ()
+    omissions: tuple[RunOmission, ...] = ()
+
+
+@dataclass(frozen=True)
+class EndpointRecord:
+    """What `Lab.endpoint` has recorded of the API endpoint.
+
+    Args:
+        name: the load balancer setup that `--endpoint` named; '' for kubedrill's default.
+        holders: which node held the virtual IP address, and when.
+    """
+
+    name: str = ""
+    holders: tuple[AddressHolder, ...] = ()
+    failovers: tuple[Failover, ...] = ()
+
+
+@dataclass(frozen=True)
+class RehearsalRecord:
+    """What a rehearsal adds to a run.
+
+    Args:
+        cells: the table; `with_fixes` is that of the same events after the fixes.
+        by_cells: whether the cells explain the verdict. A drill or a broken probe may decide
+            instead.
+        left_out: by name, why a default event could not be played. Such an event has no cells.
+        later_controllers: by drill, the requirements on controllers of the further runs.
+    """
+
+    cells: tuple[Cell, ...] = ()
+    with_fixes: tuple[Cell, ...] = ()
+    by_cells: bool = False
+    left_out: Mapping[str, str] = field(default_factory=dict)
+    later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
+
+    @property
+    def all_cells(self) -> tuple[Cell, ...]:
+        """The cells of both tables."""
+        return (*self.cells, *self.with_fixes)
+
+
+@dataclass(frozen=True)
+class RunSoftware:
+    """The software of a run, apart from the version of Kubernetes.
+
+    Args:
+        version: of kubedrill, with its commit if that is known.
+        parts: the software components of the nodes. Empty if an older release made the cluster or
+            the report.
+        plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is
+            among the `parts`.
+    """
+
+    version: str = ""
+    parts: Parts = ()
+    plugin: str = ""
+
+
+@dataclass(frozen=True)
+class RunInvocation:
+    """How a run was started.
+
+    Args:
+        command: the command that repeats the run, with possible secrets masked.
+        cluster_flags: the flags with which a command names the cluster.
+        previous: the name of the sibling directory with the last run of the same `command`.
+        is_cluster_temporary: whether the cluster is removed after the drills.
+    """
+
+    command: str = ""
+    cluster_flags: tuple[str, ...] = ()
+    previous: str = ""
+    is_cluster_temporary: bool = False
+
+
+@old_parameters(reason="bare_reason")
+@dataclass(frozen=True)
 class Run:
     """A whole run, except for its samples, which have one file for each probe.
 
     Args:
+        bare_reason: why the run has its verdict, without the notes.
         cluster: the cluster's configuration.
+        lanes: the probes that were sampled.
+        ended: why the drill stopped early; empty if it ran to its end.
         targets: for each node that a fault targeted, why it was chosen.
         facts: named values that the drill has recorded for the report.
-        ended: why the drill stopped early; empty if it ran to its end.
         cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples
             prevent a verdict, otherwise 'other'. Empty for runs that passed or failed, and in
             reports of older versions.
-        notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
-        bare_reason: `reason` without the notes; '' if there are no notes.
-        failed_requests: the note on failed requests, if `notes` has one.
-        lanes: the probes that were sampled.
+        overload: what overloaded the host, if `cause` is 'busy' and that is known.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
-        parts: the software components of the nodes. Empty if an older release made the cluster or
-            the report.
-        cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
-        by_cells: whether the cells explain the verdict. A drill or a broken probe may decide
-            instead.
-        left_out: by name, why a rehearsal could not play a default event. Such an event has no
-            cells.
         by_requirements: whether requirements alone explain a verdict other than passed; None in
             older reports.
-        summary: what the drill has found out, as a sentence for the verdict of a pass.
-        endpoint: the load balancer setup that `--endpoint` named; '' for kubedrill's default.
-        holders: which node held the API endpoint's virtual IP address, and when.
-        readings: the figures that the drill has measured with its own code.
-        later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
-        overload: what overloaded the host, if `cause` is 'busy' and that is known.
-        placement: by watched Service and node, the number of ready pods before the first fault.
-        tasks: the tasks of the user's runbook.
-        background: the `notes` that only explain. The terminal prints them with `--verbose`.
-        version: of kubedrill, with its commit if that is known.
-        command: the command that repeats the run, with possible secrets masked.
-        cluster_flags: the flags with which a command names the cluster.
-        previous: the name of the sibling directory with the last run of the same `command`.
-        plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is
-            among the `parts`.
-        is_cluster_temporary: whether the cluster is removed after the drills.
+        remarks: the notes, apart from that on failed requests.
+        failed_requests: the note on failed requests that the reason does not name; '' if none.
+        background: the notes that only explain. The terminal prints them with `--verbose`.
     """
 
     drill: str
     title: str
     verdict: Verdict
-    reason: str
+    bare_reason: str
     started: str
     duration: float
     cluster: Mapping[str, Any]
@@ -558,38 +600,32 @@ class Run:
     targets: Mapping[str, str] = field(default_factory=dict)
     facts: Mapping[str, str] = field(default_factory=dict)
     cause: Cause = ""
-    notes: tuple[str, ...] = ()
-    parts: Parts = ()
-    cells: tuple[Cell, ...] = ()
-    with_fixes: tuple[Cell, ...] = ()
-    bare_reason: str = ""
-    failed_requests: str = ""
-    lanes_in_reason: tuple[str, ...] = ()
-    by_cells: bool = False
-    left_out: Mapping[str, str] = field(default_factory=dict)
-    by_requirements: bool | None = None
-    summary: str = ""
-    endpoint: str = ""
-    holders: tuple[AddressHolder, ...] = ()
-    failovers: tuple[Failover, ...] = ()
-    readings: tuple[DrillFigure, ...] = ()
-    later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
     overload: Overload = ""
-    placement: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    tasks: tuple[Phase, ...] = ()
+    lanes_in_reason: tuple[str, ...] = ()
+    by_requirements: bool | None = None
+    remarks: tuple[str, ...] = ()
+    failed_requests: str = ""
     background: tuple[str, ...] = ()
-    version: str = ""
-    command: str = ""
-    cluster_flags: tuple[str, ...] = ()
-    previous: str = ""
-    plugin: str = ""
-    omissions: tuple[RunOmission, ...] = ()
-    is_cluster_temporary: bool = False
+    recorded: DrillRecord = field(default_factory=DrillRecord)
+    endpoint: EndpointRecord = field(default_factory=EndpointRecord)
+    rehearsal: RehearsalRecord = field(default_factory=RehearsalRecord)
+    software: RunSoftware = field(default_factory=RunSoftware)
+    invocation: RunInvocation = field(default_factory=RunInvocation)
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """What the verdict alone would hide."""
+        return (*self.remarks, self.failed_requests) if self.failed_requests else self.remarks
+
+    @property
+    def reason(self) -> str:
+        """Why the run has its verdict, followed by the notes."""
+        return "; ".join([self.bare_reason, *self.notes])
 
     @property
     def is_rehearsal(self) -> bool:
         """Whether the run has the table of a rehearsal."""
-        return bool(self.cells)
+        return bool(self.rehearsal.cells)
 
     @property
     def has_stopped_early(self) -> bool:
@@ -597,114 +633,12 @@ class Run:
         return bool(self.ended)
 
 
-def save(run: Run, folder: Path) -> Path:
-    """Write a run to report.json in a directory, and return that file's path."""
-    file = folder / "report.json"
-    content = {
-        key: value for key, value in asdict(run).items() if value or key not in _OPTIONAL_KEYS
-    }
-    if not run.is_rehearsal:
-        del content["by_cells"]
-    file.write_text(json.dumps({"schema": SCHEMA, **content}, indent=1) + "\n")
-    return file
-
-
-def load(folder: Path) -> Run:
-    """Return the run whose report.json is in a directory.
-
-    Raises:
-        ValueError: the report has another schema.
-    """
-    content = json.loads((folder / "report.json").read_text())
-    if content.pop("schema", None) != SCHEMA:
-        raise ValueError(f"{folder}: report.json is not of schema {SCHEMA}")
-    if "by_cells" not in content:
-        content["by_cells"] = old_rehearsals.is_decided_by_cells(content)
-    for key in ("cells", "with_fixes"):
-        content[key] = map(old_rehearsals.upgrade_cell, content.get(key, ()))
-    for requirement in content["requirements"]:
-        _migrate_rule(requirement)
-    if "bare_reason" not in content:
-        _migrate_sentences(content)
-    parts = from_plain(content.pop("parts", ()))
-    run: Run = from_json(Run, content)
-    return replace(run, parts=parts)
-
-
-def from_json(kind: Any, value: Any) -> Any:
-    """Convert parsed JSON to the type `kind`, with all dataclasses and tuples within it.
-
-    No value is checked, since a user's drill may have stored any.
-    """
-    if isinstance(kind, type) and is_dataclass(kind):
-        field_types = _get_field_types(kind)
-        fields = {name: from_json(field_types.get(name), value[name]) for name in value}
-        return kind(**fields)
-    if get_origin(kind) is tuple:
-        item_type = get_args(kind)[0]
-        return tuple(from_json(item_type, item) for item in value)
-    if get_origin(kind) is Mapping:
-        _key_type, item_type = get_args(kind)
-        return {key: from_json(item_type, value[key]) for key in value}
-    return value
-
-
-_get_field_types = cache(get_type_hints)
-
-
-def _migrate_rule(requirement: dict[str, Any]) -> None:
-    """Move a requirement's state from its rule, where older versions stored it, to its fields."""
-    rule = requirement["rule"]
-    for key in ("excuse", "proven"):
-        if key in rule:
-            requirement[key] = rule.pop(key)
-    cause = rule.pop("cause", "other")
-    if not rule.pop("decided", True):
-        requirement["undecided"] = cause
-
-
-def _migrate_sentences(run: dict[str, Any]) -> None:
-    """Add the fields that older reports lack, by parsing the run's reason and notes."""
-    notes = run.get("notes", ())
-    appended_notes = "".join(f"; {note}" for note in notes)
-    reason = run["reason"].removesuffix(appended_notes)
-    probes_in_reason = []
-    for requirement in run["requirements"]:
-        is_in_reason = not requirement["ok"] and requirement["text"] in reason
-        if is_in_reason and "lane" in requirement["rule"]:
-            probes_in_reason.append(requirement["rule"]["lane"])
-    run["lanes_in_reason"] = probes_in_reason
-    run["bare_reason"] = reason if notes else ""
-    failure_notes = [note for note in notes if note.startswith("failed requests in the whole run")]
-    run["failed_requests"] = failure_notes[0] if failure_notes else ""
-
-
-@old_parameters(lane="probe")
-def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
-    """Write a probe's samples to samples/PROBE.jsonl, one a line, and return that file's path."""
-    file = samples_file(folder, probe)
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text("".join(sample.to_line() for sample in samples))
-    return file
-
-
-@old_parameters(lane="probe")
-def samples_file(folder: Path, probe: str) -> Path:
-    """Return the path of a probe's samples in the directory of a run."""
-    return folder / "samples" / f"{probe}.jsonl"
-
-
-@old_parameters(lane="probe")
-def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
-    """Return the samples that `write_samples` wrote, up to the first line that was cut off."""
-    samples = []
-    for line in samples_file(folder, probe).read_text().splitlines():
-        try:
-            samples.append(Sample(**json.loads(line)))
-        except json.JSONDecodeError:
-            break
-    return tuple(samples)
-
+_MOVED = dict.fromkeys(
+    ("SCHEMA", "load", "read_samples", "samples_file", "save", "write_samples"),
+    "kubedrill.results.run_files",
+)
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)
 
 # Names of earlier releases.
 Lane = ProbeInfo

@@ -21,7 +21,7 @@ from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes.write import ledger, load_found
-from kubedrill.results import linearizability, porcupine, run
+from kubedrill.results import linearizability, porcupine, run_files
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, Restored, Run, Sample, Window
 
@@ -39,18 +39,15 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     How the drill's function ended, and what it observed in the cluster, stay unchanged.
     """
     saved, samples = read(folder)
-    # Strip the notes from the verdict's reason. `notes.note_failed_requests` adds them again below.
-    without_notes = replace(saved, reason=notes.read_bare_reason(saved))
-    requirements, is_final = restore_excuses(without_notes)
-    with_excuses = replace(without_notes, requirements=tuple(requirements))
+    requirements, is_final = restore_excuses(saved)
+    with_excuses = replace(saved, requirements=tuple(requirements))
     new_run = recalculate(with_excuses, samples, folder)
     # Keep the verdict if it is final: new figures cannot repair a run that broke off. Also keep
     # that of a rehearsal, which may come from another run's requirements.
-    is_rehearsal = bool(saved.cells)
-    if not is_final and not is_rehearsal:
+    if not is_final and not saved.is_rehearsal:
         new_run = _with_new_verdict(new_run)
     new_run = notes.note_failed_requests(new_run)
-    run.save(new_run, folder)
+    run_files.save(new_run, folder)
     report.write(new_run, samples, folder)
     return saved, new_run
 
@@ -61,7 +58,7 @@ def _with_new_verdict(old_run: Run) -> Run:
     return replace(
         old_run,
         verdict=judgement.verdict,
-        reason=judgement.reason,
+        bare_reason=judgement.reason,
         cause=judgement.cause,
         overload=judgement.overload,
         lanes_in_reason=judgement.probes,
@@ -87,15 +84,15 @@ def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
     """Return a saved run and its samples by probe, or raise KubedrillError."""
     samples = {}
     try:
-        saved = run.load(folder)
+        saved = run_files.load(folder)
         for probe in saved.lanes:
             # A run that ended before a pod's log was read has no samples of that pod's probes.
-            if run.samples_file(folder, probe.name).exists():
-                stored = run.read_samples(folder, probe.name)
+            if run_files.samples_file(folder, probe.name).exists():
+                stored = run_files.read_samples(folder, probe.name)
                 samples[probe.name] = tuple(
                     sample for sample in stored if sample.detail != _INVENTED_FAILURE
                 )
-    except (OSError, ValueError, TypeError, KeyError) as error:
+    except (OSError, ValueError) as error:
         raise KubedrillError(
             f"the run in {folder} cannot be judged again",
             evidence=[str(error)],

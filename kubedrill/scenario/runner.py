@@ -21,7 +21,7 @@ from kubedrill.judge.verdict import (
 from kubedrill.judge.words import notes
 from kubedrill.results import live
 from kubedrill.results.live import DrillProgress, Live
-from kubedrill.results.run import Run, Sample
+from kubedrill.results.run import Run, RunInvocation, Sample
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.lab import Lab
@@ -154,9 +154,8 @@ def run(
             entry=entry,
         )
         with measuring as measured:
-            final_run = replace(
-                notes.note_failed_requests(measured.run), cluster_flags=tuple(cluster_flags)
-            )
+            invocation = replace(measured.run.invocation, cluster_flags=tuple(cluster_flags))
+            final_run = replace(notes.note_failed_requests(measured.run), invocation=invocation)
             final_run = repeat_command.add_to_run(final_run, measured.directory)
             measured.keep(final_run)
             kept_run = final_run
@@ -268,7 +267,8 @@ def _sample_and_judge(
     if is_cluster_temporary:
         ending, doubts = run_record.drop_advice_on_cluster(lab, ending, doubts)
     judged_run = run_record.build(drill, caretaker, lab, narrator, clock, ending, doubts)
-    judged_run = replace(judged_run, is_cluster_temporary=is_cluster_temporary)
+    invocation = RunInvocation(is_cluster_temporary=is_cluster_temporary)
+    judged_run = replace(judged_run, invocation=invocation)
     keep = partial(run_record.save, caretaker, lab, directory, cpu_usage)
     ending = replace(ending, is_interrupted=drill_ending.is_interrupted)
     reasons = tuple(doubt.reason for doubt in doubts)

@@ -257,7 +257,10 @@ def test_hostile_text_does_nothing(browser: Chrome, show: Show) -> None:
         for lane in run.lanes
     )
     events = (history.ClusterEvent(3, hostile, hostile, hostile),)
-    show(history.Run(**{**vars(run), "reason": hostile, "lanes": lanes, "events": events}), samples)
+    show(
+        history.Run(**{**vars(run), "bare_reason": hostile, "lanes": lanes, "events": events}),
+        samples,
+    )
     assert script(browser, "return document.querySelectorAll('main img, main a').length") == 0
     assert browser.title == "ha-failover: passed"
     assert hostile in script(browser, "return document.body.textContent")

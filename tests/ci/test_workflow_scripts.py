@@ -17,7 +17,7 @@ import yaml
 from night_world import run_part, with_report
 
 from kubedrill.results import history as records
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.results.history import Record
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
@@ -92,7 +92,7 @@ def test_the_first_drill_of_a_change(
     if cause is not None:
         folder = tmp_path / "kubedrill" / "runs" / "20261201-hello"
         folder.mkdir(parents=True)
-        history.save(replace(report_demo.failover()[0], cause=cause), folder)
+        run_files.save(replace(report_demo.failover()[0], cause=cause), folder)
     command = ["bash", "-e", "-c", script(CI["jobs"]["clusters"]["steps"], "First drill")]
     environment = {"KUBERNETES": "1.36", "XDG_STATE_HOME": str(tmp_path)}
     result = shell.run(command, env=environment, cwd=tmp_path, check=False)

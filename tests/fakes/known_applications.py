@@ -46,12 +46,13 @@ class Form:
 
     def check_cause(self, run: Run) -> None:
         """A broken form has its true cause, and no other. A sound one has not even a warning."""
+        cells = run.rehearsal.cells
         if not self.is_broken:
-            assert [cell.warnings for cell in run.cells if cell.warnings] == []
+            assert [cell.warnings for cell in cells if cell.warnings] == []
             return
         truth = TRUTH[self.application]
-        assert any(truth["failure"] in cell.failures for cell in run.cells), run.cells
-        failed = [cell for cell in run.cells if cell.state == "failed"]
+        assert any(truth["failure"] in cell.failures for cell in cells), cells
+        failed = [cell for cell in cells if cell.state == "failed"]
         of_rows = [cell for cell in failed if cell.kind != "check"]
         causes = [cause for cell in of_rows for cause in cell.causes] or failed[0].causes[-1:]
         assert [cause for cause in causes if truth["cause"] not in cause] == []

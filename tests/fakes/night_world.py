@@ -13,7 +13,7 @@ from kubedrill import report
 from kubedrill.cli.commands import matrix_night
 from kubedrill.cli.commands.matrix_night import PartRequest
 from kubedrill.cli.drill_runs.ledger import Ledger
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.nights import NightCell, NightPlan
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import paths
@@ -40,10 +40,10 @@ def with_report() -> DrillOutcome:
     """Return the outcome of a drill whose report links to an earlier run."""
     run, samples = report_demo.drained()
     previous = paths.new_folder(paths.state() / "runs", after=f"-{run.drill}")
-    runs.save(run, previous)
-    run = replace(run, previous=previous.name)
+    run_files.save(run, previous)
+    run = replace(run, invocation=replace(run.invocation, previous=previous.name))
     directory = paths.new_folder(paths.state() / "runs", after=f"-{run.drill}")
-    runs.save(run, directory)
+    run_files.save(run, directory)
     return DrillOutcome(run.drill, run.verdict, report=report.write(run, samples, directory))
 
 

@@ -31,7 +31,8 @@ from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.results.old_rehearsals import upgrade_cell
-from kubedrill.results.run import Cell, ProbeInfo, Run, Sample, from_json
+from kubedrill.results.run import Cell, ProbeInfo, Run, Sample
+from kubedrill.results.run_files import from_json
 
 CART = "shop/cart"
 DB = "shop/db"
@@ -136,7 +137,9 @@ def judge(samples: Samples | Mapping[str, Samples], *events: PlayedEvent, **more
 
 def cell(samples: Samples, played: str | PlayedEvent, **more: Any) -> Cell:
     """Return the cart's cell in one event."""
-    return judge(samples, event(played) if isinstance(played, str) else played, **more).cells[0]
+    return judge(
+        samples, event(played) if isinstance(played, str) else played, **more
+    ).rehearsal.cells[0]
 
 
 def read_cells(saved: Sequence[Mapping[str, Any]]) -> tuple[Cell, ...]:

@@ -126,7 +126,7 @@ def failover() -> tuple[Run, Samples]:
             "the API must come back and no acknowledged write may be lost."
         ),
         verdict="passed",
-        reason="All 4 requirements were met; the API could not be read for 2.4 s.",
+        bare_reason="All 4 requirements were met; the API could not be read for 2.4 s.",
         started="2026-11-24T19:56:16+00:00",
         duration=END,
         cluster={
@@ -191,10 +191,8 @@ def nothing() -> tuple[Run, Samples]:
         drill="ha-failover",
         title="Kill the control plane that leads etcd",
         verdict="inconclusive",
-        reason=(
-            "An assumption does not hold: "
-            "etcd has 2 members of 3 (lab-control-plane-3 does not respond)."
-        ),
+        bare_reason="An assumption does not hold: "
+        "etcd has 2 members of 3 (lab-control-plane-3 does not respond).",
         started="2026-11-24T20:10:02+00:00",
         duration=4.2,
         cluster={},
@@ -221,7 +219,7 @@ def undecided() -> tuple[Run, Samples]:
     reason = f"{open_one.text}: {open_one.measured}"
     requirements = (*run.requirements, open_one)
     return replace(
-        run, verdict="inconclusive", reason=reason, cause="busy", requirements=requirements
+        run, verdict="inconclusive", bare_reason=reason, cause="busy", requirements=requirements
     ), samples
 
 
@@ -242,7 +240,9 @@ def measured(
     figures = tuple(
         availability.compute_figures(lane, samples[lane.name], (), 60.0) for lane in lanes
     )
-    run = replace(nothing()[0], verdict="passed", reason="met", duration=60.0, steps=(), phases=())
+    run = replace(
+        nothing()[0], verdict="passed", bare_reason="met", duration=60.0, steps=(), phases=()
+    )
     return replace(run, lanes=tuple(lanes), figures=figures, **fields), samples
 
 
@@ -275,7 +275,7 @@ def drained() -> tuple[Run, Samples]:
     limit = judging.gap(WEB.title, run.figures[1], 0, None)
     judged = run_verdict.judge(run_verdict.Ending(), [limit], [])
     return replace(
-        run, verdict=judged.verdict, reason=judged.reason, requirements=(limit,)
+        run, verdict=judged.verdict, bare_reason=judged.reason, requirements=(limit,)
     ), samples
 
 
@@ -296,7 +296,11 @@ def rehearsed() -> tuple[Run, Samples]:
     )
     reason = "1 ok, 1 failed of 2 cells"
     return replace(
-        run, verdict="failed", reason=reason, requirements=tuple(limits), cells=cells
+        run,
+        verdict="failed",
+        bare_reason=reason,
+        requirements=tuple(limits),
+        rehearsal=replace(run.rehearsal, cells=cells),
     ), samples
 
 

@@ -29,7 +29,7 @@ from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import events, node_loss, pod_history
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample
 from kubedrill.scenario import Scenario, runner
@@ -239,11 +239,11 @@ class ScriptedCluster:
             lanes=lanes,
             figures=tuple(self.figures(lane.name) for lane in lanes),
             requirements=tuple(self.requirements),
-            notes=tuple(self.notes),
+            remarks=tuple(self.notes),
         )
 
         def keep(final: Run) -> None:
-            runs.save(final, folder)
+            run_files.save(final, folder)
             report.write(final, {}, folder)
 
         yield runner.Measured(run, folder, self._samples, ending, (), keep)

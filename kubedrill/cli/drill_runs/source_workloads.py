@@ -18,7 +18,7 @@ from kubedrill.checkup.prediction import WorkloadPrediction
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.remote.login import Login
 from kubedrill.remote.rights import Kubectl
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import live_line
 from kubedrill.system.shell import Result
@@ -116,7 +116,7 @@ def _find_unread_source(finished: Sequence[DrillOutcome]) -> SourceWorkloads | N
     for outcome in finished:
         assert outcome.report
         try:
-            cluster = runs.load(outcome.report.parent).cluster
+            cluster = run_files.load(outcome.report.parent).cluster
         except (OSError, ValueError):
             continue  # the report was deleted or damaged during a long run
         context = (cluster.get("imported") or {}).get("like")

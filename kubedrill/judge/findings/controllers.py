@@ -286,7 +286,7 @@ def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
     """
     on_controllers = tuple(item for item in run.requirements if item.kind in _TYPES_BY_KIND)
     by_drill = {run.drill: on_controllers} if on_controllers else {}
-    return {**by_drill, **run.later_controllers}
+    return {**by_drill, **run.rehearsal.later_controllers}
 
 
 def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
@@ -300,7 +300,7 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
                 continue
             columns = REACTION_COLUMNS if isinstance(item, ReactionTime) else CONTROLLER_COLUMNS
             title, *other_columns = columns
-            if run.later_controllers:
+            if run.rehearsal.later_controllers:
                 title += f" in {drill}"
             cells = list(item.list_cells())
             # The cells of the time and of the restarts each get their verdict.

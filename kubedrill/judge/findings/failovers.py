@@ -28,7 +28,7 @@ _HANDOVER_SECONDS = 1.5
 def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
     """Return a list with one (columns, rows) table of the failovers, or an empty list."""
     rows: list[tuple[str, ...]] = []
-    for failover, next_failover in zip_longest(run.failovers, run.failovers[1:]):
+    for failover, next_failover in zip_longest(run.endpoint.failovers, run.endpoint.failovers[1:]):
         # A probe without a recovery time may still have recovered once the fault was undone.
         no_recovery_text = "after undo" if _is_successful_undo(next_failover) else "never"
         name = f"  {failover.title}" if failover.is_return else failover.title
@@ -85,7 +85,7 @@ def list_limits(requirements: Sequence[Requirement], when: str) -> list[Requirem
 
 def find_limited_failover(run: Run, requirement: Requirement) -> Failover | None:
     """Return the failover that a requirement limits, if any."""
-    for failover in run.failovers:
+    for failover in run.endpoint.failovers:
         if list_limits([requirement], failover.when):
             return failover
     return None

@@ -1,7 +1,4 @@
-"""Maintain the notes that accompany the verdict of a run.
-
-Change notes only with these functions, which keep `Run.reason` and `Run.bare_reason` consistent.
-"""
+"""Write the notes that accompany the verdict of a run."""
 
 from __future__ import annotations
 
@@ -19,41 +16,13 @@ def describe_failures(figures: ProbeFigures) -> str:
     return f"{figures.bad} of {figures.samples}, longest outage {figures.longest:.2f} s"
 
 
-def read_bare_reason(run: Run) -> str:
-    return run.bare_reason if run.notes else run.reason
-
-
 def add_notes(run: Run, new_notes: Sequence[str]) -> Run:
-    return _set_reason(run, read_bare_reason(run), [*run.notes, *new_notes])
+    return replace(run, remarks=(*run.remarks, *new_notes))
 
 
 def note_failed_requests(run: Run) -> Run:
-    """Return a run with a new note on failed requests. Its reason must not have notes yet."""
-    note = _describe_failed_requests(run)
-    notes = _list_other_notes(run)
-    if note:
-        notes.append(note)
-    return _set_reason(replace(run, failed_requests=note), run.reason, notes)
-
-
-def drop_failed_requests(run: Run) -> Run:
-    """Return a run without the note on failed requests, for a report that shows them in a table."""
-    return _set_reason(
-        replace(run, failed_requests=""), read_bare_reason(run), _list_other_notes(run)
-    )
-
-
-def _list_other_notes(run: Run) -> list[str]:
-    return [note for note in run.notes if note != run.failed_requests]
-
-
-def _set_reason(run: Run, reason: str, notes: Sequence[str]) -> Run:
-    return replace(
-        run,
-        reason="; ".join([reason, *notes]),
-        bare_reason=reason if notes else "",
-        notes=tuple(notes),
-    )
+    """Return a run with a new note on failed requests."""
+    return replace(run, failed_requests=_describe_failed_requests(run))
 
 
 def _describe_failed_requests(run: Run) -> str:

@@ -8,7 +8,7 @@ from kubedrill.results.run import Run
 def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]:
     """Return a list with one (columns, rows) table, or an empty list if there are no readings."""
     cells = {}
-    for figure in run.readings:
+    for figure in run.recorded.readings:
         cells[figure.fault, figure.name] = describe(figure.value, figure.unit)
     names = list(dict.fromkeys(name for _, name in cells))
     rows: list[tuple[str, ...]] = []

@@ -92,9 +92,9 @@ def _list_reasons(run: Run) -> list[str]:
         controllers.describe_pass(controller_requirements) if run.verdict == "passed" else ""
     )
     # If a rehearsal sent no requests and only watched pods, its cells add nothing.
-    if controller_sentence and all(cell.kind == "pods" for cell in run.cells):
+    if controller_sentence and all(cell.kind == "pods" for cell in run.rehearsal.cells):
         return [controller_sentence]
-    if controller_sentence or run.by_cells:
+    if controller_sentence or run.rehearsal.by_cells:
         return [
             "; ".join(filter(None, [cell_sentences.describe_verdict(run), controller_sentence]))
         ]
@@ -112,7 +112,7 @@ def _list_reasons(run: Run) -> list[str]:
 
 def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
     """Return the lines of the run's own reason, and a line for each unmet requirement."""
-    reason = notes.read_bare_reason(run)
+    reason = run.bare_reason
     # Skip AWAKE (the host slept) and ANSWERED (a probe never worked): `reason` includes them.
     items = [item for item in missed if item.kind not in (AWAKE, ANSWERED)]
     # Skip an `Unmet`, too, if a doubt repeats it.
@@ -133,7 +133,7 @@ def _describe_stored_reason(run: Run, missed: list[Requirement]) -> list[str]:
 
 def has_unmet_precondition(run: Run) -> bool:
     # A precondition (`Lab.assume_true`) is logged as a step with the same text as the reason.
-    reason = notes.read_bare_reason(run)
+    reason = run.bare_reason
     return run.verdict == "inconclusive" and any(step.text == reason for step in run.steps)
 
 
@@ -153,7 +153,7 @@ def _describe_later_controllers(run: Run) -> list[str]:
     """Return the lines for a rehearsal whose verdict came from a follow-up drill on controllers."""
     state = "not met" if run.verdict == "failed" else "undecided"
     lines = []
-    for drill, items in run.later_controllers.items():
+    for drill, items in run.rehearsal.later_controllers.items():
         lines += [
             f"in {drill}, {describe_requirement(run, item)}"
             for item in items
@@ -206,8 +206,8 @@ def _describe_pass(run: Run) -> str:
     """
     limits = [item for item in run.requirements if item.is_on_probe]
     user_sentences = _describe_user_services(run, limits)
-    if run.summary or user_sentences:
-        return "; ".join(filter(None, [*user_sentences, run.summary]))
+    if run.recorded.summary or user_sentences:
+        return "; ".join(filter(None, [*user_sentences, run.recorded.summary]))
     if not limits:
         return _describe_all_met(run)
     worst = _find_worst(run, limits)
@@ -257,7 +257,7 @@ def _find_worst(run: Run, limits: list[Requirement]) -> Requirement:
 
 def _describe_all_met(run: Run) -> str:
     if not run.requirements:
-        return notes.read_bare_reason(run)
+        return run.bare_reason
     if len(run.requirements) == 1:
         return describe_requirement(run, run.requirements[0])
     return f"the cluster met all {len(run.requirements)} requirements of {run.drill}"

@@ -58,7 +58,7 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     )
     run = _merge_with_later_runs(run, this_run, cells, requirements, evidence)
     remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
-    if run.verdict == "failed" and run.by_cells:
+    if run.verdict == "failed" and run.rehearsal.by_cells:
         remarks += [f"also: {trouble}" for trouble in _list_later_troubles(evidence)]
     return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
 
@@ -80,28 +80,34 @@ def _merge_with_later_runs(
     worst = min([this_run, *evidence.later_runs], key=_rank_worst_first)
     reason = _count_states(cells) if worst.by_cells else worst.reason
     return replace(
-        notes.drop_failed_requests(run),
+        run,
         verdict=worst.verdict,
         cause=worst.cause,
         overload=evidence.ending.overload or run_verdict.find_overload(requirements),
-        reason=reason,
         bare_reason=reason,
+        failed_requests="",  # the table shows them
         lanes_in_reason=(),
         requirements=requirements,
-        cells=cells,
-        by_cells=worst.by_cells,
         by_requirements=worst is this_run and this_run.by_requirements,
-        left_out=left_out,
-        later_controllers=later_controllers,
+        rehearsal=replace(
+            run.rehearsal,
+            cells=cells,
+            by_cells=worst.by_cells,
+            left_out=left_out,
+            later_controllers=later_controllers,
+        ),
     )
 
 
 def summarize_run(run: Run) -> RunOutcome:
     """Return what a judged run adds to the first run of its rehearsal."""
+    rehearsal = run.rehearsal
     outcome = RunOutcome(
-        run.verdict, run.cause, notes.read_bare_reason(run), run.cells, run.by_cells
+        run.verdict, run.cause, run.bare_reason, rehearsal.cells, rehearsal.by_cells
     )
-    return replace(outcome, left_out=run.left_out, controllers=controllers.group_by_drill(run))
+    return replace(
+        outcome, left_out=rehearsal.left_out, controllers=controllers.group_by_drill(run)
+    )
 
 
 def _rank_worst_first(outcome: RunOutcome) -> int:

@@ -40,7 +40,8 @@ from kubedrill.rehearsal.play.setbacks import EventNotPlayable, NotRecovered
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
 from kubedrill.results.probe_names import DISPLAY_NAMES
-from kubedrill.results.run import ProbeInfo, Sample, write_samples
+from kubedrill.results.run import ProbeInfo, Sample
+from kubedrill.results.run_files import write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.controllers import audit_switch, workloads

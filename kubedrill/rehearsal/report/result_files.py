@@ -18,7 +18,7 @@ from kubedrill.rehearsal.evidence import Evidence
 from kubedrill.rehearsal.judge import table
 from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.report import cells
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import runner
 from kubedrill.scenario.output import narrator, repeat_command
@@ -123,7 +123,7 @@ def finish_report(
     run = repeat_command.add_to_run(run, result.directory)
     manifests = plan.manifests
     run = _add_fix_results(run, plan, fixed)
-    if manifests.has_fixes and run.cells:
+    if manifests.has_fixes and run.is_rehearsal:
         files = component.render_files(manifests.findings, manifests.inventory)
         component.write(result.directory / FIXES_DIRECTORY, files)
     result = write(replace(result, run=run))
@@ -142,9 +142,9 @@ def _add_fix_results(run: Run, plan: RehearsalPlan, fixed: RehearsalResult | Non
     manifests = plan.manifests
     if fixed is not None:
         write(fixed)
-        run = replace(run, with_fixes=fixed.run.cells)
+        run = replace(run, rehearsal=replace(run.rehearsal, with_fixes=fixed.run.rehearsal.cells))
         if fixed.run.verdict != "passed":
-            run = notes.add_notes(run, [f"with the fixes: {notes.read_bare_reason(fixed.run)}"])
+            run = notes.add_notes(run, [f"with the fixes: {fixed.run.bare_reason}"])
     if plan.settings.with_fixes and not manifests.has_fixes:
         remark = "no change is safe to make for you, so nothing was played with fixes"
         run = notes.add_notes(run, [remark])
@@ -170,7 +170,7 @@ def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
 
 def write(result: RehearsalResult) -> RehearsalResult:
     """Write all files of a report anew."""
-    runs.save(result.run, result.directory)
+    run_files.save(result.run, result.directory)
     evidence_file.save(result.evidence, result.directory)
     report.write(result.run, result.samples, result.directory)
     summary = cells.markdown(result.run).encode("utf-8", "replace")

@@ -9,7 +9,7 @@ from typing import cast
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.report.summary import compose, stored
 from kubedrill.report.summary.model import LimitRow, RunSummary
-from kubedrill.results import nights, outcomes
+from kubedrill.results import nights, outcomes, run_files
 from kubedrill.results import run as runs
 from kubedrill.results.nights import CellResult, CellVerdict, NightCell
 from kubedrill.results.outcomes import DrillOutcome
@@ -28,7 +28,7 @@ def build_result(cell: NightCell, outcome: DrillOutcome) -> CellResult:
 
 def add_report(result: CellResult, outcome: DrillOutcome, directory: Path) -> CellResult:
     """Add the causes and the main figure from the directory of the outcome's run."""
-    run = runs.load(directory)
+    run = run_files.load(directory)
     summary = compose.summarize(run, stored.read(run, directory))
     sentence = _name_own_verdict(outcome, summary.sentence)
     result = replace(result, sentence=sentence, causes=summary.causes, report=directory.name)

@@ -102,8 +102,8 @@ def suggest_checkups(run: Run) -> list[NextStep]:
 
 def _list_cluster_flags(run: Run) -> Sequence[str]:
     """Return the flags that name the cluster. Older reports have only its name or its context."""
-    if run.cluster_flags:
-        return run.cluster_flags
+    if run.invocation.cluster_flags:
+        return run.invocation.cluster_flags
     for key in ("name", "context"):
         if key in run.cluster:
             return [f"--{key}", str(run.cluster[key])]
@@ -234,8 +234,8 @@ def _blame_balancer(
     cause = (
         f"{were_down}; the other API servers responded, but the load balancer was slow to switch"
     )
-    # `run.endpoint` is set if the user supplied the load balancer's configuration.
-    if not run.endpoint:
+    # `run.endpoint.name` is set if the user supplied the load balancer's configuration.
+    if not run.endpoint.name:
         return CauseAndCure(cause, NextStep("let the load balancer check its servers more often"))
-    command = f"{_FIX_THE_BALANCER.command} {shlex.quote(run.endpoint)}"
+    command = f"{_FIX_THE_BALANCER.command} {shlex.quote(run.endpoint.name)}"
     return CauseAndCure(cause, NextStep(_FIX_THE_BALANCER.advice, command))

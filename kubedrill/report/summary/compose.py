@@ -44,7 +44,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
     earlier = None
     previous = context.previous
     if previous:
-        earlier = EarlierRun(previous.verdict, _describe_start(previous), run.previous)
+        earlier = EarlierRun(previous.verdict, _describe_start(previous), run.invocation.previous)
         groups = before.add_to_groups(groups, limit_table.list_all_rows(previous))
         grids = before.add_to_grids(grids, _list_grids(previous))
 
@@ -66,7 +66,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
         others_met=others_met,
         notes=tuple(map(shorten, _list_notes(run))),
         origin=_describe_origin(run),
-        command=run.command,
+        command=run.invocation.command,
         earlier=earlier,
     )
 
@@ -153,7 +153,7 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     steps += map(NextStep, flaws.list_steps_to_a_decision(run))
     if not flaws.has_runbook_stopped(run):  # no `--accept` lets it run further
         steps += _advise_on_omissions(run)
-    if not run.is_rehearsal and not run.is_cluster_temporary:
+    if not run.is_rehearsal and not run.invocation.is_cluster_temporary:
         steps += causes.suggest_checkups(run)
     if steps or run.verdict == "passed":
         return steps
@@ -187,7 +187,7 @@ def _advise_on_omissions(run: Run) -> list[NextStep]:
 
 def _list_notes(run: Run) -> list[str]:
     # Omit the note on failed requests, which the table shows, and notes meant for --verbose.
-    notes = [note for note in run.notes if note not in (run.failed_requests, *run.background)]
+    notes = [note for note in run.remarks if note not in run.background]
     return [*rehearsal_table.list_warnings(run), *_list_failures_after_undo(run), *notes]
 
 
@@ -217,8 +217,8 @@ def _describe_origin(run: Run) -> str:
     source = imported.get("like")
     if source:
         place = f" on a twin of {source}"
-    version = f", kubedrill {run.version}" if run.version else ""
-    plugin = f", {run.plugin}" if run.plugin else ""
+    version = f", kubedrill {run.software.version}" if run.software.version else ""
+    plugin = f", {run.software.plugin}" if run.software.plugin else ""
     start = _describe_start(run)
     return f"{run.drill}{place}, Kubernetes {run.kubernetes}{plugin}, {start}{version}"
 

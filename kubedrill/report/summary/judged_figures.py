@@ -16,7 +16,7 @@ def list_figures(run: Run) -> dict[str, float]:
     # Take only results with a definite verdict.
     figures = [
         (f"{cell.service}: longest outage, {cell.event}", cell.downtime)
-        for cell in run.cells
+        for cell in run.rehearsal.cells
         if cell.requests and cell.state in ("ok", "failed", "known")
     ]
     for row in limit_table.list_all_rows(run):

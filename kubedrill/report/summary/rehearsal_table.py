@@ -25,9 +25,9 @@ _HOW_TO_TEST_REQUESTS = (
 
 def list_grids(run: Run) -> list[Grid]:
     """Return the table of a rehearsal, and the one with the fixes; nothing for a drill."""
-    grids = [_build_grid(run.cells, "")] if _list_relevant_cells(run) else []
-    if run.with_fixes:
-        grids.append(_build_grid(run.with_fixes, cells.describe_fix_effect(run)))
+    grids = [_build_grid(run.rehearsal.cells, "")] if _list_relevant_cells(run) else []
+    if run.rehearsal.with_fixes:
+        grids.append(_build_grid(run.rehearsal.with_fixes, cells.describe_fix_effect(run)))
     return grids
 
 
@@ -66,8 +66,9 @@ def _list_relevant_cells(run: Run) -> list[Cell]:
     The separate table of controllers already shows everything that is known about these.
     """
     drills = controllers.group_by_drill(run)
-    quiet = [cell for cell in run.cells if cell.event in drills and cell.kind == "pods"]
-    return [cell for cell in run.cells if cell not in quiet or cell.failed or cell.warnings]
+    table = run.rehearsal.cells
+    quiet = [cell for cell in table if cell.event in drills and cell.kind == "pods"]
+    return [cell for cell in table if cell not in quiet or cell.failed or cell.warnings]
 
 
 def _list_cells_of_services(run: Run) -> list[Cell]:

@@ -7,15 +7,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kubedrill.results import observed
-from kubedrill.results import run as runs
+from kubedrill.results import observed, run_files
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import Run, Sample
 
 # Only the newest runs of a drill are searched for the same command.
 _MAX_RUNS_TO_SEARCH = 30
-# The errors from reading a file that is truncated, or that another version wrote.
-_UNREADABLE = (OSError, ValueError, TypeError, KeyError)
 
 
 @dataclass(frozen=True)
@@ -33,21 +30,25 @@ def read(run: Run, directory: Path) -> RunContext:
     missed = [requirement for requirement in run.requirements if not requirement.ok]
     probes = {requirement.rule.get("lane") for requirement in missed} - {None}
     for probe in probes:
-        with contextlib.suppress(*_UNREADABLE):
-            samples[str(probe)] = runs.read_samples(directory, str(probe))
-    previous = _load(directory.parent / run.previous) if run.previous else None
+        with contextlib.suppress(OSError, ValueError):
+            samples[str(probe)] = run_files.read_samples(directory, str(probe))
+    previous_name = run.invocation.previous
+    previous = _load(directory.parent / previous_name) if previous_name else None
     return RunContext(samples, observed.load(directory), previous)
 
 
 def find_previous(run: Run, directory: Path) -> str:
     """Return the directory's name of the last run of the same command; '' if there is none."""
-    if not run.command:
+    command = run.invocation.command
+    if not command:
         return ""
     others = [other for other in directory.parent.iterdir() if other.name.endswith(f"-{run.drill}")]
     earlier = sorted((other for other in others if other.name < directory.name), reverse=True)
     for other in earlier[:_MAX_RUNS_TO_SEARCH]:
         candidate = _load(other)
-        if candidate and candidate.command == run.command and _has_same_services(candidate, run):
+        if candidate is None or candidate.invocation.command != command:
+            continue
+        if _has_same_services(candidate, run):
             return other.name
     return ""
 
@@ -63,10 +64,10 @@ def _has_same_services(first: Run, second: Run) -> bool:
 
 
 def _list_services(run: Run) -> set[str]:
-    return {cell.service for cell in run.cells if cell.requests}
+    return {cell.service for cell in run.rehearsal.cells if cell.requests}
 
 
 def _load(directory: Path) -> Run | None:
-    with contextlib.suppress(*_UNREADABLE):
-        return runs.load(directory)
+    with contextlib.suppress(OSError, ValueError):
+        return run_files.load(directory)
     return None

@@ -72,11 +72,12 @@ def add_to_run(run: Run, directory: Path) -> Run:
     """
     # The command line with which this process was started.
     line = command_line.recall()
-    run = replace(run, command=describe(line, run.drill))
+    run = replace(run, invocation=replace(run.invocation, command=describe(line, run.drill)))
     # With --compare, the previous run has other settings, so it must not be linked.
     if "compare" in line.flags:
         return run
-    return replace(run, previous=stored.find_previous(run, directory))
+    previous = stored.find_previous(run, directory)
+    return replace(run, invocation=replace(run.invocation, previous=previous))
 
 
 def describe(line: CommandLine, drill: str) -> str:

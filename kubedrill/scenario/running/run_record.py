@@ -17,9 +17,8 @@ from kubedrill.judge.verdict import (
     judge,
     void_doubted,
 )
-from kubedrill.results import observed
-from kubedrill.results import run as run_files
-from kubedrill.results.run import ClusterEvent, Run
+from kubedrill.results import observed, run_files
+from kubedrill.results.run import ClusterEvent, DrillRecord, EndpointRecord, Run, RunSoftware
 from kubedrill.scenario import Scenario, rejudge
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
@@ -57,13 +56,12 @@ def build(
         drill=drill.name,
         title=drill.title,
         verdict=judgement.verdict,
-        reason=judgement.reason,
+        bare_reason=judgement.reason,
         started=datetime.fromtimestamp(clock.started, UTC).isoformat(timespec="seconds"),
         duration=round(lab.now(), 1),
         cluster=caretaker.settings(),
         kubernetes=cluster.spec.version(),
         machine=docker_cores.describe_machine(cluster),
-        parts=cluster.parts,
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),
@@ -77,19 +75,24 @@ def build(
         cause=judgement.cause,
         overload=judgement.overload,
         lanes_in_reason=judgement.probes,
-        notes=tuple(lab.notes),
+        remarks=tuple(lab.notes),
         by_requirements=judgement.by_requirements,
-        summary=lab.summary,
-        endpoint=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
-        holders=tuple(lab.endpoint.holders),
-        failovers=tuple(lab.endpoint.failovers),
-        readings=tuple(lab.readings),
-        tasks=tuple(lab.tasks),
-        placement=lab.services.watched.placement,
         background=tuple(lab.background),
-        version=version.describe(),
-        plugin=caretaker.plugin,
-        omissions=tuple(dict.fromkeys(lab.omissions)),
+        software=RunSoftware(
+            parts=cluster.parts, version=version.describe(), plugin=caretaker.plugin
+        ),
+        recorded=DrillRecord(
+            summary=lab.summary,
+            readings=tuple(lab.readings),
+            tasks=tuple(lab.tasks),
+            placement=lab.services.watched.placement,
+            omissions=tuple(dict.fromkeys(lab.omissions)),
+        ),
+        endpoint=EndpointRecord(
+            name=lab.endpoint.swapped.name if lab.endpoint.swapped else "",
+            holders=tuple(lab.endpoint.holders),
+            failovers=tuple(lab.endpoint.failovers),
+        ),
     )
 
 

@@ -28,7 +28,8 @@ from kubedrill.probes.sampler import Recording, RunPace, Sampler, stop_all
 from kubedrill.probes.watch import Watch
 from kubedrill.providers import speed
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample, write_samples
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
+from kubedrill.results.run_files import write_samples
 from kubedrill.scenario import workload
 from kubedrill.scenario.recording.recorder import HistoryRecorder
 from kubedrill.scenario.sampling import (

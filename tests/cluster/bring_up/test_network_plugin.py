@@ -100,7 +100,7 @@ def test_a_chart_gives_a_cluster_that_runs_drills_grows_and_restarts(
         )
         run, _ = runner.run(drilling.DRILLS["hello"], lab, console)
         demand(run, "passed")
-        assert run.plugin == "flannel 1.2.3"
+        assert run.software.plugin == "flannel 1.2.3"
         assert str(tmp_path) not in str(run.cluster)
 
         grown = scaling.add(place, lab, console)

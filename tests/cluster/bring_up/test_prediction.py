@@ -13,7 +13,7 @@ from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.loading import spec_loader
-from kubedrill.results.run import load
+from kubedrill.results.run_files import load
 from kubedrill.scenario import workload
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result

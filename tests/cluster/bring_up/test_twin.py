@@ -15,7 +15,8 @@ from verdicts import demand
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import versions
 from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.results.run import Run, load
+from kubedrill.results.run import Run
+from kubedrill.results.run_files import load
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 from kubedrill.twin.components import comparison, live
@@ -109,7 +110,7 @@ def test_an_upgrade_of_the_twin_names_the_lost_settings(context: str, tmp_path: 
     assert all(f"hand edit: {edit}" in output for edit in FRAGILE), output
     run, report = upgrade(tmp_path)
     (kept,) = (requirement for requirement in run.requirements if requirement.kind == "settings")
-    assert [item.name for item in run.omissions if item.kind == "edit"] == LACKING
+    assert [item.name for item in run.recorded.omissions if item.kind == "edit"] == LACKING
     assert (run.verdict, kept.found["lost"]) == ("failed", FRAGILE)
     for file in (*tmp_path.iterdir(), *report.rglob("*")):
         assert not file.is_file() or PASSWORD.encode() not in file.read_bytes(), file

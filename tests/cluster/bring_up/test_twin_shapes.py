@@ -14,7 +14,7 @@ from verdicts import demand
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.loading import spec_loader
-from kubedrill.results.run import load
+from kubedrill.results.run_files import load
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 

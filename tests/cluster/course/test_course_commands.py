@@ -19,7 +19,7 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.course import syllabus as course
 from kubedrill.course.syllabus import LessonCommand
 from kubedrill.errors import KubedrillError
-from kubedrill.results import run
+from kubedrill.results import run_files
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -72,7 +72,7 @@ def test_the_command_does_what_the_lesson_says(command: LessonCommand, tmp_path:
         as_typed(command), cwd=paths.repository(), check=False, timeout=1200, env={"COLUMNS": "200"}
     )
     if drilled := re.search(r"^report: (.+)/index.html$", result.output, re.MULTILINE):
-        demand(run.load(Path(drilled[1])), "passed")
+        demand(run_files.load(Path(drilled[1])), "passed")
     assert result.status == command.status, result.output[-3000:]
     assert re.search(command.expect, result.output), result.output[-3000:]
 

@@ -19,7 +19,7 @@ from verdicts import demand
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.images.compiled import components
-from kubedrill.results import run
+from kubedrill.results import run_files
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -106,4 +106,4 @@ def test_a_drill_of_the_manual(lab: Cluster, code: str, tmp_path: Path) -> None:
     drill = f"kubedrill scenario {name.replace('_', '-')} --name {lab.spec.name}"
     said = followed(lab.spec.name, drill, tmp_path)
     (report,) = re.findall(r"^report: (.+)/index.html$", said, flags=re.MULTILINE)
-    demand(run.load(Path(report)), "passed")
+    demand(run_files.load(Path(report)), "passed")

@@ -14,7 +14,7 @@ from verdicts import demand
 from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
-from kubedrill.results import run
+from kubedrill.results import run_files
 from kubedrill.scenario import runner
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console
@@ -89,6 +89,7 @@ def _follow(command: str, cluster: str, home: Path, status: int) -> str:
     )
     if command.startswith(DRILLS) and result.status == EXIT_STATUS_BY_VERDICT["inconclusive"]:
         newest = max(runner.runs().glob("*/report.json"))
-        demand(run.load(newest.parent), "passed")  # skips the test if the machine was too busy
+        # This skips the test if the machine was too busy.
+        demand(run_files.load(newest.parent), "passed")
     assert result.status == status, f"$ {command}\n{result.output}"
     return result.output.replace(str(home), "~")

@@ -20,8 +20,7 @@ from kubedrill.faults.network import DropForward
 from kubedrill.judge.words import sentences
 from kubedrill.kube.components.loadbalancer import CONFIG_PATH
 from kubedrill.providers.nodes import filter_by_role
-from kubedrill.results import linearizability
-from kubedrill.results import run as history
+from kubedrill.results import linearizability, run_files
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, runner, workload
 from kubedrill.scenario.lab import Lab, names
@@ -134,7 +133,7 @@ def passes(drilled: Drilled, name: str) -> None:
     # On a busy machine each lane is asked twice a second, for a quarter of a minute in the shortest
     # drill.
     assert all(figures.samples > 20 for figures in run.figures)
-    assert history.load(folder) == run
+    assert run_files.load(folder) == run
     assert (folder / "junit.xml").exists()
     assert (folder / "index.html").stat().st_size > 100_000
     own = {OWN.services[0].probe_name} if run.drill in WATCHING else set()
@@ -255,7 +254,7 @@ def test_a_saved_run_is_judged_again_the_same(drilled: Drilled) -> None:
 def copied(folder: Path) -> Path:
     """A copy of the newest run of ha-failover, to be doctored."""
     source = sorted(runner.runs().glob("*-ha-failover"))[-1]
-    demand(history.load(source), "passed")
+    demand(run_files.load(source), "passed")
     copy = folder / "run"
     (copy / "samples").mkdir(parents=True)
     kept = [source / name for name in ("report.json", "writes-found.json", linearizability.FILE)]
@@ -270,7 +269,7 @@ def test_a_lost_write_in_a_saved_run_is_noticed(tmp_path: Path, drilled: Drilled
     found = json.loads((copy / "writes-found.json").read_text())
     acknowledged = {
         int(sample.detail.split()[0].removeprefix("#"))
-        for sample in history.read_samples(copy, "api-write")
+        for sample in run_files.read_samples(copy, "api-write")
         if sample.outcome == "ok"
     }
     slot = next(name for name, numbers in found.items() if set(numbers) & acknowledged)

@@ -23,7 +23,7 @@ from kubedrill.endpoints import causes, layout
 from kubedrill.endpoints.directory import read as read_setup
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge.words import sentences
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.results.run import Run, Verdict
 from kubedrill.scenario import endpoint_swap, runner
 from kubedrill.system import shell
@@ -205,11 +205,11 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
 def test_the_drill_passes(play: Play, name: str, faults: int) -> None:
     run, directory = play(name, DRILLS[DRILL].body)
     demand(run, "passed")
-    assert len(run.failovers) == 2 * faults
+    assert len(run.endpoint.failovers) == 2 * faults
     assert ("single point of failure" in run.reason) == (name == "default")
-    assert (len({holder.node for holder in run.holders}) > 1) == (name != "default")
+    assert (len({holder.node for holder in run.endpoint.holders}) > 1) == (name != "default")
     assert run.events, "they are read after the address has moved back"
-    assert history.load(directory) == run
+    assert run_files.load(directory) == run
 
 
 @pytest.mark.slow
@@ -233,11 +233,11 @@ def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str, tmp_
     run, _ = play(setup, partial(function(DRILL), harms=[harm]))
     demand(run, "failed" if cause else "passed")
     assert cause in " ".join([sentences.headline(run), *sentences.list_details(run)])
-    if cause and run.failovers:
+    if cause and run.endpoint.failovers:
         predicted = max(
             time.seconds for time in causes.predict(layout.arrange(read_setup(setup)), harm)
         )
-        measured = run.failovers[-2]
+        measured = run.endpoint.failovers[-2]
         # The timers are those of HAProxy and keepalived, and a fault may come at any point of an
         # interval.
         assert measured.at_most[0] is None or predicted / 2 <= measured.at_most[0]

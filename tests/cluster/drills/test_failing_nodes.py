@@ -29,7 +29,7 @@ SPEC = {"controlPlanes": 1, "workers": 2}
     ids=["sick-node", "lost-heartbeats"],
 )
 def test_the_drill_passes(lab: Cluster, console: Console, name: str, summary: str) -> None:
-    assert summary in passes(lab, console, name).summary
+    assert summary in passes(lab, console, name).recorded.summary
 
 
 @pytest.mark.parametrize(

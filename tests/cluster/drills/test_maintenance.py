@@ -62,8 +62,8 @@ def write_script(directory: Path, text: str) -> Path:
 def test_the_drill_passes(lab: Cluster, console: Console) -> None:
     run, _ = runner.run(DRILLS[DRILL], lab, console)
     demand(run, "passed")
-    assert run.summary.startswith("patch-nodes.yml rebooted 5 nodes")
-    assert [task.name for task in run.tasks].count("Reboot") == 5
+    assert run.recorded.summary.startswith("patch-nodes.yml rebooted 5 nodes")
+    assert [task.name for task in run.recorded.tasks].count("Reboot") == 5
 
 
 def test_without_its_remedy_it_fails(play: Play) -> None:
@@ -127,7 +127,10 @@ def test_blocked_connections_prevent_a_pass_until_they_are_accepted(
     try:
         run = play(write_script(tmp_path, script))
         assert run.verdict == "inconclusive"
-        assert tuple(item.name for item in run.omissions if item.kind == "connection") == targets
+        assert (
+            tuple(item.name for item in run.recorded.omissions if item.kind == "connection")
+            == targets
+        )
         demand(play(tmp_path / "run.sh", accepted=targets), "passed")
         assert not has_reached_production(worker)
     finally:
@@ -160,7 +163,7 @@ def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(
     try:
         assert not has_reached_production(worker)
         assert f"kept the runbook on {worker.name} from 198.51.100.5:80" in run.reason
-        of_nodes = [item.text for item in run.omissions if item.kind == "node-traffic"]
+        of_nodes = [item.text for item in run.recorded.omissions if item.kind == "node-traffic"]
         assert any("198.51.100.6:81" in text for text in of_nodes)
         assert "the runbook runs to its end" not in run.reason
         from_production = ["ip", "netns", "exec", "production", "ping", "-c", "1", "198.51.100.1"]
@@ -203,7 +206,7 @@ def test_a_preparation_serves_the_runbook_and_earns_it_nothing(play: Play, tmp_p
     assert run.verdict == "inconclusive"
     missed = [item.text for item in run.requirements if not item.ok]
     assert missed == ["the runbook changes something"]
-    blocked = [item.text for item in run.omissions if item.kind == "connection"]
+    blocked = [item.text for item in run.recorded.omissions if item.kind == "connection"]
     assert blocked == ["the firewall kept the preparation from preparation.invalid"]
 
 

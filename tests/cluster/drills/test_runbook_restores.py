@@ -31,7 +31,7 @@ def restore(runbook: Path, *flags: str) -> Run:
 def test_the_example_passes() -> None:
     run = restore(EXAMPLES / EXAMPLE)
     demand(run, "passed")
-    assert run.summary.startswith(
+    assert run.recorded.summary.startswith(
         f"{EXAMPLE} restored the snapshot, and the cluster worked again after "
     )
     assert not [note for note in run.notes if note.startswith("warning")]

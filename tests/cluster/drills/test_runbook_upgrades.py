@@ -28,13 +28,13 @@ def upgrade(runbook: Path, *flags: str) -> Run:
 def test_the_example_passes() -> None:
     run = upgrade(EXAMPLES / EXAMPLE)
     demand(run, "passed")
-    assert run.summary.startswith(f"{EXAMPLE} upgraded 5 nodes from 1.33.")
+    assert run.recorded.summary.startswith(f"{EXAMPLE} upgraded 5 nodes from 1.33.")
 
 
 def test_the_example_upgrades_a_cluster_with_an_external_etcd() -> None:
     run = upgrade(EXAMPLES / EXAMPLE, *ONE_PLANE, "--setting", "etcd=external")
     demand(run, "passed")
-    assert run.summary.startswith(f"{EXAMPLE} upgraded 3 nodes from 1.33.")
+    assert run.recorded.summary.startswith(f"{EXAMPLE} upgraded 3 nodes from 1.33.")
 
 
 def test_all_nodes_at_once_fail(tmp_path: Path) -> None:

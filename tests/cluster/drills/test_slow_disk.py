@@ -73,7 +73,7 @@ def test_without_its_remedy_it_fails(lab: Cluster, console: Console) -> None:
 
 def test_the_drill_passes(lab: Cluster, console: Console) -> None:
     run = passes(lab, console, "slow-disk")
-    seen = {(reading.fault, reading.name): reading.value for reading in run.readings}
+    seen = {(reading.fault, reading.name): reading.value for reading in run.recorded.readings}
     assert seen["3000 ms on the leader", "new leaders"] >= 1
     assert seen["3000 ms on all members", "unready API servers"] == 3
 

@@ -51,14 +51,14 @@ def passes(cluster: Cluster, console: Console, name: str) -> Run:
 def test_drain_empties_a_node_of_the_users_pods(shop: Cluster, console: Console) -> None:
     run = passes(shop, console, "drain")
     (drain,) = run.faults
-    assert drain.target in run.placement["shop/web"]
+    assert drain.target in run.recorded.placement["shop/web"]
 
 
 def test_node_failure_kills_a_node_of_the_users_pods(shop: Cluster, console: Console) -> None:
     run = passes(shop, console, "node-failure")
     (kill,) = run.faults
-    assert kill.target in run.placement["shop/web"]
-    assert run.summary.startswith("a control plane died")
+    assert kill.target in run.recorded.placement["shop/web"]
+    assert run.recorded.summary.startswith("a control plane died")
     assert any("more than for a worker" in note for note in run.notes)
 
 

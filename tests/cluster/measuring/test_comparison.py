@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.clusters.cluster import Platform
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.system import shell
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
@@ -27,7 +27,7 @@ def test_each_run_has_its_setting_and_its_seed(place: Platform) -> None:
     runs = json.loads(file.read_text())["runs"]
     assert [run["variant"] for run in runs] == ["1000", "2000"]
     for run in runs:
-        report = history.load(file.parents[1] / run["report"])
+        report = run_files.load(file.parents[1] / run["report"])
         assert report.cluster["extraArgs"]["etcd"]["election-timeout"] == run["variant"]
         assert report.facts["seed of the faults' moments"] == str(run["seed"])
         assert run["figures"]

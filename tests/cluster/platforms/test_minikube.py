@@ -26,7 +26,7 @@ from kubedrill.images.formats import oci
 from kubedrill.images.nodes.store import FLANNEL
 from kubedrill.kube import network
 from kubedrill.providers.base import File
-from kubedrill.results import run
+from kubedrill.results import run_files
 from kubedrill.system import paths, shell
 
 # Slow: etcd is compiled, since minikube gives it flags that the nodes' own may be too old for.
@@ -133,5 +133,5 @@ def _passes(kubeconfig: Path, command: str, expect: str) -> None:
         words, cwd=paths.repository(), check=False, timeout=400, env={"KUBECONFIG": str(kubeconfig)}
     )
     if drilled := re.search(r"^report: (.+)/index.html$", result.output, re.MULTILINE):
-        demand(run.load(Path(drilled[1])), "passed")
+        demand(run_files.load(Path(drilled[1])), "passed")
     assert re.search(expect, result.output), result.output[-3000:]

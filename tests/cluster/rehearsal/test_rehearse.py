@@ -21,7 +21,7 @@ from kubedrill.rehearsal.install import site
 from kubedrill.rehearsal.plan import rehearsal_plan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.report import again
-from kubedrill.results import run as results
+from kubedrill.results import run_files
 from kubedrill.scenario import runner
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
@@ -53,7 +53,7 @@ def test_planted_weaknesses_are_found_and_the_fixes_remove_them(
     assert not [step for step in run.steps if "CoreDNS moves" in step.text], (
         "it started on a worker"
     )
-    web = row(run.cells, "default/web")
+    web = row(run.rehearsal.cells, "default/web")
     assert [web[event].state for event in MOVES] == 4 * ["failed"]
     assert "no-readiness" in web["rollout"].rules
     assert "one-replica" in web["node-failure"].rules
@@ -61,16 +61,17 @@ def test_planted_weaknesses_are_found_and_the_fixes_remove_them(
         "with Kubernetes' defaults it would be down for about 6 minutes"
         in web["node-failure"].notes
     )
-    demand(results.load(tmp_path / "with-fixes"), "passed")
-    assert [row(run.with_fixes, "default/web")[event].state for event in MOVES] == 4 * ["ok"]
+    demand(run_files.load(tmp_path / "with-fixes"), "passed")
+    fixed = row(run.rehearsal.with_fixes, "default/web")
+    assert [fixed[event].state for event in MOVES] == 4 * ["ok"]
 
 
 def test_a_sound_etcd_passes_and_keeps_its_data(lab: Cluster, tmp_path: Path) -> None:
     file = with_etcd_of(lab, SAMPLES / "etcd" / "etcd.yaml", tmp_path)
     run = rehearse(tmp_path, f"--filename={file}", f"--config={SAMPLES / 'etcd' / 'rehearse.yaml'}")
     demand(run, "passed")
-    assert [row(run.cells, "default/etcd")[event].state for event in MOVES] == 4 * ["ok"]
-    assert [one.state for one in row(run.cells, "--verify").values()] == 5 * ["ok"]
+    assert [row(run.rehearsal.cells, "default/etcd")[event].state for event in MOVES] == 4 * ["ok"]
+    assert [one.state for one in row(run.rehearsal.cells, "--verify").values()] == 5 * ["ok"]
 
 
 def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
@@ -88,20 +89,23 @@ def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
     flags = (f"--image={shop.images()}", f"--config={config}", "--interval=500ms")
     run = rehearse(tmp_path, files, *flags, *events)
     demand(run, "failed")
-    assert row(run.cells, "default/postgres")["node-failure"].request == "your client"
-    assert "one-replica" in row(run.cells, "default/postgres")["node-failure"].rules
+    assert row(run.rehearsal.cells, "default/postgres")["node-failure"].request == "your client"
+    assert "one-replica" in row(run.rehearsal.cells, "default/postgres")["node-failure"].rules
     folder = max(runner.runs().glob("*-rehearse"))
     refused = [
         one.detail
-        for one in results.read_samples(folder, "own-default-web-80")
+        for one in run_files.read_samples(folder, "own-default-web-80")
         if one.outcome == "failed"
     ]
     assert any("connection refused" in one for one in refused), (
         "a Service that is down refuses, and does not hang"
     )
-    api = row(run.cells, "default/api")
+    api = row(run.rehearsal.cells, "default/api")
     assert "it needs default/postgres, whose requests failed, too" in api["node-failure"].notes
-    assert (api["dependency"].state, row(run.cells, "default/web")["dependency"].state) == (
+    assert (
+        api["dependency"].state,
+        row(run.rehearsal.cells, "default/web")["dependency"].state,
+    ) == (
         "suffers",
         "ok",
     )
@@ -140,10 +144,10 @@ def test_a_kernel_that_cannot_close_sockets_costs_one_event(
     assert set(runner.runs().glob("*-rehearse")) == runs_before
 
     run = rehearse(tmp_path, *flags)
-    if not run.by_cells:  # it broke off, which only a busy machine excuses
+    if not run.rehearsal.by_cells:  # it broke off, which only a busy machine excuses
         demand(run, "passed")
-    assert "the kernel cannot close sockets" in run.left_out["dependency"]
-    assert list(row(run.cells, "default/web")) == ["rollout", "drain", "node-failure"]
+    assert "the kernel cannot close sockets" in run.rehearsal.left_out["dependency"]
+    assert list(row(run.rehearsal.cells, "default/web")) == ["rollout", "drain", "node-failure"]
 
 
 def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None:
@@ -161,7 +165,7 @@ def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None
     assert objects() == before
     known = rehearse(tmp_path / "again", *words, f"--baseline={tmp_path / 'first' / 'report.json'}")
     demand(known, "passed")
-    assert [one.state for one in known.cells] == ["known"]
+    assert [one.state for one in known.rehearsal.cells] == ["known"]
     kubectl(lab, "create", "service", "clusterip", "web", "--tcp=81")
     refused = rehearse(tmp_path / "refused", *words)
     assert "the cluster has Service web already" in refused.reason
@@ -201,7 +205,7 @@ def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(
     )
     run = rehearse(tmp_path / "out", f"--filename={file}", *flags, cwd=tmp_path)
     demand(run, "failed")
-    assert row(run.cells, "default/other")["rollout"].state == "ok"
+    assert row(run.rehearsal.cells, "default/other")["rollout"].state == "ok"
     assert (tmp_path / "out" / "drill-never.html").exists()
     _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
     assert (judged_again.verdict, judged_again.reason) == ("failed", run.reason)

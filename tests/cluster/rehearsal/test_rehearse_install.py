@@ -23,7 +23,7 @@ def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_
     run = rehearse(tmp_path, CONFIG, f"--name={lab.spec.name}")
     assert list_traces(lab) == before
     demand(run, "passed")
-    door, client, worker = run.cells
+    door, client, worker = run.rehearsal.cells
     assert (door.service, door.request, door.failed) == (
         "shop.example/",
         "GET through kubedrill's Traefik",
@@ -37,7 +37,7 @@ def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_
     files = [file for file in directory.rglob("*") if file.is_file()]
     secrets = (b"open-sesame", b"b3Blbi1zZXNhbWU")
     assert not [file for file in files if any(secret in file.read_bytes() for secret in secrets)]
-    assert again.judge_again(directory)[1].cells == run.cells
+    assert again.judge_again(directory)[1].rehearsal.cells == run.rehearsal.cells
 
 
 def test_a_failed_migration_fails_with_its_log(lab: Cluster, tmp_path: Path) -> None:
@@ -56,8 +56,8 @@ def test_the_only_pod_of_an_operator_is_hit_and_measured(lab: Cluster, tmp_path:
     )
     run = rehearse(tmp_path, *files, "--event=drain", f"--name={lab.spec.name}")
     demand(run, "failed")
-    assert [cell.service for cell in run.cells] == ["default/blog"]
-    assert row(run.cells, "default/blog")["drain"].state == "failed"
+    assert [cell.service for cell in run.rehearsal.cells] == ["default/blog"]
+    assert row(run.rehearsal.cells, "default/blog")["drain"].state == "failed"
 
 
 def test_a_slow_request_survives_only_a_patient_pod(lab: Cluster, tmp_path: Path) -> None:
@@ -68,6 +68,6 @@ def test_a_slow_request_survives_only_a_patient_pod(lab: Cluster, tmp_path: Path
     run = rehearse(
         tmp_path, f"--filename={file}", *slow, "--event=rollout", f"--name={lab.spec.name}"
     )
-    patient = row(run.cells, "default/patient:slow")["rollout"]
+    patient = row(run.rehearsal.cells, "default/patient:slow")["rollout"]
     assert (patient.state, patient.requests > 0) == ("ok", True)
-    assert row(run.cells, "default/hasty:slow")["rollout"].state == "failed"
+    assert row(run.rehearsal.cells, "default/hasty:slow")["rollout"].state == "failed"

@@ -56,13 +56,14 @@ def test_helm_upgrades_a_chart_with_its_hook_and_rolls_it_back(
     assert list_traces(lab) == before
     demand(run, "passed")
     for name in ("shop.example/", "default/web", "--verify"):
-        assert [cell.state for cell in row(run.cells, name).values()] == ["ok", "ok"]
+        assert [cell.state for cell in row(run.rehearsal.cells, name).values()] == ["ok", "ok"]
     seen = [
         (shop / name).read_text().strip()
         for name in ("release-before", "release-after", "rollback-after")
     ]
     assert seen == ["", "job.batch pod", "job.batch"]
-    assert again.judge_again(max(runner.runs().glob("*-rehearse")))[1].cells == run.cells
+    _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
+    assert judged_again.rehearsal.cells == run.rehearsal.cells
 
 
 def test_a_changed_selector_fails_with_the_reason_of_the_api(lab: Cluster, tmp_path: Path) -> None:
@@ -72,9 +73,9 @@ def test_a_changed_selector_fails_with_the_reason_of_the_api(lab: Cluster, tmp_p
         tmp_path / "out", f"--filename={new}", f"--from={old}", *EVENTS, f"--name={lab.spec.name}"
     )
     demand(run, "failed")
-    refusal, *findings = row(run.cells, "the event ends")["release"].notes
+    refusal, *findings = row(run.rehearsal.cells, "the event ends")["release"].notes
     assert 'Deployment "web" is invalid: spec.selector: field is immutable' in refusal
     assert "immutable-field" in findings[0]
-    web = row(run.cells, "default/web")
+    web = row(run.rehearsal.cells, "default/web")
     assert (web["release"].state, web["rollback"].state) == ("failed", "not played")
     assert "early-switch" in web["release"].rules

@@ -33,8 +33,8 @@ def test_three_members_survive_a_dead_node(lab: Cluster, tmp_path: Path) -> None
     flags = (f"--config={config}", f"--name={lab.spec.name}", "--event=node-failure")
     run = rehearse(tmp_path, f"--filename={file}", *flags)
     demand(run, "passed")
-    assert row(run.cells, "default/etcd")["node-failure"].state == "ok"
-    assert row(run.cells, "--verify")["node-failure"].state == "ok"
+    assert row(run.rehearsal.cells, "default/etcd")["node-failure"].state == "ok"
+    assert row(run.rehearsal.cells, "--verify")["node-failure"].state == "ok"
     assert [fault.name for fault in run.faults] == ["kill node"]
     assert kubectl(lab, "get", "statefulsets,pvc,pdb", "--output=name").stdout == ""
 
@@ -45,9 +45,9 @@ def test_one_member_is_down_in_a_rollout_and_loses_its_data(lab: Cluster, tmp_pa
     flags = ("--workers=2", "--event=rollout", f"--verify={WRITE_AND_READ}")
     run = rehearse(tmp_path, f"--filename={file}", *flags)
     demand(run, "failed")
-    outage = row(run.cells, "default/etcd")["rollout"]
+    outage = row(run.rehearsal.cells, "default/etcd")["rollout"]
     assert (outage.state, "one-replica" in outage.rules) == ("failed", True)
-    assert row(run.cells, "--verify")["rollout"].state == "failed"
+    assert row(run.rehearsal.cells, "--verify")["rollout"].state == "failed"
 
     _, judged_again = again.judge_again(max(runner.runs().glob("*-rehearse")))
-    assert (judged_again.verdict, judged_again.cells) == ("failed", run.cells)
+    assert (judged_again.verdict, judged_again.rehearsal.cells) == ("failed", run.rehearsal.cells)

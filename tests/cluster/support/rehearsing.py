@@ -12,7 +12,7 @@ from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.clusters.add_ons import applications, deferred_manifests
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.providers.metadata import has_file
-from kubedrill.results import run as results
+from kubedrill.results import run_files
 from kubedrill.results.run import Cell, Run
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
@@ -26,7 +26,7 @@ def rehearse(out: Path, *flags: str, cwd: Path | None = None) -> Run:
     command = [sys.executable, "-m", "kubedrill", "rehearse", f"--out={out}", *flags]
     result = shell.run(command, cwd=cwd, check=False, timeout=1500)
     assert (out / "report.json").exists(), result.output
-    run = results.load(out)
+    run = run_files.load(out)
     assert result.status == EXIT_STATUS_BY_VERDICT[run.verdict]
     return run
 

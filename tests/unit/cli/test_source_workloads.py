@@ -20,6 +20,7 @@ from kubedrill.cli.commands import scenario
 from kubedrill.cli.commands.drills import load_drills
 from kubedrill.cli.drill_runs import document, source_workloads
 from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery
 from kubedrill.scenario.request import DrillRequest
@@ -57,7 +58,7 @@ class World:
     def finish(self, verdict: runs.Verdict = "passed", like: str = "production") -> DrillOutcome:
         """Return the outcome of a drill that has written its report."""
         cluster = {"imported": {"like": like}} if like else {}
-        runs.save(runs.Run("", "", verdict, "why", "", 1, cluster, "", ""), self.directory)
+        run_files.save(runs.Run("", "", verdict, "why", "", 1, cluster, "", ""), self.directory)
         return DrillOutcome("", verdict, report=self.directory / "index.html")
 
     def run(

@@ -121,7 +121,9 @@ def test_a_drills_own_figures_replace_those_of_all_probes_but_the_users() -> Non
     users = {Quantity("own-a: longest outage"): Measurement.exact(0)}
     built_in = {Quantity("API reads: longest outage"): Measurement.exact(0)}
     assert attempts.list_figures(run) == built_in | users
-    run = replace(run, readings=(DrillFigure("slow", "write", 2, "s"),))
+    run = replace(
+        run, recorded=replace(run.recorded, readings=(DrillFigure("slow", "write", 2, "s"),))
+    )
     assert attempts.list_figures(run) == {Quantity("slow: write"): Measurement.exact(2)} | users
 
 

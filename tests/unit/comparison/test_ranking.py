@@ -14,7 +14,7 @@ import pytest
 from kubedrill.comparison import attempts, page, series, wording
 from kubedrill.judge.measurement import Measurement
 from kubedrill.judge.ranking import Attempt, Quantity, Ranking, rank
-from kubedrill.results.run import DrillFigure, Failover, Run
+from kubedrill.results.run import DrillFigure, DrillRecord, EndpointRecord, Failover, Run
 
 RECOVERY = Quantity("recovery")
 exact = Measurement.exact
@@ -136,8 +136,8 @@ def test_figures_keep_their_names_whichever_faults_an_endpoint_can_suffer() -> N
     back = Failover("it comes back", "", (0, 0, 2), is_return=True)
     run = replace(
         Run("drill", "", "failed", "", "", 1, {}, "", ""),
-        failovers=(Failover("the proxy dies", "", (None, 1, 1)), back),
-        readings=(DrillFigure("slow", "new leaders", 1),),
+        endpoint=EndpointRecord(failovers=(Failover("the proxy dies", "", (None, 1, 1)), back)),
+        recorded=DrillRecord(readings=(DrillFigure("slow", "new leaders", 1),)),
     )
     figures = attempts.list_figures(run)
     assert figures[Quantity("the proxy dies: new connections")].value == math.inf

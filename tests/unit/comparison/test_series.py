@@ -21,7 +21,7 @@ from kubedrill.cli.commands import operations
 from kubedrill.comparison import series as planning
 from kubedrill.endpoints import directory, layout
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.results.run import DrillFigure, FaultSpan, Run
+from kubedrill.results.run import DrillFigure, DrillRecord, FaultSpan, Run
 from kubedrill.scenario import Scenario, runner, settings
 from kubedrill.scenario.moments import Moments
 
@@ -45,8 +45,8 @@ def play(pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatc
                 return ending, Path("run")
             if not isinstance(ending, str):
                 raise ending
-            readings = (DrillFigure("fault", "workers", workers),)
-            return Run("one", "", ending, "why", "", 1, {}, "", "", readings=readings), Path("run")
+            recorded = DrillRecord(readings=(DrillFigure("fault", "workers", workers),))
+            return Run("one", "", ending, "why", "", 1, {}, "", "", recorded=recorded), Path("run")
 
         monkeypatch.setattr(fakes, "cluster", lambda drill: drill.needs["workers"])
         monkeypatch.setattr(runner, "run", run)
@@ -111,7 +111,7 @@ def test_a_series_stops_at_a_mistake(play: Play, endings: list[object], runs: in
 @pytest.mark.parametrize(("later", "is_alike"), [({"w2": 1, "w3": 1}, True), ({"w2": 2}, False)])
 def test_the_result_says_if_runs_began_differently(play: Play, later: dict, is_alike: bool) -> None:
     placements = [{"shop/web": nodes} for nodes in ({"w1": 1, "w2": 1}, later)]
-    runs = [replace(PASSED, placement=pods) for pods in placements]
+    runs = [replace(PASSED, recorded=DrillRecord(placement=pods)) for pods in placements]
     result, saved = play(runs, "--drill-repeat=2")
     assert [run["placement"] for run in saved["runs"]] == placements
     assert ("did not begin alike" not in str(result.stdout)) == is_alike

@@ -18,6 +18,7 @@ from kubedrill.judge.findings.controllers import (
     Unmeasured,
     as_requirement,
 )
+from kubedrill.results.run import RehearsalRecord
 
 SOUND = ControllerRow("a/b", ("Pods",), 9, 9)
 
@@ -78,7 +79,8 @@ def test_the_tables_mark_what_failed() -> None:
             ["s", "", "not measured: UNDECIDED"],
         ],
     }
-    later = controllers.list_tables(measured({}, later_controllers={"outage": requirements}))
+    rehearsal = RehearsalRecord(later_controllers={"outage": requirements})
+    later = controllers.list_tables(measured({}, rehearsal=rehearsal))
     assert [columns[0] for columns, _ in later] == ["controller in outage", "reaction in outage"]
 
 

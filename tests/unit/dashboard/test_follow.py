@@ -13,7 +13,7 @@ from kubedrill.dashboard.follow import Follower
 from kubedrill.dashboard.probes import ProbeTail, draw_strip
 from kubedrill.faults.model import Command, Power
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.results import live, run
+from kubedrill.results import live, run_files
 from kubedrill.results.live import DrillProgress, Live
 from kubedrill.results.run import Outcome, ProbeInfo, Run, Sample, Step
 from kubedrill.system.locks import Owner
@@ -99,7 +99,7 @@ def test_a_drill_is_followed_from_its_first_line_to_its_verdict(
         steps = [Step(float(n), "baseline", f"line {n}") for n in range(40)]
         present[0] = DrillProgress("baseline", steps, "a pod: not there", [LANE])
         tell()
-        run.write_samples(sampled(0, 4), folder, "api-read")
+        run_files.write_samples(sampled(0, 4), folder, "api-read")
         seen = look(one)
         assert (seen["phase"], seen["waiting"], seen["steps"][0]["text"]) == (
             "baseline",
@@ -111,7 +111,7 @@ def test_a_drill_is_followed_from_its_first_line_to_its_verdict(
             file.write(lines(*sampled(4, 5, "failed")))
         assert look(one)["lanes"][0]["counts"] == (40, 10, 0)
         assert look(one)["lanes"][0]["gap"] == pytest.approx(0.95)
-        run.save(Run("hello", "", "failed", "too slow", "", 5.0, {}, "", ""), folder)
+        run_files.save(Run("hello", "", "failed", "too slow", "", 5.0, {}, "", ""), folder)
     assert not (folder / live.FILE).exists()
     assert (look(one)["status"], look(one)["reason"]) == ("failed", "too slow")
 

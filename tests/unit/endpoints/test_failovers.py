@@ -24,9 +24,8 @@ from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.verdict import Ending, InterruptedWithResults, judge
 from kubedrill.judge.words import sentences
 from kubedrill.report.timeline import timeline
-from kubedrill.results import history
-from kubedrill.results import run as saved
-from kubedrill.results.run import AddressHolder, ProbeInfo, Run, Sample
+from kubedrill.results import history, run_files
+from kubedrill.results.run import AddressHolder, DrillRecord, EndpointRecord, ProbeInfo, Run, Sample
 
 make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
 KUBEADM = layout.arrange(directory.read("kubeadm"))
@@ -84,10 +83,12 @@ def play(
         *("endpoint-failover", "", judged.verdict, judged.reason, "", 100, {}, "v1.34.3", ""),
         requirements=tuple(lab.requirements),
         by_requirements=judged.by_requirements,
-        summary=lab.summary,
-        endpoint="kubeadm",
-        holders=tuple(lab.endpoint.holders),
-        failovers=tuple(lab.endpoint.failovers),
+        recorded=DrillRecord(summary=lab.summary),
+        endpoint=EndpointRecord(
+            name="kubeadm",
+            holders=tuple(lab.endpoint.holders),
+            failovers=tuple(lab.endpoint.failovers),
+        ),
     )
 
 
@@ -98,7 +99,7 @@ def verdicts(run: Run) -> list[str]:
 def test_a_quick_failover_passes(lab: Lab, tmp_path: Path) -> None:
     run = play(lab, [(6, 10)])
     assert sentences.headline(run) == "PASSED: the slowest failover took 4.0 s, when the proxy dies"
-    assert saved.load(saved.save(run, tmp_path).parent) == run
+    assert run_files.load(run_files.save(run, tmp_path).parent) == run
     assert f"Address held by {SECOND}" in str(timeline(run, {}).figure)
     assert history.build_run_record(run).cluster.endswith("endpoint=kubeadm"), (
         "trends keep set-ups apart"
@@ -106,14 +107,14 @@ def test_a_quick_failover_passes(lab: Lab, tmp_path: Path) -> None:
 
 
 def test_bounds_are_stored_and_a_report_without_them_opens(lab: Lab, tmp_path: Path) -> None:
-    file = saved.save(play(lab, [(6, 10)]), tmp_path)
-    figure = failovers.read_recoveries(saved.load(tmp_path).failovers[0])["watches"]
+    file = run_files.save(play(lab, [(6, 10)]), tmp_path)
+    figure = failovers.read_recoveries(run_files.load(tmp_path).endpoint.failovers[0])["watches"]
     assert 3 < figure.at_least < figure.value <= figure.at_most < 5
     content = json.loads(file.read_text())
     for failover in content["failovers"]:
         del failover["at_least"], failover["at_most"]
     file.write_text(json.dumps(content))
-    old = failovers.read_recoveries(saved.load(tmp_path).failovers[0])["watches"]
+    old = failovers.read_recoveries(run_files.load(tmp_path).endpoint.failovers[0])["watches"]
     assert old.value == figure.value
 
 

@@ -11,7 +11,7 @@ from kubedrill.judge import failures
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.judge.words import cell_sentences
 from kubedrill.judge.words.cell_sentences import CHECK, CONTAINERS, CONTROLLER, VERIFY_ROW
-from kubedrill.results.run import Cell, Run, Verdict
+from kubedrill.results.run import Cell, RehearsalRecord, Run, Verdict
 
 CLEAN = Cell("shop/web", "drain", "ok", requests=100)
 DOWN = replace(CLEAN, failed=20, downtime=2.0, limits={DOWNTIME: 5})
@@ -22,7 +22,9 @@ LOST = "shop/web lost 20 of 100 requests during drain"
 
 
 def say(verdict: Verdict, *cells: Cell) -> str:
-    run = Run("rehearse", "", verdict, "", "", 60, {}, "", "", cells=cells)
+    run = Run(
+        "rehearse", "", verdict, "", "", 60, {}, "", "", rehearsal=RehearsalRecord(cells=cells)
+    )
     return cell_sentences.describe_verdict(run)
 
 

@@ -13,7 +13,8 @@ from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.report import figures
 from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Run, load, save
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Run
+from kubedrill.results.run_files import load, save
 
 TOLD = "17 of 60, longest outage 2.50 s"
 QUOTING_ERROR = Ending("timed out: etcd is never down", untrustworthy=True)
@@ -51,7 +52,7 @@ def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> 
 )
 def test_which_lanes_are_named(run: Run, note: str) -> None:
     noted = notes.note_failed_requests(run)
-    assert (noted.reason, notes.read_bare_reason(noted)) == (f"1 requirement met{note}", run.reason)
+    assert (noted.reason, noted.bare_reason) == (f"1 requirement met{note}", run.reason)
 
 
 def test_the_figures_and_the_list_of_drills_have_them() -> None:
@@ -68,13 +69,13 @@ def missed_limit(ending: Ending) -> Run:
     limit = Requirement("never down", "2.50 s", False, {"kind": "gap", "lane": "service"})
     judged = judge(ending, [limit], [])
     run = replace(passed("service"), requirements=(limit,), verdict=judged.verdict)
-    return replace(run, reason=judged.reason, lanes_in_reason=judged.probes)
+    return replace(run, bare_reason=judged.reason, lanes_in_reason=judged.probes)
 
 
 def test_a_lane_that_the_reason_names_gets_no_note() -> None:
     run = notes.note_failed_requests(missed_limit(Ending()))
     assert (run.reason, run.notes) == ("not met: never down: 2.50 s", ())
-    assert (notes.read_bare_reason(run), run.bare_reason) == (run.reason, "")
+    assert run.bare_reason == run.reason
 
 
 def test_an_error_that_quotes_a_limit_does_not_hide_failed_requests() -> None:
@@ -96,16 +97,15 @@ def test_only_lanes_with_failed_requests_are_named() -> None:
 
 def test_the_note_is_replaced_whatever_its_words_and_other_notes_stay() -> None:
     of_the_drill = "failed requests in the whole run: are expected"
-    run = replace(passed("own-cart"), notes=("lost: 3", of_the_drill), failed_requests="lost: 3")
+    run = replace(passed("own-cart"), remarks=(of_the_drill,), failed_requests="lost: 3")
     new_note = f"failed requests in the whole run: The title ({TOLD})"
     assert notes.note_failed_requests(run).notes == (of_the_drill, new_note)
 
 
-def test_the_note_on_failed_requests_can_be_dropped() -> None:
-    run = notes.add_notes(notes.note_failed_requests(passed("own-cart")), ["first", "second"])
-    assert run.reason == f"1 requirement met; {run.failed_requests}; first; second"
-    expected = notes.add_notes(passed("own-cart"), ["first", "second"])
-    assert notes.drop_failed_requests(run) == expected
+def test_the_reason_ends_with_each_note_once() -> None:
+    run = notes.note_failed_requests(notes.add_notes(passed("own-cart"), ["first", "second"]))
+    assert run.reason == f"1 requirement met; first; second; {run.failed_requests}"
+    assert notes.note_failed_requests(run) == run
 
 
 @pytest.mark.parametrize("more", [[], ["no pod was hit; none at all"]])

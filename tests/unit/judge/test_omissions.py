@@ -14,7 +14,7 @@ from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
-from kubedrill.results import run as run_files
+from kubedrill.results import run_files
 from kubedrill.results.run import Requirement, Run, RunOmission
 
 OIDC = RunOmission("edit", "kube-apiserver:oidc-issuer-url", "an upgrade drops --oidc-issuer-url")
@@ -33,12 +33,11 @@ def judged(claim: DrillClaim, items: Sequence[RunOmission], accepted: Sequence[s
     return replace(
         run,
         verdict=result.verdict,
-        reason=result.reason,
+        bare_reason=result.reason,
         cause=result.cause,
         by_requirements=result.by_requirements,
         requirements=tuple(requirements),
-        omissions=tuple(items),
-        summary="all went well",
+        recorded=replace(run.recorded, omissions=tuple(items), summary="all went well"),
     )
 
 
@@ -103,4 +102,4 @@ def test_the_cure_comes_before_the_flag() -> None:
 
 def test_omissions_are_saved_with_the_run(tmp_path: Path) -> None:
     run_files.save(judged(DrillClaim.RUNBOOK_HAS_WORKED, [SSH, NTP]), tmp_path)
-    assert run_files.load(tmp_path).omissions == (SSH, NTP)
+    assert run_files.load(tmp_path).recorded.omissions == (SSH, NTP)

@@ -22,8 +22,7 @@ from kubedrill.report import figures as key_figures
 from kubedrill.report import junit
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
-from kubedrill.results import history
-from kubedrill.results import run as saved
+from kubedrill.results import history, run_files
 from kubedrill.results.run import (
     FaultSpan,
     Phase,
@@ -82,7 +81,7 @@ def run_of(
         phases=(Phase("fault", 10, 55), Phase("heal", 55, 56)),
         requirements=required,
         by_requirements=judged.by_requirements,
-        summary=summary,
+        recorded=replace(run.recorded, summary=summary),
     )
     return recoveries.add_to_run(run, {lane.name: samples})
 
@@ -306,9 +305,9 @@ def test_junit_the_history_the_first_figure_and_the_report_have_it(tmp_path: Pat
         "40.0 s",
         "5 s",
     )
-    saved.save(run, tmp_path)
-    saved.write_samples(samples, tmp_path, WEB.name)
-    assert saved.load(tmp_path) == run
+    run_files.save(run, tmp_path)
+    run_files.write_samples(samples, tmp_path, WEB.name)
+    assert run_files.load(tmp_path) == run
     assert rejudge.rejudge(tmp_path)[1].requirements == run.requirements
 
 

@@ -251,7 +251,7 @@ def test_a_stored_reason_does_not_read_like_a_success(stored: str, shown: str) -
 
 def test_readings_have_a_row_for_each_fault_and_a_dash_where_none_was_taken() -> None:
     figures = (DrillFigure("slow", "write", 0.21, "s"), DrillFigure("dead", "leaders", 3))
-    assert readings.list_tables(replace(RUN, readings=figures)) == [
+    assert readings.list_tables(replace(RUN, recorded=replace(RUN.recorded, readings=figures))) == [
         (("fault", "write", "leaders"), [("slow", "0.2 s", "-"), ("dead", "-", "3")])
     ]
     assert readings.list_tables(RUN) == []

@@ -178,7 +178,7 @@ def test_a_rollback_that_inherits_an_outage_says_so() -> None:
     run = judge(requests(range(50, 160)), event("rollback", HIT))
     down = "shop/cart was down for 6.0 s during rollback"
     assert sentences.headline(run) == f"FAILED: {down} (allowed: 0 s); 60 refused"
-    assert run.cells[0].causes[0].endswith("fix the release first")
+    assert run.rehearsal.cells[0].causes[0].endswith("fix the release first")
 
 
 @pytest.mark.parametrize(

@@ -62,14 +62,16 @@ def test_a_doubt_about_the_whole_run_precedes_one_about_a_probe(first: Requireme
 
 def test_an_expectation_that_the_reason_tells_is_not_repeated() -> None:
     told, other = (Requirement("", text, False, {"kind": EXPECTATION}) for text in ("A", "B"))
-    run = replace(PASSED, verdict="failed", reason="A", by_requirements=False)
+    run = replace(PASSED, verdict="failed", bare_reason="A", by_requirements=False)
     run = replace(run, requirements=(told, other, replace(MISSED, measured="A")))
     assert sentences.list_details(run) == ["also: B", "also: expected: the pod runs; saw: A"]
 
 
 def test_an_obstacle_precedes_the_reason_that_follows_from_it() -> None:
     obstacle = Requirement("", "a task failed", False, {"kind": EXPECTATION}, undecided="other")
-    run = replace(PASSED, verdict="inconclusive", reason="no pod\nevidence", by_requirements=False)
+    run = replace(
+        PASSED, verdict="inconclusive", bare_reason="no pod\nevidence", by_requirements=False
+    )
     run = replace(run, requirements=(obstacle,))
     assert sentences.headline(run) == "INCONCLUSIVE: a task failed"
     assert sentences.list_details(run) == ["also: no pod", "evidence"]
@@ -78,7 +80,11 @@ def test_an_obstacle_precedes_the_reason_that_follows_from_it() -> None:
 @pytest.mark.parametrize(("verdict", "saw"), [("failed", "missed"), ("inconclusive", "unclear")])
 def test_a_later_drill_on_controllers_explains_the_verdict(verdict: str, saw: str) -> None:
     items = (MET, replace(MISSED, measured="missed"), replace(UNDECIDED, measured="unclear"))
-    run = replace(PASSED, verdict=verdict, later_controllers={"one": items, "two": items})
+    run = replace(
+        PASSED,
+        verdict=verdict,
+        rehearsal=replace(PASSED.rehearsal, later_controllers={"one": items, "two": items}),
+    )
     assert sentences.describe_verdict(run) == f"in one, expected: the pod runs; saw: {saw}"
     assert sentences.list_details(run) == [f"also: in two, expected: the pod runs; saw: {saw}"]
 

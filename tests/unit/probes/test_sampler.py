@@ -14,7 +14,7 @@ import pytest
 from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import ProbeResult
 from kubedrill.probes.sampler import RunPace, Sampler, next_number, stop_all
-from kubedrill.results import run
+from kubedrill.results import run_files
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system.parallel import Future
 
@@ -110,7 +110,7 @@ def test_it_asks_on_an_absolute_schedule(tmp_path: Path) -> None:
     recording = sampler.stop()
     assert starts(recording.samples) == [5.0, 5.1, 5.2, 5.3, 5.4, 5.5, 5.6, 5.7, 5.8, 5.9]
     assert recording.broken == ()
-    assert run.read_samples(tmp_path, "x") == recording.samples
+    assert run_files.read_samples(tmp_path, "x") == recording.samples
 
 
 def test_its_schedule_may_begin_later_than_that_of_others() -> None:

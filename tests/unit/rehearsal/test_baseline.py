@@ -26,7 +26,7 @@ BAD = Cell(
 @pytest.mark.parametrize(("end", "state"), [(200, "ok"), (250, "known"), (350, "failed")])
 def test_a_known_outage_passes_until_it_gets_much_longer(end: int, state: str) -> None:
     run = judge(requests(range(200, end)), event("drain"), baseline=[cell(OUTAGE, "drain")])
-    assert run.cells[0].state == state
+    assert run.rehearsal.cells[0].state == state
     assert run.verdict == ("failed" if state == "failed" else "passed")
 
 
@@ -97,10 +97,12 @@ def test_a_cell_that_is_undecided_even_by_the_wider_limit_is_not_known() -> None
 
 
 def test_a_check_that_failed_before_is_known() -> None:
-    before = judge(requests(), event("drain", problem="blocked", verify_problem="lost")).cells
+    before = judge(
+        requests(), event("drain", problem="blocked", verify_problem="lost")
+    ).rehearsal.cells
     drain = event("drain", problem="blocked", verify_problem="lost")
     known = judge(requests(), drain, baseline=before)
-    assert [judged.state for judged in known.cells] == ["ok", "known", "known"]
+    assert [judged.state for judged in known.rehearsal.cells] == ["ok", "known", "known"]
     assert known.verdict == "passed"
     rollout = event("rollout", verify_problem="lost")
     assert judge(requests(), rollout, baseline=before).verdict == "failed"
@@ -128,13 +130,13 @@ def test_requests_must_fail_in_the_same_way(
 def test_a_blocked_drain_does_not_excuse_pods_that_never_return() -> None:
     before = judge(
         requests(), event("drain", problem="blocked", setback=EventFailure.BLOCKED)
-    ).cells
+    ).rehearsal.cells
     assert judge(requests(), event("drain", problem="gone"), baseline=before).verdict == "failed"
 
 
 def test_a_known_problem_does_not_pass_the_events_that_it_prevents() -> None:
     events = (event("drain", problem="gone"), PlayedEvent(kind_of("node-failure"), None))
-    run = judge(requests(), *events, baseline=judge(requests(), *events).cells)
+    run = judge(requests(), *events, baseline=judge(requests(), *events).rehearsal.cells)
     assert sentences.headline(run) == "INCONCLUSIVE: not all events were played: node-failure"
 
 

@@ -148,7 +148,7 @@ class TestLimits:
     def test_a_cell_that_no_fault_reached_does_not_pass(self) -> None:
         elsewhere = event("drain", replace(HIT, hit=()))
         run = judge(requests(), elsewhere)
-        assert [judged.state for judged in run.cells] == ["not hit"]
+        assert [judged.state for judged in run.rehearsal.cells] == ["not hit"]
         assert (run.verdict, run.requirements) == ("inconclusive", ())
         assert cell(requests(TWO_SECONDS), elsewhere).state == "failed"
 
@@ -158,7 +158,7 @@ class TestLimits:
 
     def test_a_limit_on_a_row_that_is_missing_is_undecided(self) -> None:
         run = judge(requests(), event("drain"), within=["shop/db 1m"])
-        assert [judged.state for judged in run.cells] == ["ok", "undecided"]
+        assert [judged.state for judged in run.rehearsal.cells] == ["ok", "undecided"]
         why = "--within sets a limit for it, and it was not measured"
         assert sentences.headline(run) == f"INCONCLUSIVE: shop/db has no verdict for drain: {why}"
         assert judge(requests(), event("drain"), within=["rollout shop/db 1m"]).verdict == "passed"
@@ -180,7 +180,11 @@ class TestLimits:
 class TestExcuses:
     def test_waits_for_a_core_leave_timeouts_undecided(self) -> None:
         run = judge(TIMEOUTS, event("drain"), conditions=BUSY)
-        assert (run.verdict, run.cause, run.cells[0].state) == ("inconclusive", "busy", "undecided")
+        assert (run.verdict, run.cause, run.rehearsal.cells[0].state) == (
+            "inconclusive",
+            "busy",
+            "undecided",
+        )
         assert sentences.describe_verdict(run).endswith("all cores: too busy for a verdict on this")
         assert run.overload == "nodes"
         assert cell(requests(), "drain", conditions=BUSY).state == "ok"
@@ -223,7 +227,7 @@ class TestExcuses:
     def test_slow_nodes_excuse_every_missed_limit_and_later_requests(self) -> None:
         slow = Conditions(slowdown=4)
         run = judge(requests(TWO_SECONDS), event("drain"), conditions=slow)
-        assert (run.cause, run.cells[0].state) == ("other", "undecided")
+        assert (run.cause, run.rehearsal.cells[0].state) == ("other", "undecided")
         late = requests(unsent=range(200, 250))
         assert cell(late, "drain").state == "undecided"
         assert cell(late, "drain", conditions=slow).state == "ok"
@@ -253,8 +257,8 @@ class TestExcuses:
     ) -> None:
         stuck = event(DRILL, problem="stuck", setback=setback, failing_rows=(CART,))
         samples = requests(range(400, 500), failure=failure)
-        assert judge(samples, stuck, conditions=BUSY).cells[-1].state == state
-        assert judge(samples, stuck).cells[-1].state == "failed"
+        assert judge(samples, stuck, conditions=BUSY).rehearsal.cells[-1].state == state
+        assert judge(samples, stuck).rehearsal.cells[-1].state == "failed"
 
     def test_a_pod_without_a_node_blames_nobody(self) -> None:
         run = judge(requests(), event("rollout", problem="stuck", setback=EventFailure.NO_ROOM))
@@ -278,7 +282,7 @@ class TestExplanations:
         assert cell(requests(TWO_SECONDS), "drain", within=["all 5s"]).notes == ()
         assert cell(requests(), "drain", within=["all p99 5ms"]).notes == ()
         assert cell(TIMEOUTS, "drain", conditions=BUSY).rules
-        database = judge({DB: requests(TWO_SECONDS)}, event("drain")).cells[0]
+        database = judge({DB: requests(TWO_SECONDS)}, event("drain")).rehearsal.cells[0]
         assert (database.rules, database.causes) == ((), (causes.UNKNOWN_CAUSE,))
 
     @pytest.mark.parametrize(
@@ -332,8 +336,8 @@ class TestDependencies:
         samples = requests(range(100, 150))
         assert cell(samples, DEPENDENCY, within=["all 1s"]).state == "suffers"
         run = judge(samples, DEPENDENCY, within=["dependency all 1s"], application=NO_FINDINGS)
-        assert run.cells[0].state == "failed"
-        assert run.cells[0].causes == ("while shop/db is down, 50 of 50 requests fail",)
+        assert run.rehearsal.cells[0].state == "failed"
+        assert run.rehearsal.cells[0].causes == ("while shop/db is down, 50 of 50 requests fail",)
         first = run.requirements[0]
         assert first.text == "shop/cart: no outage longer than 1 s (while shop/db is down)"
         assert [requirement.ok for requirement in run.requirements] == [False, True]
@@ -354,7 +358,7 @@ class TestDependencies:
         drain = event("drain", replace(HIT, start=40))
         run = judge(samples, drain, DEPENDENCY, application=NO_FINDINGS)
         needs = "it needs shop/db, whose requests failed, too"
-        assert run.cells[0].causes == (needs if is_named else causes.UNKNOWN_CAUSE,)
+        assert run.rehearsal.cells[0].causes == (needs if is_named else causes.UNKNOWN_CAUSE,)
 
 
 class TestChecks:
@@ -366,7 +370,7 @@ class TestChecks:
             event("drain", problem="blocked", setback=EventFailure.BLOCKED),
             application=application,
         )
-        served, ended = run.cells
+        served, ended = run.rehearsal.cells
         assert (run.verdict, served.state) == ("failed", "ok")
         assert (ended.service, ended.event, ended.state) == ("the event ends", "drain", "failed")
         problem, finding = ended.notes
@@ -374,7 +378,7 @@ class TestChecks:
         last = run.requirements[-1]
         assert (last.text, last.measured) == ("the event ends: it passes (drain)", "blocked")
         stuck = judge(requests(), event("rollout", problem="stuck"), application=application)
-        assert stuck.cells[-1].notes == ("stuck",)
+        assert stuck.rehearsal.cells[-1].notes == ("stuck",)
 
     def test_verify_has_a_cell_in_each_event_that_ran_it(self) -> None:
         events = [
@@ -383,7 +387,7 @@ class TestChecks:
             event("node-failure"),
         ]
         run = judge(requests(), *events)
-        found = [judged for judged in run.cells if judged.service == "--verify"]
+        found = [judged for judged in run.rehearsal.cells if judged.service == "--verify"]
         assert [(judged.event, judged.state, judged.missed, judged.notes) for judged in found] == [
             ("rollout", "ok", (), ()),
             ("drain", "failed", ("check",), ("data is lost",)),

@@ -40,7 +40,7 @@ def judge_both(new: list[Sample], kept: list[Sample], name: str = "rollout", **m
 
 def test_a_reset_of_a_kept_connection_fails_a_rollout() -> None:
     run = judge_both(requests(), requests({200, 300}))
-    (found,) = run.cells
+    (found,) = run.rehearsal.cells
     assert (run.verdict, found.state, found.failed, found.kept_failed) == ("failed", "failed", 2, 2)
 
 
@@ -48,12 +48,14 @@ def test_errors_that_go_on_only_over_kept_connections_are_of_the_stopping_pod() 
     old = PodLife("shop/old", "a", (CART,), ((0, 15),), (15, 21), sleeps={"nginx": 5, "api": 0})
     pods = [old, PodLife("shop/new", "b", (CART,), ((15, 60),))]
     new, kept = (requests(range(151, end), failure="502") for end in (155, 200))
-    (cause,) = judge_both(new, kept, pods=pods, application=manifests()).cells[0].causes
+    (cause,) = judge_both(new, kept, pods=pods, application=manifests()).rehearsal.cells[0].causes
     assert "let the container api serve for as long as nginx may call it" in cause
 
 
 def test_a_cell_counts_the_requests_of_both_kinds_of_connection() -> None:
-    (found,) = judge_both(requests({200, 201, 202}), requests({200}, failure="cut-off")).cells
+    (found,) = judge_both(
+        requests({200, 201, 202}), requests({200}, failure="cut-off")
+    ).rehearsal.cells
     assert (found.failed, found.requests, found.kept_failed, found.kept_requests) == (
         4,
         800,
@@ -70,7 +72,9 @@ def test_a_share_holds_for_each_kind_of_connection_alone() -> None:
 @pytest.mark.parametrize(("name", "state"), [("node-failure", "ok"), ("drain", "failed")])
 def test_after_a_crash_any_success_shows_a_living_pod(name: str, state: str) -> None:
     unlucky = requests(range(110, 180))
-    assert judge_both(requests(), unlucky, name, within=["all 5s"]).cells[0].state == state
+    assert (
+        judge_both(requests(), unlucky, name, within=["all 5s"]).rehearsal.cells[0].state == state
+    )
 
 
 def judge_crash(new: set[int], kept: set[int]) -> Cell:
@@ -81,7 +85,7 @@ def judge_crash(new: set[int], kept: set[int]) -> Cell:
     record = replace(
         record, rows=(replace(record.rows[0], kept_lane=PROBES[DB].probe_name),), advice=()
     )
-    return verdict.judge(measured(samples), by_lane(samples), record).cells[0]
+    return verdict.judge(measured(samples), by_lane(samples), record).rehearsal.cells[0]
 
 
 def test_a_stall_after_the_recovery_fails_neither_kind_of_connection() -> None:
@@ -102,7 +106,7 @@ def test_kept_connections_do_not_recover_for_new_ones() -> None:
 
 def test_the_probe_of_an_older_cluster_is_not_taken_for_kept_connections() -> None:
     old = Conditions(kept_connections=False)
-    (found,) = judge_both(requests(), requests({200}), conditions=old).cells
+    (found,) = judge_both(requests(), requests({200}), conditions=old).rehearsal.cells
     assert (found.state, found.kept_requests) == ("ok", 0)
 
 
@@ -162,7 +166,7 @@ def test_a_few_failures_before_the_eviction_prove_no_outage(evicted: int, state:
     record = evidence_of([CART], event("node-failure", crash))
     run = measured({CART: samples})
     run = replace(run, lanes=(replace(run.lanes[0], interval=0.2),))
-    assert verdict.judge(run, by_lane({CART: samples}), record).cells[0].state == state
+    assert verdict.judge(run, by_lane({CART: samples}), record).rehearsal.cells[0].state == state
 
 
 def test_the_probe_pod_gets_the_addresses_of_services(cluster: ScriptedCluster) -> None:
@@ -177,7 +181,7 @@ def test_no_service_fails_for_rows_that_only_connect(cluster: ScriptedCluster) -
     services = ("shop/db:80", "shop/cache:80")
     items = [*application("db", 1), *application("cache", 1)]
     run = cluster.rehearse(*items, service=services, event=("dependency",)).run
-    assert [found.state for found in run.cells] == ["not measured"] * 2
+    assert [found.state for found in run.rehearsal.cells] == ["not measured"] * 2
     assert cluster.did == []
 
 

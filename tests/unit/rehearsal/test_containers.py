@@ -97,7 +97,7 @@ class TestHistory:
 class TestWorker:
     def test_a_killed_container_fails_the_event(self) -> None:
         run = judge(requests(), event("rollout"), kind=RowKind.PODS, pods=[KILLED, KILLED])
-        (found,) = run.cells
+        (found,) = run.rehearsal.cells
         assert (cells.format_short(found), found.failures) == ("FAIL killed", {"killed": 2})
         assert "of shop/cart-1 was killed at the end of its grace period of 15 s" in found.causes[0]
         assert sentences.describe_verdict(run).startswith(

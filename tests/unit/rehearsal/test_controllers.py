@@ -18,7 +18,7 @@ from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.report import cells
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.controllers import audit_switch
@@ -65,9 +65,9 @@ def test_all_outputs_agree(
     mark: str,
 ) -> None:
     result = rehearse(cluster, *earlier, row)
-    run = runs.load(result.directory)
+    run = run_files.load(result.directory)
     assert evidence.load(result.directory).later_runs == result.evidence.later_runs
-    cell = run.cells[-1]
+    cell = run.rehearsal.cells[-1]
     assert (run.verdict, cell.state) == (verdict, state)
     assert sentences.describe_verdict(run).endswith(row.describe())
     cases = ElementTree.parse(result.directory / "junit.xml").findall(f".//*[@classname='{NAME}']")

@@ -26,7 +26,7 @@ DB_IS_DOWN = event("dependency", replace(HIT, held=(10, 15), dependency=Dependen
 
 def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
     run = judge(requests(range(120, 180, 4)), CRASH)
-    (judged,) = run.cells
+    (judged,) = run.rehearsal.cells
     assert (judged.crash_share, judged.crash_seconds) == (25, 6)
     assert (cells.format_short(judged), judged.notes) == (
         "PASS 25% for 6 s",
@@ -53,14 +53,18 @@ def test_the_share_that_no_application_can_avoid_is_shown_and_passes() -> None:
 )
 def test_a_limit_on_the_recovery_counts_from_the_fault(failed: range, line: str, harm: str) -> None:
     run = judge(requests(failed), CRASH, within=["shop/cart recovery 6s"])
-    assert cells.format_short(run.cells[0]) == line
+    assert cells.format_short(run.rehearsal.cells[0]) == line
     assert harm in sentences.describe_verdict(run)
 
 
 def test_an_outage_without_a_limit_that_the_undo_ended_is_told_so() -> None:
     run = judge(requests(range(120, 300, 4)), CRASH, within=["shop/cart recovery 6s"])
-    unlimited = replace(run.cells[0], state="no limit", limits={}, missed=(), downtime=8.3)
-    said = sentences.describe_verdict(replace(run, verdict="passed", cells=(unlimited,)))
+    unlimited = replace(
+        run.rehearsal.cells[0], state="no limit", limits={}, missed=(), downtime=8.3
+    )
+    said = sentences.describe_verdict(
+        replace(run, verdict="passed", rehearsal=replace(run.rehearsal, cells=(unlimited,)))
+    )
     assert "was down for 8.3 s during node-failure, and did not recover before the undo" in said
 
 
@@ -76,7 +80,7 @@ def test_the_version_of_the_probe_is_read_on_the_node_where_a_drill_has_put_it()
 
 def test_a_baseline_widens_a_limit_on_the_recovery() -> None:
     within = ["all recovery 1s"]
-    baseline = judge(requests(range(100, 120, 4)), CRASH, within=within).cells
+    baseline = judge(requests(range(100, 120, 4)), CRASH, within=within).rehearsal.cells
     for last, state in ((200, "known"), (260, "failed")):
         samples = requests(range(100, last, 4))
         assert cell(samples, CRASH, within=within, baseline=baseline).state == state
@@ -117,8 +121,11 @@ def test_if_the_node_returns_early_the_last_second_decides(
 
 def test_no_recovery_is_named_as_the_reason() -> None:
     run = judge(NEVER_RECOVERS, CRASH)
-    assert (run.verdict, cells.format_short(run.cells[0])) == ("failed", "FAIL no recovery")
-    assert crashes.CRASH_EXPLANATION not in run.cells[0].notes
+    assert (run.verdict, cells.format_short(run.rehearsal.cells[0])) == (
+        "failed",
+        "FAIL no recovery",
+    )
+    assert crashes.CRASH_EXPLANATION not in run.rehearsal.cells[0].notes
     harm = "shop/cart went on losing requests during node-failure"
     assert sentences.describe_verdict(run).startswith(
         f"{harm} (allowed: until 5 s after the node is NotReady)"
@@ -196,7 +203,7 @@ def test_ready_pods_are_judged_only_by_a_limit_with_their_name() -> None:
 @pytest.mark.parametrize("kind", [RowKind.HEALTH, RowKind.CONNECTION])
 def test_a_shallow_request_cannot_pass_a_dependency(kind: RowKind) -> None:
     run = judge(requests(), DB_IS_DOWN, kind=kind)
-    assert (run.cells[0].state, run.cells[0].notes) == (
+    assert (run.rehearsal.cells[0].state, run.rehearsal.cells[0].notes) == (
         "not measured",
         (table.SHALLOW_REQUEST_NOTE,),
     )

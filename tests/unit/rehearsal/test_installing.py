@@ -153,7 +153,7 @@ def test_a_refused_object_fails_the_run_and_the_rest_is_removed(
 
     monkeypatch.setattr(applier, "UserManifests", refuse)
     run = rehearse(cluster, *WEB)
-    assert (run.verdict, run.cells) == ("failed", ())
+    assert (run.verdict, run.rehearsal.cells) == ("failed", ())
     assert run.reason == "the API refuses the manifests: bad port; bad name"
     assert cluster.removed == ["Namespace shop", "Deployment web", "Service web"]
 

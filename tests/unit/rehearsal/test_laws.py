@@ -151,7 +151,7 @@ def make_case(seed: int, combination: Combination) -> tuple[Case, random.Random]
 
     if has_baseline:
         earlier = disturb(add_failures(calm, dice)).with_conditions(waits=())
-        calm = calm.with_limits(baseline=earlier.judge().cells)
+        calm = calm.with_limits(baseline=earlier.judge().rehearsal.cells)
     return disturb(calm), dice
 
 
@@ -169,7 +169,7 @@ def test_the_cases_have_every_verdict_and_every_state() -> None:
         "not hit",
         "not measured",
     }
-    assert {cell.state for run in runs for cell in run.cells} == states
+    assert {cell.state for run in runs for cell in run.rehearsal.cells} == states
 
 
 @each_combination
@@ -230,7 +230,7 @@ def test_an_unplayed_event_or_an_unmeasured_limit_is_no_pass(
     unmeasured = case.with_limits(given=(*case.evidence.limits.given, limit))
     for other in (unplayed, unmeasured):
         assert other.judge().verdict != "passed"
-        assert other.with_limits(baseline=other.judge().cells).judge().verdict != "passed"
+        assert other.with_limits(baseline=other.judge().rehearsal.cells).judge().verdict != "passed"
 
 
 def list_unlike(cell: Cell) -> Iterator[Cell]:
@@ -247,12 +247,12 @@ def test_a_baseline_excuses_only_the_same_failure_in_the_same_cell(
 ) -> None:
     case = make_case(seed, combination)[0].with_limits(baseline=())
     alone = case.judge()
-    for baseline in zip(*map(list_unlike, alone.cells), strict=True):
+    for baseline in zip(*map(list_unlike, alone.rehearsal.cells), strict=True):
         run = case.with_limits(baseline=baseline).judge()
-        assert (run.verdict, run.cells) == (alone.verdict, alone.cells)
-    if {"downtime", "failures", "recovery"} & set(alone.cells[0].missed):
-        other = replace(alone.cells[0], failures={"418": 1})
-        assert case.with_limits(baseline=(other,)).judge().cells[0].state != "known"
+        assert (run.verdict, run.rehearsal.cells) == (alone.verdict, alone.rehearsal.cells)
+    if {"downtime", "failures", "recovery"} & set(alone.rehearsal.cells[0].missed):
+        other = replace(alone.rehearsal.cells[0], failures={"418": 1})
+        assert case.with_limits(baseline=(other,)).judge().rehearsal.cells[0].state != "known"
 
 
 @each_combination
@@ -267,7 +267,7 @@ def test_a_busy_machine_excuses_only_timeouts(combination: Combination, seed: in
 
     case = case.with_samples(without_waits).with_event(problem="")
     idle, busy = (case.with_conditions(waits=waiting(share).waits).judge() for share in (0, 1))
-    assert (busy.verdict, busy.cells) == (idle.verdict, idle.cells)
+    assert (busy.verdict, busy.rehearsal.cells) == (idle.verdict, idle.rehearsal.cells)
 
 
 @each_combination
@@ -291,5 +291,5 @@ def test_installation_and_removal_count_for_nothing(combination: Combination, se
     pods = (*case.evidence.played.pods, PodLife("a/c", "node", (CART,), ends=ends))
     before, after = case.judge(), case.with_samples(change).with_played(pods=pods).judge()
     assert after.verdict == before.verdict
-    for old, new in zip(before.cells, after.cells, strict=True):
+    for old, new in zip(before.rehearsal.cells, after.rehearsal.cells, strict=True):
         assert (new.state, new.failures, new.downtime) == (old.state, old.failures, old.downtime)

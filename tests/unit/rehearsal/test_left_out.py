@@ -19,6 +19,7 @@ from kubedrill.rehearsal.plan import rehearsal_plan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.report import result_screen
 from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Console
 
@@ -28,7 +29,7 @@ REASON = "on worker-2, the kernel says no"
 
 
 def states(run: runs.Run) -> dict[str, str]:
-    return {cell.event: cell.state for cell in run.cells if cell.service == "shop/web"}
+    return {cell.event: cell.state for cell in run.rehearsal.cells if cell.service == "shop/web"}
 
 
 def refuse(cluster: ScriptedCluster, kind: str, *, is_certain: bool = True) -> None:
@@ -48,10 +49,10 @@ def test_each_form_of_the_result_says_that_a_default_event_is_left_out(
 ) -> None:
     cluster.lacks = {"worker-2": ["close_sockets"]}
     result = cluster.rehearse(*TWO)
-    saved = runs.load(result.directory)
+    saved = run_files.load(result.directory)
     assert (saved.verdict, states(saved)) == ("passed", OTHERS)
-    assert saved.left_out == {"dependency": REASON}
-    assert evidence.load(result.directory).played.left_out == saved.left_out
+    assert saved.rehearsal.left_out == {"dependency": REASON}
+    assert evidence.load(result.directory).played.left_out == saved.rehearsal.left_out
 
     result_screen.show(saved, result.directory, Console())
     for text in (capsys.readouterr().out, (result.directory / "summary.md").read_text()):
@@ -67,21 +68,21 @@ def test_each_form_of_the_result_says_that_a_default_event_is_left_out(
 
 def test_no_fault_is_played_if_a_later_one_cannot_be(cluster: ScriptedCluster) -> None:
     cluster.lacks = {"plane": ["delay"]}
-    assert list(cluster.rehearse(*TWO).run.left_out) == ["dependency"]
+    assert list(cluster.rehearse(*TWO).run.rehearsal.left_out) == ["dependency"]
     assert "down shop/web" not in cluster.did
 
 
 def test_later_events_are_played_and_failures_count(cluster: ScriptedCluster) -> None:
     cluster.lacks = {"worker-1": ["nft_rt"]}
     run = cluster.rehearse(*application("web", 1), *application("api", 2)).run
-    assert (run.verdict, list(run.left_out)) == ("failed", ["zone-failure"])
+    assert (run.verdict, list(run.rehearsal.left_out)) == ("failed", ["zone-failure"])
     assert list(states(run)) == ["rollout", "drain", "node-failure", "dependency"]
 
 
 def test_an_event_without_faults_needs_nothing(cluster: ScriptedCluster) -> None:
     cluster.lacks = {"worker-2": ["close_sockets"]}
     run = cluster.rehearse(*application("web", 2)).run
-    assert (run.left_out, states(run)["dependency"]) == ({}, "not hit")
+    assert (run.rehearsal.left_out, states(run)["dependency"]) == ({}, "not hit")
 
 
 def test_it_is_named_beside_a_release(cluster: ScriptedCluster, tmp_path: Path) -> None:
@@ -90,14 +91,14 @@ def test_it_is_named_beside_a_release(cluster: ScriptedCluster, tmp_path: Path) 
     cluster.lacks = {"worker-2": ["close_sockets"]}
     run = cluster.rehearse(*TWO, from_=(str(old),)).run
     assert "release" in states(run)
-    assert run.left_out == {"dependency": REASON}
+    assert run.rehearsal.left_out == {"dependency": REASON}
 
 
 def test_a_late_refusal_of_the_first_fault_leaves_the_event_out(cluster: ScriptedCluster) -> None:
     refuse(cluster, "down")
     run = cluster.rehearse(*TWO).run
     assert (run.verdict, states(run)) == ("passed", OTHERS)
-    assert run.left_out == {"dependency": "too late"}
+    assert run.rehearsal.left_out == {"dependency": "too late"}
 
 
 @pytest.mark.parametrize(
@@ -116,7 +117,7 @@ def test_any_other_late_refusal_keeps_the_results_and_is_no_pass(
     refuse(cluster, kind, is_certain=is_certain)
     run = cluster.rehearse(*TWO, **settings).run
     assert states(run) == {**OTHERS, "dependency": "not played"}
-    assert (run.verdict, run.left_out) == ("inconclusive", {})
+    assert (run.verdict, run.rehearsal.left_out) == ("inconclusive", {})
 
 
 SLOW = Scenario("slow", "", "", lambda _: None, kernel=("delay",))

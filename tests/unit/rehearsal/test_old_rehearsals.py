@@ -11,7 +11,7 @@ from kubedrill.judge import failures
 from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.plan.given_limits import read_baseline
 from kubedrill.rehearsal.report import again
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.run import Sample
 from kubedrill.system import paths, shell
 
@@ -25,20 +25,24 @@ def directory(tmp_path: Path) -> Path:
 
 
 def test_its_report_has_a_sentence_with_its_limit(directory: Path) -> None:
-    sentence = sentences.headline(runs.load(directory))
+    sentence = sentences.headline(run_files.load(directory))
     assert sentence.startswith("FAILED: default/")
     assert "(allowed: " in sentence
 
 
 def test_it_is_judged_alike(directory: Path) -> None:
     saved, now = again.judge_again(directory)
-    assert [cell.state for cell in now.cells] == [cell.state for cell in saved.cells]
-    assert [cell.kind for cell in now.cells] == [cell.kind for cell in saved.cells]
-    assert all(cell.failures for cell in now.cells if cell.failed)
+    assert [cell.state for cell in now.rehearsal.cells] == [
+        cell.state for cell in saved.rehearsal.cells
+    ]
+    assert [cell.kind for cell in now.rehearsal.cells] == [
+        cell.kind for cell in saved.rehearsal.cells
+    ]
+    assert all(cell.failures for cell in now.rehearsal.cells if cell.failed)
 
 
 def test_it_is_a_baseline(directory: Path) -> None:
-    assert read_baseline(directory) == runs.load(directory).cells
+    assert read_baseline(directory) == run_files.load(directory).rehearsal.cells
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import Dependency
 from kubedrill.rehearsal.play import events, readiness
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 
@@ -34,11 +34,13 @@ TWO_EVENTS = ("rollout", "drain")
 
 
 def states(result: RehearsalResult, row: str = "shop/web") -> dict[str, str]:
-    return {cell.event: cell.state for cell in result.run.cells if cell.service == row}
+    return {cell.event: cell.state for cell in result.run.rehearsal.cells if cell.service == row}
 
 
 def notes_of(result: RehearsalResult, row: str) -> list[str]:
-    return [note for cell in result.run.cells if cell.service == row for note in cell.notes]
+    return [
+        note for cell in result.run.rehearsal.cells if cell.service == row for note in cell.notes
+    ]
 
 
 def drill(name: str, *, passes: bool = True, samples: bool = True) -> Scenario:
@@ -59,7 +61,7 @@ class TestEvents:
         assert [played[event] for event in moving] == 4 * ["ok"]
         assert played["dependency"] == "not hit"
         assert cluster.did[0] == "rollout restart --namespace=shop deployment/web"
-        assert runs.load(result.directory).cells == result.run.cells
+        assert run_files.load(result.directory).rehearsal.cells == result.run.rehearsal.cells
 
     def test_one_pod_fails_whenever_it_is_lost(self, cluster: ScriptedCluster) -> None:
         result = cluster.rehearse(*LONE, event=("drain", "node-failure", "zone-failure"))
@@ -234,7 +236,7 @@ class TestEventsThatDoNotEnd:
     ) -> None:
         cluster.never_ready = {wait}
         result = cluster.rehearse(*LONE, drills=[drill("dns")], with_fixes=True)
-        assert (result.run.verdict, result.run.cells) == (verdict, ())
+        assert (result.run.verdict, result.run.rehearsal.cells) == (verdict, ())
         assert result.run.reason.startswith(f"not seen: {wait}")
         assert (len(cluster.applied), (result.directory / "fixes").exists()) == (1, False)
 
@@ -301,7 +303,7 @@ class TestFurtherDrills:
         drills = [drill("dns", passes=False), drill("access")]
         out = tmp_path / "out"
         result = cluster.rehearse(*WEB, event=("rollout",), drills=drills, out=out)
-        assert (result.run.verdict, runs.load(out).verdict) == ("failed", "failed")
+        assert (result.run.verdict, run_files.load(out).verdict) == ("failed", "failed")
         assert result.run.reason.startswith("not met: DNS works: so it seems; dns: failed;")
         assert states(result) == {"rollout": "ok", "dns": "ok", "access": "ok"}
         assert (out / "drill-dns.html").read_text() == "page of dns"
@@ -349,8 +351,8 @@ class TestFixes:
             *LONE, event=("drain",), with_fixes=True, out=out, allow=("one-replica:web",)
         )
         assert (result.run.verdict, result.run.notes, result.directory) == ("failed", (), out)
-        assert [cell.state for cell in runs.load(out).with_fixes] == ["ok"]
-        assert runs.load(out / "with-fixes").verdict == "passed"
+        assert [cell.state for cell in run_files.load(out).rehearsal.with_fixes] == ["ok"]
+        assert run_files.load(out / "with-fixes").verdict == "passed"
         assert (out / "fixes" / "kustomization.yaml").exists()
         assert "PodDisruptionBudget" in [item["kind"] for item in cluster.applied[1]]
         assert cluster.removed.count("Service web") == 1

@@ -54,7 +54,9 @@ def change_secret(key: str, pod: str) -> list[ReleaseDamage]:
 
 @pytest.mark.parametrize("is_old", [False, True])
 def test_a_baseline_excuses_only_the_same_harm_to_the_same_object(is_old: bool) -> None:
-    saved = [asdict(cell) for cell in judge_harms(change_secret("password", "web-1")).cells]
+    saved = [
+        asdict(cell) for cell in judge_harms(change_secret("password", "web-1")).rehearsal.cells
+    ]
     for cell in saved if is_old else ():
         del cell["harms"]
     baseline = read_cells(saved)
@@ -71,7 +73,7 @@ def test_a_blocked_drain_excuses_only_its_own_budget(name: str, verdict: str) ->
         drain = event("drain", problem="blocked", setback=EventFailure.BLOCKED, harms=(budget,))
         return judge(requests(), drain, baseline=baseline)
 
-    assert block(name, block("a").cells).verdict == verdict
+    assert block(name, block("a").rehearsal.cells).verdict == verdict
 
 
 def test_a_rollback_may_remove_what_the_release_has_added() -> None:

@@ -190,7 +190,7 @@ def test_a_request_that_works_only_for_the_kubelet_gives_way_to_a_connection(
     items = application("web", 2)
     items[1]["spec"]["clusterIP"] = "10.0.0.7"
     run = cluster.rehearse(*items, event=("rollout",)).run
-    assert (run.cells[0].request, len(run.notes)) == (request_text, int(status == "400"))
+    assert (run.rehearsal.cells[0].request, len(run.notes)) == (request_text, int(status == "400"))
 
 
 def test_a_clients_command_reaches_its_shell_unchanged() -> None:

@@ -27,9 +27,12 @@ def six_weak_services() -> Run:
     found = []
     for number in range(6):
         name = f"shop/web-{number}"
-        notes = tuple(note.replace("shop/cart", name) for note in run.cells[0].notes)
-        found += [replace(run.cells[0], service=name, event=kind, notes=notes) for kind in EVENTS]
-    return replace(run, cells=tuple(found))
+        notes = tuple(note.replace("shop/cart", name) for note in run.rehearsal.cells[0].notes)
+        found += [
+            replace(run.rehearsal.cells[0], service=name, event=kind, notes=notes)
+            for kind in EVENTS
+        ]
+    return replace(run, rehearsal=replace(run.rehearsal, cells=tuple(found)))
 
 
 def test_six_services_fit_a_screen(tmp_path: Path, capsys: Capture) -> None:
@@ -69,7 +72,7 @@ def test_verbose_has_every_cause(tmp_path: Path, capsys: Capture) -> None:
     run = six_weak_services()
     result_screen.show(run, tmp_path, Console(verbose=True))
     printed = capsys.readouterr().out
-    assert all(note in printed for note in run.cells[-1].notes)
+    assert all(note in printed for note in run.rehearsal.cells[-1].notes)
     assert "must have: no failed request" in printed
 
 
@@ -111,8 +114,12 @@ def test_the_legend_explains_only_the_words_of_the_table(tmp_path: Path, capsys:
     run = six_weak_services()
     result_screen.show(run, tmp_path, Console())
     assert "(known" not in capsys.readouterr().out
-    known = replace(run.cells[0], state="known", downtime=0, failed=2)
-    result_screen.show(replace(run, cells=(known, run.cells[1])), tmp_path, Console())
+    known = replace(run.rehearsal.cells[0], state="known", downtime=0, failed=2)
+    result_screen.show(
+        replace(run, rehearsal=replace(run.rehearsal, cells=(known, run.rehearsal.cells[1]))),
+        tmp_path,
+        Console(),
+    )
     printed = capsys.readouterr().out
     assert "known 2 lost" in printed
     assert "(known: it misses a limit" in printed

@@ -21,7 +21,7 @@ from kubedrill.rehearsal.evidence import TableRow
 from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system import shell
 
@@ -66,7 +66,7 @@ def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
 ) -> None:
     failing["shop/web"] = lambda second: 7.5 <= second < 9.5
     result = cluster.rehearse(*WEB, WORKER, clients=(CLIENT,), event=("drain",))
-    client, worker = result.run.cells
+    client, worker = result.run.rehearsal.cells
     assert (client.request, client.state, client.downtime) == ("your client", "failed", 2.01)
     assert (worker.request, worker.state) == ("its pods run, and end cleanly", "ok")
     assert cluster.did[:2] == ["start curl 1", "start worker"]
@@ -77,7 +77,7 @@ def test_both_kinds_of_rows_are_sampled_during_the_events_and_stored(
         in cluster.said
     )
     figures = {item.lane: item for item in result.run.figures}["own-shop-web-client"]
-    stored = runs.read_samples(result.directory, figures.lane)
+    stored = run_files.read_samples(result.directory, figures.lane)
     assert (figures.samples, figures.failed, figures.until) == (len(stored), 20, stored[-1].end)
     assert set(figures.latency) == {"before"}
 
@@ -101,7 +101,7 @@ def test_an_application_may_be_only_a_worker(
 ) -> None:
     cluster.exit_codes["worker"] = status
     run = cluster.rehearse(WORKER, event=("drain",), accept=accept).run
-    assert (run.verdict, len(run.cells[0].warnings)) == (verdict, len(accept))
+    assert (run.verdict, len(run.rehearsal.cells[0].warnings)) == (verdict, len(accept))
     assert ("no container failed" in sentences.describe_verdict(run)) == (status == 0)
 
 

@@ -285,7 +285,7 @@ class TestNeeds:
     ) -> None:
         cluster.operator = lambda item: application("db", 2) if item["kind"] == "Db" else []
         run = rehearse(cluster, DB, needs=needs, name="lab", within=("shop/db 7s",))
-        assert [(cell.service, cell.allowed) for cell in run.cells] == [
+        assert [(cell.service, cell.allowed) for cell in run.rehearsal.cells] == [
             ("shop/db", "no outage over 7 s")
         ]
         assert cluster.did == ["rollout restart --namespace=shop deployment/db"]

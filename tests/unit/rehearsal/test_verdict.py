@@ -33,8 +33,8 @@ from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, Evide
 from kubedrill.rehearsal.judge import verdict
 from kubedrill.rehearsal.report import again, result_files
 from kubedrill.report import cells, junit
-from kubedrill.results import run as runs
-from kubedrill.results.run import Cell, Requirement, Run
+from kubedrill.results import run_files
+from kubedrill.results.run import Cell, RehearsalRecord, Requirement, Run
 from kubedrill.scenario import runner
 from kubedrill.terminal.console import Console
 
@@ -77,12 +77,12 @@ def test_the_worst_run_gives_the_verdict(
 )
 def test_good_cells_do_not_outweigh_a_broken_run(more: dict, verdict: str, reason: str) -> None:
     run = judge(requests(), DRAIN, **more)
-    assert (run.verdict, run.reason, run.cells[0].state) == (verdict, reason, "ok")
+    assert (run.verdict, run.reason, run.rehearsal.cells[0].state) == (verdict, reason, "ok")
 
 
 def test_without_a_table_no_outage_is_told() -> None:
     run = judge(OUTAGE, ending=Ending("it does not start"))
-    assert (run.verdict, run.cells, run.reason) == ("failed", (), "it does not start")
+    assert (run.verdict, run.rehearsal.cells, run.reason) == ("failed", (), "it does not start")
 
 
 @pytest.mark.parametrize(("every", "is_told"), [(1, False), (5, True)])
@@ -97,7 +97,7 @@ def test_a_drill_fails_by_its_own_requirements() -> None:
     run = measured(samples, requirements=(Requirement("DNS works", "no", False),))
     judged = verdict.judge(run, by_lane(samples), evidence_of(samples, event(DRILL)))
     assert verdict.summarize_run(judged) == RunOutcome(
-        "failed", "", "not met: DNS works: no", judged.cells
+        "failed", "", "not met: DNS works: no", judged.rehearsal.cells
     )
 
 
@@ -109,7 +109,7 @@ def test_the_outcome_of_a_run_has_its_cause_but_not_its_notes() -> None:
 def test_judging_twice_changes_nothing() -> None:
     samples = {CART: requests(range(200, 220), slow=range(600))}
     stored = evidence_of(samples, DRAIN, later_runs=(PASSED,), conditions=waiting(1, until=10))
-    run = measured(samples, notes=("a note",))
+    run = measured(samples, remarks=("a note",))
     once = verdict.judge(run, by_lane(samples), stored)
     assert once.reason.startswith(
         "1 failed, 1 ok of 2 cells; a note; the probes' requests are slow"
@@ -156,7 +156,7 @@ class TestAgain:
     def save(self, directory: Path, samples: list, stored: Evidence, **more: Any) -> Run:
         lanes = by_lane({CART: samples})
         for lane, of_lane in lanes.items():
-            runs.write_samples(of_lane, directory, lane)
+            run_files.write_samples(of_lane, directory, lane)
         run = verdict.judge(measured({CART: samples}, **more), lanes, stored)
         result_files.write(result_files.RehearsalResult(run, lanes, stored, directory))
         return run
@@ -165,16 +165,20 @@ class TestAgain:
         own = (Requirement("DNS works", "yes", True),)
         run = self.save(directory, OUTAGE, evidence_of([CART], DRAIN), requirements=own)
         saved, now = again.judge_again(directory)
-        assert (saved.cells, now.cells, now.reason) == (run.cells, run.cells, run.reason)
+        assert (saved.rehearsal.cells, now.rehearsal.cells, now.reason) == (
+            run.rehearsal.cells,
+            run.rehearsal.cells,
+            run.reason,
+        )
         assert now.requirements == run.requirements
 
     def test_other_samples_give_another_table_in_each_file(self, directory: Path) -> None:
         self.save(directory, requests(), evidence_of([CART], DRAIN))
         for lane, samples in by_lane({CART: OUTAGE}).items():
-            runs.write_samples(samples, directory, lane)
+            run_files.write_samples(samples, directory, lane)
         saved, now = again.judge_again(directory)
         assert (saved.verdict, now.verdict) == ("passed", "failed")
-        assert runs.load(directory).cells[0].state == "failed"
+        assert run_files.load(directory).rehearsal.cells[0].state == "failed"
         assert "**FAIL** down 2.0 s" in (directory / "summary.md").read_text()
 
     @pytest.mark.parametrize("release", ["today", "e010544"])
@@ -183,8 +187,8 @@ class TestAgain:
         if release == "e010544":
             (directory / evidence.FILE).unlink()
         drills.report(Console(), "rehearse", index=False, again=True)
-        run = runs.load(directory)
-        assert (run.verdict, notes.read_bare_reason(run), len(run.cells)) == (
+        run = run_files.load(directory)
+        assert (run.verdict, run.bare_reason, len(run.rehearsal.cells)) == (
             "failed",
             FAILED.reason,
             2,
@@ -233,13 +237,13 @@ def test_the_table_in_each_format(tmp_path: Path) -> None:
         Cell(CART, "rollout", "ok", 100, p99=0.002),
         Cell(CART, "zone-failure", "not hit", 100),
     )
-    run = Run("rehearse", "", "failed", "1 failed", "", 1, {}, "v1", "", cells=table)
-    run = replace(run, with_fixes=(replace(table[1], event="drain"),))
-    runs.save(run, tmp_path)
-    assert runs.load(tmp_path) == run
+    rehearsal = RehearsalRecord(table, with_fixes=(replace(table[1], event="drain"),))
+    run = Run("rehearse", "", "failed", "1 failed", "", 1, {}, "v1", "", rehearsal=rehearsal)
+    run_files.save(run, tmp_path)
+    assert run_files.load(tmp_path) == run
     text, page = cells.markdown(run), report.render(run, {})
     assert "| shop/cart |  | **FAIL** down 2.0 s | PASS | not hit |" in text
-    sound = replace(run, cells=table[1:], with_fixes=table[1:])
+    sound = replace(run, rehearsal=RehearsalRecord(table[1:], with_fixes=table[1:]))
     assert cells.describe_fix_effect(sound) == "with the fixes, no cell fails either"
     assert "With the fixes, 1 of 1 failed cells pass" in text
     assert (r"\<b\>a\|b" in text, "&lt;b&gt;a|b" in page, "With the fixes" in page) == (

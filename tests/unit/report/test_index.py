@@ -12,13 +12,13 @@ import report_demo
 
 from kubedrill import report
 from kubedrill.errors import KubedrillError
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.results.run import Run
 
 
 def put(run: Run, folder: Path, *, page: bool = True) -> None:
     folder.mkdir(parents=True)
-    history.save(run, folder)
+    run_files.save(run, folder)
     if page:
         (folder / "index.html").write_text("the page")
 
@@ -44,7 +44,7 @@ def test_the_newest_run_comes_first_whatever_its_time_zone(tmp_path: Path) -> No
 
 
 def test_a_row_says_what_matters(tmp_path: Path) -> None:
-    run = replace(report_demo.failover()[0], verdict="failed", reason="it took too long")
+    run = replace(report_demo.failover()[0], verdict="failed", bare_reason="it took too long")
     put(run, tmp_path / "one")
     text = report.index(tmp_path).read_text()
     for part in (

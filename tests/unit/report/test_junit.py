@@ -45,7 +45,7 @@ def test_the_shape_is_what_the_schema_of_jenkins_wants() -> None:
 def test_a_verdict_that_is_no_pass(verdict: str, tag: str, failures: str, errors: str) -> None:
     unmet = Requirement("API reads were down for at most 1 s", "2.4 s", False)
     run = replace(
-        report_demo.failover()[0], verdict=verdict, reason="too long", requirements=(unmet,)
+        report_demo.failover()[0], verdict=verdict, bare_reason="too long", requirements=(unmet,)
     )
     suite = parse(run)[0]
     case = suite[1]
@@ -86,7 +86,7 @@ def test_what_xml_cannot_hold_is_replaced_and_the_rest_escaped() -> None:
     run = replace(
         report_demo.nothing()[0],
         drill=hostile,
-        reason=hostile,
+        bare_reason=hostile,
         targets={hostile: hostile},
         started="yesterday",
         steps=(Step(0, "fault", hostile),),

@@ -21,7 +21,7 @@ from kubedrill.judge.words import sentences
 from kubedrill.report import formatting
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.report.timeline import timeline
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.results.run import (
     ClusterEvent,
@@ -31,6 +31,7 @@ from kubedrill.results.run import (
     ProbeInfo,
     Requirement,
     Run,
+    RunSoftware,
     Sample,
     Step,
 )
@@ -81,7 +82,7 @@ def hostile_run() -> tuple[Run, dict[str, list[Sample]]]:
         drill=HOSTILE,
         title=HOSTILE,
         verdict="failed",
-        reason=HOSTILE,
+        bare_reason=HOSTILE,
         started=HOSTILE,
         duration=9.0,
         cluster={HOSTILE: [HOSTILE]},
@@ -96,7 +97,7 @@ def hostile_run() -> tuple[Run, dict[str, list[Sample]]]:
         requirements=(Requirement(HOSTILE, HOSTILE, False),),
         targets={HOSTILE: HOSTILE},
         facts={HOSTILE: HOSTILE},
-        parts=(NodePart(HOSTILE, HOSTILE, HOSTILE),),
+        software=RunSoftware(parts=(NodePart(HOSTILE, HOSTILE, HOSTILE),)),
     )
     return run, {HOSTILE: [Sample(1, 2, "failed", HOSTILE)]}
 
@@ -112,13 +113,13 @@ def test_what_to_do_names_the_program_that_was_called(
     step = Step(1, "fault", "all nodes are started (invoke start)")
     run = replace(
         run,
-        reason="refused: <a>\n  -> run: invoke heal",
+        bare_reason="refused: <a>\n  -> run: invoke heal",
         verdict="inconclusive",
         steps=(step,),
         events=(said,),
     )
     (tmp_path / "one").mkdir()
-    history.save(run, tmp_path / "one")
+    run_files.save(run, tmp_path / "one")
     page = Page(report.write(run, samples, tmp_path / "one").read_text())
     index = Page(report.index(tmp_path).read_text())
     junit = (tmp_path / "one" / "junit.xml").read_text()
@@ -375,11 +376,11 @@ def test_write_puts_the_page_and_junit_beside_the_data(tmp_path: Path) -> None:
 
 def test_a_run_read_from_disk_has_the_same_page(tmp_path: Path) -> None:
     run, samples = report_demo.failover()
-    history.save(run, tmp_path)
+    run_files.save(run, tmp_path)
     for lane, taken in samples.items():
-        history.write_samples(taken, tmp_path, lane)
-    again = {lane: history.read_samples(tmp_path, lane) for lane in samples}
-    assert report.render(history.load(tmp_path), again) == report.render(run, samples)
+        run_files.write_samples(taken, tmp_path, lane)
+    again = {lane: run_files.read_samples(tmp_path, lane) for lane in samples}
+    assert report.render(run_files.load(tmp_path), again) == report.render(run, samples)
 
 
 @pytest.mark.parametrize(
@@ -410,12 +411,12 @@ def test_milliseconds(value: float | None, text: str) -> None:
 def test_the_parts_are_in_the_page_and_in_report_json(tmp_path: Path) -> None:
     listed = (NodePart("coredns", "1.15.0", "compiled", "abc", ("k8s.io/client-go",)),)
     run, samples = hostile_run()
-    file = history.save(replace(run, parts=listed), tmp_path)
-    text = page(history.load(tmp_path), samples).text
+    file = run_files.save(replace(run, software=replace(run.software, parts=listed)), tmp_path)
+    text = page(run_files.load(tmp_path), samples).text
     assert f"coredns 1.15.0 (compiled with changes); in trends: parts={fingerprint(listed)}" in text
     older = {key: value for key, value in json.loads(file.read_text()).items() if key != "parts"}
     file.write_text(json.dumps(older))
-    assert history.load(tmp_path).parts == ()
+    assert run_files.load(tmp_path).software.parts == ()
 
 
 def test_a_probe_may_have_a_limit_for_one_fault_and_one_for_the_whole_run(tmp_path: Path) -> None:

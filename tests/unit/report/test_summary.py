@@ -16,9 +16,9 @@ from kubedrill.judge.writes import WritesCheck
 from kubedrill.report.summary import compose, judged_figures, on_purpose, stored
 from kubedrill.report.summary.model import RunSummary
 from kubedrill.report.summary.stored import RunContext
-from kubedrill.results import run as runs
+from kubedrill.results import run_files
 from kubedrill.results.observed import ClusterHistory, ObservedPod, StateSpan
-from kubedrill.results.run import FaultSpan, ProbeInfo, Run, Window
+from kubedrill.results.run import FaultSpan, ProbeInfo, Run, RunInvocation, Window
 
 READS = report_demo.LANES[0]
 KILLED = FaultSpan("kill node", "lab-control-plane-1", "etcd leader", 9.9, 40)
@@ -308,7 +308,14 @@ class TestBefore:
     def test_a_rehearsal_shows_the_rows_that_have_changed(self) -> None:
         previous = report_demo.rehearsed()[0]
         fixed = replace(
-            previous, cells=(previous.cells[0], replace(previous.cells[0], event="drain"))
+            previous,
+            rehearsal=replace(
+                previous.rehearsal,
+                cells=(
+                    previous.rehearsal.cells[0],
+                    replace(previous.rehearsal.cells[0], event="drain"),
+                ),
+            ),
         )
         (grid,) = compose.summarize(fixed, RunContext(previous=previous)).grids
         assert grid.rows[:2] == (
@@ -316,24 +323,24 @@ class TestBefore:
             ("  before", "PASS", "FAIL down 4.5 s"),
         )
 
+    @pytest.mark.parametrize("broken", ["{", "null"])
     def test_the_previous_run_is_the_last_readable_one_of_the_same_command(
-        self, tmp_path: Path
+        self, tmp_path: Path, broken: str
     ) -> None:
-        run = replace(web_down_for(0)[0], drill="drain", command="invoke scenario drain")
-        commands = {
-            "1-drain": run.command,
-            "2-drain": run.command,
-            "3-drain": "other",
-            "9-drain": run.command,
-        }
-        for name, command in commands.items():
+        unnamed = replace(web_down_for(0)[0], drill="drain")
+        run = replace(unnamed, invocation=RunInvocation("invoke scenario drain"))
+        other = replace(unnamed, invocation=RunInvocation("other"))
+        neighbours = {"1-drain": run, "2-drain": run, "3-drain": other, "9-drain": run}
+        for name, neighbour in neighbours.items():
             (tmp_path / name).mkdir()
-            runs.save(replace(run, command=command), tmp_path / name)
+            run_files.save(neighbour, tmp_path / name)
         (tmp_path / "4-drain").mkdir()
-        (tmp_path / "4-drain" / "report.json").write_text("{")
+        (tmp_path / "4-drain" / "report.json").write_text(broken)
         assert stored.find_previous(run, tmp_path / "5-drain") == "2-drain"
-        assert stored.find_previous(replace(run, command=""), tmp_path / "5-drain") == ""
-        assert stored.read(replace(run, previous="deleted"), tmp_path / "5-drain").previous is None
+        assert stored.find_previous(unnamed, tmp_path / "5-drain") == ""
+        for name in ("deleted", "4-drain"):
+            linked = replace(run, invocation=RunInvocation(previous=name))
+            assert stored.read(linked, tmp_path / "5-drain").previous is None
 
 
 def test_trends_get_only_judged_figures() -> None:
@@ -346,7 +353,7 @@ def test_trends_get_only_judged_figures() -> None:
 
 def test_advice_keeps_the_whole_names_of_nodes() -> None:
     reason = "lab-worker-1 stays cordoned\n  -> free lab-worker-1: kubectl uncordon lab-worker-1"
-    run = replace(report_demo.nothing()[0], reason=reason, cluster={"name": "lab"})
+    run = replace(report_demo.nothing()[0], bare_reason=reason, cluster={"name": "lab"})
     summary = compose.summarize(run, RunContext())
     assert summary.sentence == "worker-1 stays cordoned"
     assert summary.details == ("  -> free worker-1: kubectl uncordon lab-worker-1",)

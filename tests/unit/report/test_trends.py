@@ -20,7 +20,7 @@ from kubedrill.loading.spec_loader import load
 from kubedrill.matrix import durations
 from kubedrill.report import trends
 from kubedrill.results import history as records
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.results.history import Record
 from kubedrill.results.run import Step
 from kubedrill.system import paths
@@ -402,7 +402,7 @@ def test_a_report_is_found_wherever_it_lies(
         "other/20261125-020000-hello",
     ):
         (state / "runs" / folder).mkdir(parents=True)
-        history.save(report_demo.failover()[0], state / "runs" / folder)
+        run_files.save(report_demo.failover()[0], state / "runs" / folder)
         (state / "runs" / folder / "index.html").write_text("the page")
     (state / "runs" / "a-job").mkdir()
     (state / "runs" / "a-job" / "index.html").write_text("an index")
@@ -415,7 +415,7 @@ def test_a_report_is_found_by_the_whole_name_of_its_drill(
 ) -> None:
     folder = state / "runs" / "20261221-103406-ha-failover"
     folder.mkdir(parents=True)
-    history.save(report_demo.failover()[0], folder)
+    run_files.save(report_demo.failover()[0], folder)
     (folder / "index.html").write_text("the page")
     monkeypatch.setattr(drills.webbrowser, "open", lambda _: True)
     drills.report(Console(), "ha-failover", index=False, again=False)

@@ -13,8 +13,7 @@ import pytest
 from kubedrill._compat import judging
 from kubedrill.errors import KubedrillError
 from kubedrill.judge import requirements
-from kubedrill.results import linearizability, porcupine
-from kubedrill.results import run as history
+from kubedrill.results import linearizability, porcupine, run_files
 from kubedrill.results.linearizability import MISSING_VALUE, Judgement, Operation, summarize_numbers
 from kubedrill.results.run import Outcome, Requirement, Restored, Run
 from kubedrill.scenario.rejudge import rejudge
@@ -261,7 +260,7 @@ class TestASavedRun:
             "here",
             requirements=(requirement,),
         )
-        history.save(run, tmp_path)
+        run_files.save(run, tmp_path)
         return tmp_path
 
     def test_it_is_judged_the_same_again(self, folder: Path) -> None:

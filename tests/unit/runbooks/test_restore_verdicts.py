@@ -215,7 +215,7 @@ def test_a_sound_restore_passes_at_once(restore: Restore, planes: int, etcd: int
     restore.build(planes, etcd)
     run = restore.play()
     assert (run.verdict, run.notes) == ("passed", ())
-    assert run.summary == (
+    assert run.recorded.summary == (
         "mine.sh restored the snapshot, and the cluster worked again after 100 s; "
         "writes were down for 0 s"
     )
@@ -239,7 +239,7 @@ def test_a_sound_restore_passes_at_once(restore: Restore, planes: int, etcd: int
 
 def test_the_time_of_a_restore_counts_from_the_start_of_the_runbook(alone: Restore) -> None:
     alone.cluster.sleep(30)
-    assert "the cluster worked again after 70 s" in alone.play().summary
+    assert "the cluster worked again after 70 s" in alone.play().recorded.summary
 
 
 def test_the_runbook_finds_the_snapshot_on_all_control_planes_and_etcd_nodes(
@@ -392,7 +392,7 @@ def test_a_restore_into_an_unused_directory_fails_at_once(alone: Restore) -> Non
     assert advice.startswith("stop etcd, and restore into /var/lib/etcd")
     assert list_rows(run, "not met") == ["etcd has the data of the snapshot"]
     assert not list_rows(run, "met")
-    assert not run.summary
+    assert not run.recorded.summary
 
 
 def test_an_etcd_that_nothing_will_restart_fails_at_once(alone: Restore) -> None:
@@ -600,7 +600,7 @@ def test_a_runbook_that_breaks_off_after_a_sound_restore_does_not_pass(alone: Re
     run = alone.play()
     assert run.verdict == "inconclusive"
     assert "a command is missing" in read_headline(run)
-    assert not run.summary
+    assert not run.recorded.summary
 
 
 def test_a_scheduler_without_its_manifest_fails_at_once(restore: Restore) -> None:
@@ -673,7 +673,7 @@ def test_an_api_that_accepts_no_write_fails(alone: Restore) -> None:
     assert read_headline(run) == "the API accepts no write; the data are back"
     assert read_cure(run) == "see the logs of etcd and the API servers in the report"
     assert list_rows(run, "not met") == [ACTS_ON_WRITES]
-    assert not run.summary
+    assert not run.recorded.summary
 
 
 @pytest.mark.parametrize(

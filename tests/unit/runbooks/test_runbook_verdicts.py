@@ -105,11 +105,11 @@ def list_cures(run: Run) -> list[str]:
 def test_reboots_in_turn_pass(play: Drill, cluster: RunbookWorld) -> None:
     run = play(reboots(cluster, 1, 11, 31), reboots(cluster, 2, 35, 55))
     assert run.verdict == "passed"
-    assert run.summary.startswith("mine.sh rebooted 2 nodes; ")
+    assert run.recorded.summary.startswith("mine.sh rebooted 2 nodes; ")
     assert [(fault.injected, fault.healed) for fault in run.faults] == [(11, 34), (35, 58)]
-    assert [task.name for task in run.tasks] == ["Drain", "Reboot"]
+    assert [task.name for task in run.recorded.tasks] == ["Drain", "Reboot"]
     assert run.facts["runbook"] == "mine.sh"
-    assert (run.notes, run.omissions) == ((), ())
+    assert (run.notes, run.recorded.omissions) == ((), ())
 
 
 @pytest.mark.parametrize(
@@ -202,7 +202,7 @@ def test_a_server_must_use_its_certificate_only_if_that_was_renewed(
     cluster.outputs["control-plane-1", "s_client"] = stale
     run = play(lambda: cluster.outputs.update({hashes: "scheduler.conf c\npki/etcd/server.crt b"}))
     assert run.verdict == verdict
-    assert "renewed 1 certificate;" in run.summary
+    assert "renewed 1 certificate;" in run.recorded.summary
     is_named = "kube-scheduler on lab-control-plane-1 still has its old certificate" in run.reason
     assert is_named == (verdict == "failed")
     assert ("restarts no pod" in repr(run.requirements)) == is_named
@@ -402,7 +402,7 @@ def test_no_pass_without_a_change(play: Drill, cluster: RunbookWorld) -> None:
 def test_a_replaced_pod_is_a_change(play: Drill, cluster: RunbookWorld) -> None:
     run = play(lambda: cluster.pods.append(replace(cluster.pods.pop(), uid="new")))
     assert run.verdict == "passed"
-    assert run.summary.startswith("mine.sh replaced or restarted pods; ")
+    assert run.recorded.summary.startswith("mine.sh replaced or restarted pods; ")
 
 
 def test_no_pass_with_an_unknown_group(play: Drill, cluster: RunbookWorld) -> None:
@@ -448,7 +448,7 @@ def test_a_blocked_connection_prevents_a_pass(
     assert run.verdict == "inconclusive"
     assert text in run.reason
     assert "nothing was rebooted" not in run.reason
-    assert run.omissions == (RunOmission("connection", target, text),)
+    assert run.recorded.omissions == (RunOmission("connection", target, text),)
 
 
 @pytest.mark.parametrize(
@@ -484,7 +484,7 @@ def test_the_nodes_own_traffic_is_a_note(play: Drill, cluster: RunbookWorld) -> 
     text = "the guard kept lab-control-plane-1, lab-worker-1 from: dl.k8s.io, registry.example"
     assert run.verdict == "passed"
     assert text in run.notes
-    assert run.omissions == (RunOmission("node-traffic", "", text),)
+    assert run.recorded.omissions == (RunOmission("node-traffic", "", text),)
 
 
 @pytest.mark.parametrize("damage", ["cordon", "manifest"])
@@ -571,7 +571,7 @@ def test_a_sound_upgrade_passes(play: Drill, cluster: RunbookWorld, shape: dict[
     cluster.build(**shape)
     run = play(upgrades(cluster), upgrade_to="1.34")
     assert run.verdict == "passed"
-    assert "upgraded 4 nodes from 1.33.4 to 1.34.3" in run.summary
+    assert "upgraded 4 nodes from 1.33.4 to 1.34.3" in run.recorded.summary
     assert run.facts["upgrade"] == "from 1.33.4 to 1.34.3"
     assert run.notes == ()
 

@@ -14,8 +14,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill import report
-from kubedrill.judge.words import notes
-from kubedrill.results import run as history
+from kubedrill.results import run_files
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.rejudge import rejudge
 from kubedrill.system.paths import repository
@@ -41,7 +40,7 @@ def folder(tmp_path: Path, name: str) -> Path:
 
 
 def test_an_old_run_opens_and_has_a_page(folder: Path) -> None:
-    run = history.load(folder)
+    run = run_files.load(folder)
     assert (run.verdict, run.cause, run.figures[0].gaps, run.figures[0].until) == (
         "inconclusive",
         "",
@@ -49,7 +48,7 @@ def test_an_old_run_opens_and_has_a_page(folder: Path) -> None:
         None,
     )
     assert run.figures[0].at_most == run.figures[0].longest
-    samples = {lane.name: history.read_samples(folder, lane.name) for lane in run.lanes}
+    samples = {lane.name: run_files.read_samples(folder, lane.name) for lane in run.lanes}
     assert "a question was 1.20 s late" in report.write(run, samples, folder).read_text()
     assert "ha-failover" in report.index(folder.parent).read_text()
 
@@ -69,18 +68,16 @@ def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) 
         assert reads.measured == "longest outage 1.20 s, at most 1.40 s; 6 of 60 requests failed"
     else:
         assert (now.verdict, now.cause, reads.state) == ("inconclusive", "busy", "undecided")
-        assert notes.read_bare_reason(now).endswith(
-            "taken by its host: too busy for a verdict on this)"
-        )
-    assert history.load(folder) == now
+        assert now.bare_reason.endswith("taken by its host: too busy for a verdict on this)")
+    assert run_files.load(folder) == now
     assert rejudge(folder)[1] == now, "once more"
 
 
 @pytest.mark.parametrize("name", ["late"], indirect=True)
 def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path) -> None:
-    run = history.load(folder)
+    run = run_files.load(folder)
     reads, *others = run.requirements
-    history.save(
+    run_files.save(
         replace(run, requirements=(replace(reads, rule={**reads.rule, "at_most": 0.5}), *others)),
         folder,
     )
@@ -108,9 +105,9 @@ def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path)
 def test_what_broke_off_is_not_mended_by_adding_up_again(
     folder: Path, reason: str, ended: str
 ) -> None:
-    history.save(replace(history.load(folder), reason=reason, ended=ended), folder)
+    run_files.save(replace(run_files.load(folder), bare_reason=reason, ended=ended), folder)
     _, now = rejudge(folder)
-    assert (now.verdict, notes.read_bare_reason(now)) == ("inconclusive", reason)
+    assert (now.verdict, now.bare_reason) == ("inconclusive", reason)
 
 
 def test_a_requirement_whose_state_is_in_its_rule(folder: Path) -> None:
@@ -129,7 +126,7 @@ def test_a_requirement_whose_state_is_in_its_rule(folder: Path) -> None:
     }
     report_file.write_text(json.dumps(content))
     expected = Requirement("back", "9 s", False, {"kind": "within"}, "busy", "cores were full")
-    assert history.load(folder).requirements == (expected,)
+    assert run_files.load(folder).requirements == (expected,)
     saved, now = rejudge(folder)
     assert (now.requirements, now.reason, now.cause) == (
         saved.requirements,
@@ -163,7 +160,7 @@ def test_a_lane_without_samples_keeps_no_other_from_being_judged(folder: Path) -
 @pytest.mark.parametrize("name", ["late"], indirect=True)
 def test_failures_that_nobody_measured_are_left_out(folder: Path) -> None:
     """Released versions filled the time in which the node of a pod was down."""
-    file = history.samples_file(folder, "service")
+    file = run_files.samples_file(folder, "service")
     first, *others = file.read_text().splitlines()
     invented = [
         json.loads(one) | {"outcome": "failed", "detail": "the pod's own node is down"}
@@ -177,10 +174,10 @@ def test_failures_that_nobody_measured_are_left_out(folder: Path) -> None:
 
 @pytest.mark.parametrize("name", ["late"], indirect=True)
 def test_an_old_run_with_a_dead_lane_does_not_pass(folder: Path) -> None:
-    file = history.samples_file(folder, "service")
+    file = run_files.samples_file(folder, "service")
     file.write_text(file.read_text().replace('"ok"', '"failed"'))
-    run = history.load(folder)
-    history.save(replace(run, requirements=run.requirements[-1:], verdict="passed"), folder)
+    run = run_files.load(folder)
+    run_files.save(replace(run, requirements=run.requirements[-1:], verdict="passed"), folder)
     for _ in range(2):
         now = rejudge(folder)[1]
         assert (now.verdict, len(now.requirements)) == ("inconclusive", 2)

@@ -17,7 +17,7 @@ from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
 from kubedrill.report import page
 from kubedrill.report.summary import stored
-from kubedrill.results.run import ProbeInfo, Run
+from kubedrill.results.run import ProbeInfo, Run, RunSoftware
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import result_screen
@@ -111,8 +111,19 @@ def test_the_users_service_is_first_and_checkup_is_next(
         "v1.34.3",
         "",
     )
-    run = Run(*about, lanes=tuple(samples), figures=figures, requirements=(missed,), version="1.0")
-    run = replace(run, command="invoke scenario drain", cluster_flags=("--context", "my prod"))
+    run = Run(
+        *about,
+        lanes=tuple(samples),
+        figures=figures,
+        requirements=(missed,),
+        software=RunSoftware(version="1.0"),
+    )
+    run = replace(
+        run,
+        invocation=replace(
+            run.invocation, command="invoke scenario drain", cluster_flags=("--context", "my prod")
+        ),
+    )
     run = recoveries.add_to_run(run, {lane.name: of_lane for lane, of_lane in samples.items()})
     result_screen.show(run, tmp_path, Console())
     assert [line.rstrip() for line in capsys.readouterr().out.splitlines()] == [
@@ -155,8 +166,8 @@ def test_the_second_run_of_a_command_names_the_first(world: World, capsys: Captu
         (first, directory), (second, other_directory) = world.run(good), world.run(good)
     finally:
         command_line.remember(CommandLine())
-    assert first.command == "invoke scenario a-drill --header 'X-Key: ...'"
-    assert (first.previous, second.previous) == ("", directory.name)
+    assert first.invocation.command == "invoke scenario a-drill --header 'X-Key: ...'"
+    assert (first.invocation.previous, second.invocation.previous) == ("", directory.name)
     assert capsys.readouterr().out.count("before: passed") == 1
     assert f'href="../{directory.name}/index.html"' in page.render(
         second, {}, stored.read(second, other_directory)

@@ -25,7 +25,7 @@ from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.judge.verdict import Ending, Unmet
 from kubedrill.probes import manifest
 from kubedrill.report import changes
-from kubedrill.results import history, run
+from kubedrill.results import history, run_files
 from kubedrill.results.run import Requirement
 from kubedrill.scenario import Scenario, discovery, rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
@@ -147,7 +147,7 @@ class TestVerdicts:
             "index of all",
             "clear",
         ]
-        assert run.load(folder) == done
+        assert run_files.load(folder) == done
         assert not (folder / "logs").exists()
 
     def test_runs_of_the_same_second_share_nothing(self, world: World) -> None:
@@ -200,7 +200,7 @@ class TestVerdicts:
     ) -> None:
         done, folder = world.run(body)
         assert (done.verdict, done.reason[: len(reason)]) == (judged, reason)
-        assert run.load(folder) == done
+        assert run_files.load(folder) == done
         assert (folder / "logs").is_dir()
         assert world.did[-6:] == [
             "look",
@@ -238,7 +238,7 @@ class TestVerdicts:
         assert (done.verdict, done.cause) == ("inconclusive", "busy")
         assert done.reason == f"the API is back within 25 s: 27.0 s ({FULL})"
         assert "the API is back within 25 s: 27.0 s (undecided)" in report.junit.xml(done).decode()
-        assert run.load(folder) == done
+        assert run_files.load(folder) == done
 
     @pytest.mark.parametrize(("body", "expected"), [(good, "inconclusive"), (unmet, "failed")])
     def test_a_cluster_that_is_not_healthy_afterwards(
@@ -249,7 +249,7 @@ class TestVerdicts:
         assert done.verdict == expected
         assert "the cluster is not healthy after the drill: last seen: answers" in done.reason
         assert done.events == ()
-        assert run.load(folder) == done
+        assert run_files.load(folder) == done
 
     def test_a_lane_that_never_works(self, world: World) -> None:
         world.answers = False
@@ -271,7 +271,7 @@ class TestVerdicts:
             "the drill broke off: a command failed on lab-control-plane-1"
         )
         assert (done.lanes, done.figures) == ((), ())
-        assert run.load(folder) == done
+        assert run_files.load(folder) == done
 
     def test_a_heal_that_fails(self, world: World) -> None:
         world.broken = engine_gone

@@ -200,7 +200,7 @@ def test_a_long_election_outweighs_the_load_and_is_named(
 def test_the_report_has_the_placement(world: World) -> None:
     placement = {"shop/cart": {"worker-1": 2}}
     run, _ = world.run(begin_with(lambda lab: lab.services.watched.placement.update(placement)))
-    assert run.placement == placement
+    assert run.recorded.placement == placement
 
 
 def test_sampling_goes_on_until_a_watched_service_serves(make: lab_world.Make) -> None:

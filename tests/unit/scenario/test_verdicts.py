@@ -15,7 +15,7 @@ PASSED = report_demo.failover()[0]
 
 def inconclusive(cause: str, reason: str = "a reason") -> Run:
     """A run without a verdict."""
-    return replace(PASSED, verdict="inconclusive", reason=reason, cause=cause)
+    return replace(PASSED, verdict="inconclusive", bare_reason=reason, cause=cause)
 
 
 def test_busy_cores_skip_the_test_with_the_drill_and_the_reason() -> None:

@@ -1,0 +1,220 @@
+"""Store a run in report.json, and its samples in samples/."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict, is_dataclass, replace
+from functools import cache
+from operator import attrgetter
+from pathlib import Path
+from typing import Any, get_args, get_origin, get_type_hints
+
+from kubedrill._renamed import old_parameters
+from kubedrill.config.parts import from_plain
+from kubedrill.results import old_reports
+from kubedrill.results.run import Run, Sample
+
+SCHEMA = 1
+FILE = "report.json"
+
+# The keys of report.json in their order, each with its attribute of a `Run`.
+_ATTRIBUTES = {
+    "drill": "drill",
+    "title": "title",
+    "verdict": "verdict",
+    "reason": "reason",
+    "started": "started",
+    "duration": "duration",
+    "cluster": "cluster",
+    "kubernetes": "kubernetes",
+    "machine": "machine",
+    "phases": "phases",
+    "steps": "steps",
+    "faults": "faults",
+    "events": "events",
+    "lanes": "lanes",
+    "figures": "figures",
+    "requirements": "requirements",
+    "ended": "ended",
+    "targets": "targets",
+    "facts": "facts",
+    "cause": "cause",
+    "notes": "notes",
+    "parts": "software.parts",
+    "cells": "rehearsal.cells",
+    "with_fixes": "rehearsal.with_fixes",
+    "bare_reason": "bare_reason",
+    "failed_requests": "failed_requests",
+    "lanes_in_reason": "lanes_in_reason",
+    "by_cells": "rehearsal.by_cells",
+    "left_out": "rehearsal.left_out",
+    "by_requirements": "by_requirements",
+    "summary": "recorded.summary",
+    "endpoint": "endpoint.name",
+    "holders": "endpoint.holders",
+    "failovers": "endpoint.failovers",
+    "readings": "recorded.readings",
+    "later_controllers": "rehearsal.later_controllers",
+    "overload": "overload",
+    "placement": "recorded.placement",
+    "tasks": "recorded.tasks",
+    "background": "background",
+    "version": "software.version",
+    "command": "invocation.command",
+    "cluster_flags": "invocation.cluster_flags",
+    "previous": "invocation.previous",
+    "plugin": "software.plugin",
+    "omissions": "recorded.omissions",
+    "is_cluster_temporary": "invocation.is_cluster_temporary",
+}
+# Keys that are left out if they are empty.
+_OPTIONAL_KEYS = {
+    "cells",
+    "with_fixes",
+    "failed_requests",
+    "lanes_in_reason",
+    "by_cells",
+    "left_out",
+    "summary",
+    "endpoint",
+    "holders",
+    "failovers",
+    "readings",
+    "later_controllers",
+    "overload",
+    "placement",
+    "tasks",
+    "background",
+    "command",
+    "cluster_flags",
+    "previous",
+    "plugin",
+    "omissions",
+    "is_cluster_temporary",
+}
+# The keys that every release has written, and without which no run can be shown.
+_REQUIRED_TYPES: Mapping[str, type | tuple[type, ...]] = {
+    "drill": str,
+    "title": str,
+    "verdict": str,
+    "reason": str,
+    "started": str,
+    "duration": (int, float),
+    "cluster": dict,
+    "kubernetes": str,
+    "machine": str,
+    "requirements": list,
+}
+
+
+def save(run: Run, folder: Path) -> Path:
+    """Write a run to report.json in a directory, and return that file's path."""
+    content: dict[str, object] = {"schema": SCHEMA}
+    for key, attribute in _ATTRIBUTES.items():
+        value = attrgetter(attribute)(run)
+        if value or key not in _OPTIONAL_KEYS or (key == "by_cells" and run.is_rehearsal):
+            content[key] = value
+    if not run.notes:
+        content["bare_reason"] = ""  # it would repeat `reason`
+    file = folder / FILE
+    file.write_text(json.dumps(content, indent=1, default=asdict) + "\n")
+    return file
+
+
+def load(folder: Path) -> Run:
+    """Return the run whose report.json is in a directory. Any release may have written it.
+
+    Raises:
+        OSError: the file cannot be read.
+        ValueError: the file is no report, or has another schema.
+    """
+    text = (folder / FILE).read_text()
+    try:
+        content = json.loads(text)
+        if not isinstance(content, dict) or content.pop("schema", None) != SCHEMA:
+            raise ValueError(f"{folder}: {FILE} is not of schema {SCHEMA}")
+        _check_types(content)
+        old_reports.upgrade(content)
+        return _build_run(content)
+    except (AttributeError, LookupError, RecursionError, TypeError) as error:
+        raise ValueError(f"{folder}: {FILE} is no report of a run: {error}") from error
+
+
+def _check_types(content: Mapping[str, Any]) -> None:
+    for key, kind in _REQUIRED_TYPES.items():
+        if not isinstance(content.get(key), kind):
+            raise TypeError(f"'{key}' is missing, or has the wrong type")
+
+
+def _build_run(content: dict[str, Any]) -> Run:
+    """Return the run for the keys of a report."""
+    # `Run` derives `reason` and `notes`.
+    reason = content.pop("reason")
+    notes = content.pop("notes", ())
+    if not notes:
+        content["bare_reason"] = reason
+    remarks = [note for note in notes if note != content.get("failed_requests")]
+    parts = from_plain(content.pop("parts", ()))
+
+    fields: dict[str, Any] = {"remarks": remarks}
+    for key, value in content.items():
+        group, _, name = _ATTRIBUTES[key].rpartition(".")
+        owner = fields.setdefault(group, {}) if group else fields
+        owner[name] = value
+    run: Run = from_json(Run, fields)
+    return replace(run, software=replace(run.software, parts=parts))
+
+
+def from_json(kind: Any, value: Any) -> Any:
+    """Convert parsed JSON to the type `kind`, with all dataclasses and tuples within it.
+
+    No value is checked, since a user's drill may have stored any.
+    """
+    if isinstance(kind, type) and is_dataclass(kind):
+        field_types = _get_field_types(kind)
+        fields = {name: from_json(field_types.get(name), value[name]) for name in value}
+        return kind(**fields)
+    if get_origin(kind) is tuple:
+        item_type = get_args(kind)[0]
+        return tuple(from_json(item_type, item) for item in value)
+    if get_origin(kind) is Mapping:
+        _key_type, item_type = get_args(kind)
+        return {key: from_json(item_type, value[key]) for key in value}
+    return value
+
+
+_get_field_types = cache(get_type_hints)
+
+
+@old_parameters(lane="probe")
+def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
+    """Write a probe's samples to samples/PROBE.jsonl, one a line, and return that file's path."""
+    file = samples_file(folder, probe)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text("".join(sample.to_line() for sample in samples))
+    return file
+
+
+@old_parameters(lane="probe")
+def samples_file(folder: Path, probe: str) -> Path:
+    """Return the path of a probe's samples in the directory of a run."""
+    return folder / "samples" / f"{probe}.jsonl"
+
+
+@old_parameters(lane="probe")
+def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
+    """Return the samples that `write_samples` wrote, up to the first line that was cut off.
+
+    Raises:
+        ValueError: a line is JSON, but no sample.
+    """
+    samples = []
+    for line in samples_file(folder, probe).read_text().splitlines():
+        try:
+            samples.append(Sample(**json.loads(line)))
+        except json.JSONDecodeError:
+            break
+        except TypeError as error:
+            raise ValueError(f"{folder}: a line of {probe} is no sample: {error}") from error
+    return tuple(samples)
