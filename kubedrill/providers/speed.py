@@ -9,6 +9,7 @@ import contextlib
 import math
 import os
 import time
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
@@ -16,7 +17,7 @@ from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.docker import docker_host
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers.base import Node
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 
 # The shell benchmark. Emulation slows this loop down by about as much as it slows a Go program.
 _SHELL_LOOP = "i=0; while [ $i -lt 125000 ]; do i=$((i+1)); done"
@@ -65,7 +66,17 @@ def processor_factor(timed: str, name: str) -> float:
     return _to_slowdown(seconds / SHELL_LOOP_SECONDS)
 
 
-def measure_this_machine() -> float:
+def _time_python_benchmark() -> float:
+    began = time.thread_time()
+    number = 0
+    while number < _COUNT:
+        number += 1
+    return time.thread_time() - began
+
+
+def measure_this_machine(
+    benchmark: Callable[[], float] = _time_python_benchmark, clock: Clock = time
+) -> float:
     """Return the slowdown of this host.
 
     Takes 20 ms on real hardware. Only the processor time of this thread counts, so that other work
@@ -77,7 +88,7 @@ def measure_this_machine() -> float:
     def measure_again() -> float:
         nonlocal fastest_seconds
         for _ in range(5):
-            fastest_seconds = min(fastest_seconds, _time_python_benchmark())
+            fastest_seconds = min(fastest_seconds, benchmark())
         return machine_factor(fastest_seconds)
 
     # Stop at the first fast measurement. A timeout only means that the host really is slow.
@@ -88,6 +99,7 @@ def measure_this_machine() -> float:
             within=_MEASURING_SECONDS,
             every=0.2,
             what="a fast processor",
+            clock=clock,
         )
     return machine_factor(fastest_seconds)
 
@@ -110,14 +122,6 @@ def _to_slowdown(ratio: float) -> float:
     if ratio < _MIN_SLOWDOWN:
         return 1.0
     return round(min(ratio, _MAX_SLOWDOWN), 1)
-
-
-def _time_python_benchmark() -> float:
-    began = time.thread_time()
-    number = 0
-    while number < _COUNT:
-        number += 1
-    return time.thread_time() - began
 
 
 def stretch_factor(slow: float) -> float:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from hasty_clock import HastyClock
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.host import facts
@@ -50,7 +51,11 @@ class World:
 
     def provider(self) -> VagrantProvider:
         return VagrantProvider(
-            home=self.home, virsh=FakeVirsh(self), vbox=FakeVirsh(self), kvm=lambda: self.kvm
+            home=self.home,
+            virsh=FakeVirsh(self),
+            vbox=FakeVirsh(self),
+            kvm=lambda: self.kvm,
+            clock=HastyClock(step=60),
         )
 
     def cluster(self, name: str = "lab", subnet: str = SUBNET, **metadata: str) -> VagrantProvider:

@@ -27,7 +27,7 @@ from kubedrill.providers.nodes import sort_by_role_and_number
 from kubedrill.providers.record import PROXY, VERSION
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, Clock, until
 
 # Metadata key of a nested cluster: its host cluster, as HostCluster.to_json writes it.
 HOST = "host-cluster"
@@ -72,7 +72,9 @@ class KubernetesProvider:
         home: Path | None = None,
         host: HostCluster | None = None,
         files: Callable[[], Sequence[Path]] = list,
+        clock: Clock = time,
     ) -> None:
+        self._clock = clock
         self._observer = observer
         self._host = host
         self._list_kubeconfigs = files
@@ -231,8 +233,10 @@ class KubernetesProvider:
         self, cluster: str, location: ClusterLocation, network: NetworkSpec, spec: NodeSpec
     ) -> Node:
         """Wait for a node's pod and for the cluster's proxy, then start the node."""
-        _await_pod(location, f"--field-selector=metadata.name={spec.name}", self._abort_waits)
-        _await_pod(location, f"--selector=app={objects.ENTRANCE}", self._abort_waits)
+        node_selector = f"--field-selector=metadata.name={spec.name}"
+        proxy_selector = f"--selector=app={objects.ENTRANCE}"
+        for selector in (node_selector, proxy_selector):
+            _await_pod(location, selector, self._abort_waits, self._clock)
         if PROXY in network.metadata:
             host_cluster.require_reachable_proxy(network.metadata[PROXY])
         node = PodNode(location, spec.name, spec.role, spec.address, self._observer)
@@ -331,14 +335,16 @@ def _create_object(location: ClusterLocation, manifest: Object) -> None:
     )
 
 
-def _await_pod(location: ClusterLocation, selector: str, abort: threading.Event) -> None:
+def _await_pod(
+    location: ClusterLocation, selector: str, abort: threading.Event, clock: Clock
+) -> None:
     """Wait until a pod runs. Give up early if the same obstacle lasts too long.
 
     Args:
         selector: the flag of kubectl that selects the pod.
         abort: an event that aborts the wait when it is set.
     """
-    watcher = _PodStartWatcher(location, selector, abort)
+    watcher = _PodStartWatcher(location, selector, abort, clock)
     until(
         watcher.read_pods,
         watcher.check_running,
@@ -347,16 +353,20 @@ def _await_pod(location: ClusterLocation, selector: str, abort: threading.Event)
         what="a pod of the cluster",
         transient=(CommandFailed,),
         because=watcher.explain_delay,
+        clock=clock,
     )
 
 
 class _PodStartWatcher:
     """Tracks why a pod does not run yet, and for how long the same obstacle has lasted."""
 
-    def __init__(self, location: ClusterLocation, selector: str, abort: threading.Event) -> None:
+    def __init__(
+        self, location: ClusterLocation, selector: str, abort: threading.Event, clock: Clock
+    ) -> None:
         self._location = location
         self._selector = selector
         self._abort = abort
+        self._clock = clock
         self._waiting_reason = ""
         self._obstacle = ""
         self._obstacle_since = 0.0
@@ -377,8 +387,8 @@ class _PodStartWatcher:
         obstacle = "refusal" if refusal else objects.classify_obstacle(self._waiting_reason)
         if obstacle != self._obstacle:
             self._obstacle = obstacle
-            self._obstacle_since = time.monotonic()
-        seconds = time.monotonic() - self._obstacle_since
+            self._obstacle_since = self._clock.monotonic()
+        seconds = self._clock.monotonic() - self._obstacle_since
         if not obstacle:
             return None
         reason = refusal or self._waiting_reason

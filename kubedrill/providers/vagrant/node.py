@@ -27,7 +27,7 @@ from kubedrill.providers.vagrant.ssh import Ssh, Unreachable
 from kubedrill.providers.vagrant.vagrant_cli import Machines
 from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, format_command_line
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 
 # Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
 # gives one service.
@@ -43,10 +43,13 @@ SET_CLOCK_FROM_RTC = 'date --utc --set "@$(cat /sys/class/rtc/rtc0/since_epoch)"
 class VagrantNode(NamedNode):
     """Node that is a VM. `folder` is the cluster's directory."""
 
-    def __init__(self, folder: Path, vm: Vm, hypervisor: Hypervisor, observer: Observer) -> None:
+    def __init__(
+        self, folder: Path, vm: Vm, hypervisor: Hypervisor, observer: Observer, clock: Clock = time
+    ) -> None:
         super().__init__(vm.name, vm.role, vm.address, observer)
         self._directory = folder
         self._vm = vm
+        self._clock = clock
         self._hypervisor = hypervisor
         # A new VM accepts only the box's key, until `apply_identity` replaces it with the cluster's
         # key.
@@ -150,6 +153,7 @@ class VagrantNode(NamedNode):
                 within=STOP_TIMEOUT,
                 every=0.5,
                 what=f"the shutdown of {self.name}",
+                clock=self._clock,
             )
         self._ssh.disconnect()
         if self.state() != "stopped":
@@ -271,6 +275,7 @@ class VagrantNode(NamedNode):
                 every=1,
                 what=f"the boot of {self.name}",
                 transient=(Unreachable, CommandFailed),
+                clock=self._clock,
             )
         except TimedOut as error:
             raise TimedOut(

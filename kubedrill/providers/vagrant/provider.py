@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shutil
+import time
 from collections.abc import Callable, Mapping, Sequence
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -29,7 +30,7 @@ from kubedrill.providers.vagrant.virtualbox import VBox
 from kubedrill.system import parallel, paths, shell
 from kubedrill.system.locks import file_lock
 from kubedrill.system.parallel import Future
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 
 # Metadata key of the cluster's driver, and its possible values.
 DRIVER = "vm-driver"
@@ -56,9 +57,11 @@ class VagrantProvider:
         virsh: Hypervisor | None = None,
         vbox: Hypervisor | None = None,
         kvm: Callable[[], facts.Kvm] = vm_drivers.kvm,
+        clock: Clock = time,
     ) -> None:
         self._observer = observer
         self._kvm = kvm
+        self._clock = clock
         self._libvirt = virsh or Virsh()
         self._vbox = vbox or VBox()
         self._home = home or paths.state() / "vagrant"
@@ -149,7 +152,9 @@ class VagrantProvider:
             _require_no_ports_or_mounts(spec)
             with state.changing(directory) as stored:
                 stored.add(vm)
-            node = VagrantNode(directory, vm, self._hypervisor(stored.cluster), self._observer)
+            node = VagrantNode(
+                directory, vm, self._hypervisor(stored.cluster), self._observer, self._clock
+            )
         except KubedrillError as error:
             raise _build_creation_error(spec, error) from error
         try:
@@ -173,7 +178,8 @@ class VagrantProvider:
         vm_cluster = state.load(directory)
         hypervisor = self._hypervisor(vm_cluster)
         return sort_by_role_and_number(
-            VagrantNode(directory, vm, hypervisor, self._observer) for vm in vm_cluster.vms
+            VagrantNode(directory, vm, hypervisor, self._observer, self._clock)
+            for vm in vm_cluster.vms
         )
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
@@ -214,7 +220,7 @@ class VagrantProvider:
         # Keep the VMs that match the checkpoint, and only swap their disks. Recreate the others.
         reusable = [vm for vm in current.vms if vm in saved.vms and hypervisor.exists(vm.domain)]
         for vm in current.vms:
-            node = VagrantNode(directory, vm, hypervisor, self._observer)
+            node = VagrantNode(directory, vm, hypervisor, self._observer, self._clock)
             if vm not in reusable:
                 node.remove()
             elif node.state() != "stopped":

@@ -22,7 +22,6 @@ from kubedrill.faults.model import Action, Command, Fault, Plan
 from kubedrill.faults.undo import older_entries
 from kubedrill.faults.undo.steps import KeepEdits, KeepObjects, RunsAsWritten
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
-from kubedrill.system import paths
 
 API, MARK = "kube-apiserver", "0badcafe"
 FILE = f"kubernetes/manifests/{API}.yaml"
@@ -63,7 +62,7 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
         "_RESTORE_ORIGINALS",
         f"[ -d {selfhosting.HOME}/as-found ] || exit 0\n{restore}",
     )
-    monkeypatch.setattr(paths, "state", lambda: tmp_path)
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     return node
 
 

@@ -17,7 +17,6 @@ from bash_streams import frame
 
 from kubedrill.errors import CommandFailed, DaemonUnavailable
 from kubedrill.providers.base import File
-from kubedrill.providers.docker.commands import shells as docker_shells
 from kubedrill.providers.docker.commands.shells import Shell, Shells
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerNode
@@ -42,6 +41,13 @@ def answered(status: int, out: bytes = b"", err: bytes = b"") -> Callable[[Asked
     return lambda asked: asked.says(1, out, status) + asked.says(2, err)
 
 
+class ImpatientSocket(socket.socket):
+    """A connection on which a moment counts as a long silence."""
+
+    def settimeout(self, _seconds: float | None, /) -> None:
+        super().settimeout(0.02)
+
+
 @dataclass
 class World:
     """Containers with shells: each is a thread at the other end of a socket."""
@@ -52,6 +58,7 @@ class World:
     ended: list[str] = field(default_factory=list)
     there: list[socket.socket] = field(default_factory=list)
     threads: list[threading.Thread] = field(default_factory=list)
+    socket_class: type[socket.socket] = socket.socket
 
     def open(self, name: str, environment: Mapping[str, str]) -> socket.socket | None:
         """What Shells opens them by."""
@@ -62,7 +69,7 @@ class World:
         self.there.append(there)
         self.threads.append(threading.Thread(target=self._serve, args=(name, there), daemon=True))
         self.threads[-1].start()
-        return here
+        return self.socket_class(fileno=here.detach())
 
     def join(self) -> None:
         """Wait until all have ended."""
@@ -165,10 +172,8 @@ class TestOne:
         assert shell.run(["x"]) == Result(0, "now\n", "")
         assert not shell.is_idle()
 
-    def test_after_a_long_silence_it_is_looked_at(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(docker_shells, "_SILENCE_SECONDS", 0.02)
+    def test_after_a_long_silence_it_is_looked_at(self, world: World) -> None:
+        world.socket_class = ImpatientSocket
         over, looks = threading.Event(), list[int]()
 
         def look() -> None:
@@ -180,8 +185,8 @@ class TestOne:
         assert self.shell(world).run(["x"], look=look) == Result(0, "", "")
         assert len(looks) >= 2
 
-    def test_a_look_can_end_the_wait(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(docker_shells, "_SILENCE_SECONDS", 0.02)
+    def test_a_look_can_end_the_wait(self, world: World) -> None:
+        world.socket_class = ImpatientSocket
         over = threading.Event()
 
         def look() -> None:
@@ -277,10 +282,8 @@ class TestAll:
             shells.mark_booted("a")
             assert shells.run("a", ["x"], {}) is not None
 
-    def test_one_whose_wait_ended_is_not_taken_again(
-        self, world: World, shells: Shells, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(docker_shells, "_SILENCE_SECONDS", 0.02)
+    def test_one_whose_wait_ended_is_not_taken_again(self, world: World, shells: Shells) -> None:
+        world.socket_class = ImpatientSocket
         over = threading.Event()
 
         def look() -> None:

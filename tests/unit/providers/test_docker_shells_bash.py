@@ -11,7 +11,6 @@ from typing import Any, cast
 import pytest
 from bash_streams import Bash
 
-from kubedrill.providers.docker.commands import shells
 from kubedrill.providers.docker.commands.shells import Shell
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
@@ -33,9 +32,8 @@ class Cut:
 
 
 @pytest.fixture
-def bash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shell]:
-    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/stdin-$$")
-    made = Shell(Bash(tmp_path / "bash").stream)
+def bash(tmp_path: Path) -> Iterator[Shell]:
+    made = Shell(Bash(tmp_path / "bash").stream, f"{tmp_path}/stdin-$$")
     yield made
     made.close()
 
@@ -103,23 +101,22 @@ def test_what_a_process_that_is_left_says_later_is_not_the_next_one_s(
     assert bash.run(["echo", "next"]) == Result(0, "next\n", "")
 
 
-def test_where_there_is_no_room_for_its_input_it_does_not_begin(
-    bash: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/no-such-folder/stdin")
+def test_where_there_is_no_room_for_its_input_it_does_not_begin(tmp_path: Path) -> None:
+    bash = Shell(Bash(tmp_path / "bash").stream, f"{tmp_path}/no-such-folder/stdin")
     result = bash.run(["touch", f"{tmp_path}/ran"], f"touch {tmp_path}/misread\n".encode() * 20_000)
     assert result is not None
     assert result.status == 1
     assert "did not fit" in result.stderr
     assert [path.name for path in tmp_path.iterdir()] == ["bash"]
     assert bash.run(["true"]) is None, "it is over"
+    bash.close()
 
 
-def test_input_that_does_not_arrive_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/stdin-$$")
+def test_input_that_does_not_arrive_whole(tmp_path: Path) -> None:
     stream = Bash(tmp_path / "bash").stream
     text = b"x" * 100_000
-    result = Shell(cast(socket.socket, Cut(stream, 50_000))).run(["touch", f"{tmp_path}/ran"], text)
+    bash = Shell(cast(socket.socket, Cut(stream, 50_000)), f"{tmp_path}/stdin-$$")
+    result = bash.run(["touch", f"{tmp_path}/ran"], text)
     assert result is not None
     assert (result.status, result.stderr) == (
         1,
@@ -158,8 +155,7 @@ def test_what_takes_its_input_over_is_killed(
     (programs / "head").write_text("#!/bin/sh\n/usr/bin/head --bytes 5\nkill -KILL $$\n")
     (programs / "head").chmod(0o755)
     monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
-    monkeypatch.setattr(shells, "_STDIN_FILE", f"{tmp_path}/stdin-$$")
-    bash = Shell(Bash(tmp_path / "bash").stream)
+    bash = Shell(Bash(tmp_path / "bash").stream, f"{tmp_path}/stdin-$$")
     result = bash.run(["touch", f"{tmp_path}/ran"], f"12345\ntouch {tmp_path}/misread\n".encode())
     assert result is not None
     assert result.status == 1

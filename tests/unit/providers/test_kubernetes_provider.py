@@ -8,12 +8,12 @@ from __future__ import annotations
 import json
 import shlex
 import threading
-import time
 from pathlib import Path
 from typing import Any
 
 import fake_kubectl
 import pytest
+from hasty_clock import HastyClock
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
@@ -112,21 +112,19 @@ class TestAPodWithoutRoom:
         )
         return provider
 
-    def test_is_waited_for_while_the_hosts_may_get_another_node(
-        self, full: KubernetesProvider, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr("kubedrill.providers.kubernetes.provider._ROOM_SECONDS", 1.0)
-        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER_SECONDS", 0.5)
-        monkeypatch.setattr("kubedrill.system.wait._DIAGNOSE_EVERY_SECONDS", 0.1)
-        began = time.monotonic()
+    @pytest.mark.usefixtures("full")
+    def test_is_waited_for_while_the_hosts_may_get_another_node(self, tmp_path: Path) -> None:
+        clock = HastyClock(step=60)
+        provider = KubernetesProvider(home=tmp_path / "labs", clock=clock)
         with pytest.raises(KubedrillError) as caught:
-            full.create_node("lab", self.WORKER)
+            provider.create_node("lab", self.WORKER)
         assert "big has no room for a node" in str(caught.value)
         assert "3 Insufficient memory" in str(caught.value)
-        assert time.monotonic() - began >= 1
+        assert 300 <= clock.monotonic() < 900, "for five minutes, and not until its time limit"
 
+    @pytest.mark.usefixtures("full")
     def test_that_the_host_cluster_refuses_is_explained(
-        self, full: KubernetesProvider, monkeypatch: pytest.MonkeyPatch
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         said = "pods is forbidden: unable to validate against any security context constraint"
         event = json.dumps({"kind": "List", "items": [{"message": said}]})
@@ -138,11 +136,9 @@ class TestAPodWithoutRoom:
             *" events "*) echo {shlex.quote(event)} ;;
         esac""",
         )
-        monkeypatch.setattr("kubedrill.providers.kubernetes.provider._REFUSAL_SECONDS", 0)
-        monkeypatch.setattr("kubedrill.system.wait._HOPELESS_AFTER_SECONDS", 0.5)
-        monkeypatch.setattr("kubedrill.system.wait._DIAGNOSE_EVERY_SECONDS", 0.1)
+        provider = KubernetesProvider(home=tmp_path / "labs", clock=HastyClock(step=60))
         with pytest.raises(KubedrillError) as caught:
-            full.create_node("lab", self.WORKER)
+            provider.create_node("lab", self.WORKER)
         assert "big refuses pods of the cluster" in str(caught.value)
         assert said in str(caught.value)
 

@@ -11,7 +11,6 @@ from vm_world import World
 
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.providers.vagrant import node as vagrant_node
 from kubedrill.providers.vagrant import provider as vagrant
 from kubedrill.providers.vagrant.serial_console import BootStopped
 
@@ -71,11 +70,8 @@ def test_any_other_failure_of_vagrant_shows_the_console(world: World) -> None:
 @pytest.mark.parametrize(
     ("text", "error"), [(DEAD_ENDS["its initramfs"], BootStopped), ("Loading\n", TimedOut)]
 )
-def test_a_later_boot_that_fails(
-    world: World, monkeypatch: pytest.MonkeyPatch, text: str, error: type[Exception]
-) -> None:
+def test_a_later_boot_that_fails(world: World, text: str, error: type[Exception]) -> None:
     node = world.node()
-    monkeypatch.setattr(vagrant_node, "BOOT_TIMEOUT", 0.05)
     world.reachable = False
     console_of(world).write_text(text)
     with pytest.raises(error, match=f"console: {text[:6]}"):

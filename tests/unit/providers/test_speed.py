@@ -7,6 +7,7 @@ from collections.abc import Callable
 import pytest
 import yaml
 from fake_provider import FakeProvider
+from hasty_clock import HastyClock
 from rendering import ADDRESSES, KEYS, V2
 
 from kubedrill.bootstrap import kubeadm_config, slow_nodes
@@ -41,13 +42,9 @@ def test_this_machine_is_measured() -> None:
 
 
 @pytest.mark.parametrize(("later", "expected"), [(0.004, 1.0), (0.016, 5.0)])
-def test_a_moment_without_cores_makes_no_slow_machine(
-    monkeypatch: pytest.MonkeyPatch, later: float, expected: float
-) -> None:
+def test_a_moment_without_cores_makes_no_slow_machine(later: float, expected: float) -> None:
     times = iter([0.03] * 5)
-    monkeypatch.setattr(speed, "_time_python_benchmark", lambda: next(times, later))
-    monkeypatch.setattr(speed, "_MEASURING_SECONDS", 0.3)
-    assert speed.measure_this_machine() == expected
+    assert speed.measure_this_machine(lambda: next(times, later), HastyClock(step=1)) == expected
 
 
 @pytest.mark.parametrize(

@@ -123,19 +123,15 @@ class TestStates:
         node.stop()
         assert node.state() == "stopped"
 
-    def test_one_whose_shutdown_hangs_is_switched_off(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(vagrant_node, "STOP_TIMEOUT", 0)
+    def test_one_whose_shutdown_hangs_is_switched_off(self, world: World) -> None:
         world.shuts_down = False
         node = world.node()
         node.stop()
         assert node.state() == "stopped"
 
-    def test_a_start_waits_for_ssh(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_start_waits_for_ssh(self, world: World) -> None:
         node = world.node()
         node.kill()
-        monkeypatch.setattr(vagrant_node, "BOOT_TIMEOUT", 0.05)
         world.reachable = False
         with pytest.raises(KubedrillError, match="the boot of lab-worker-1"):
             node.start()

@@ -33,8 +33,9 @@ _SILENCE_SECONDS = 60.0
 class Shell:
     """Long-lived bash process in a container, with `stream` connected to its standard streams."""
 
-    def __init__(self, stream: socket.socket) -> None:
+    def __init__(self, stream: socket.socket, stdin_file: str = _STDIN_FILE) -> None:
         self._stream = stream
+        self._stdin_file = stdin_file
         self._stream.settimeout(_SILENCE_SECONDS)
         self._unparsed = b""
         self._is_usable = True
@@ -78,7 +79,8 @@ class Shell:
         # The shell prints this random token before and after the command's output.
         mark = secrets.token_hex(16)
         try:
-            self._stream.sendall(_build_script(argv, stdin, mark) + (stdin or b""))
+            script = _build_script(argv, stdin, self._stdin_file, mark)
+            self._stream.sendall(script + (stdin or b""))
         except OSError:
             self._is_usable = False
             return None
@@ -247,7 +249,7 @@ class Shells:
     forget = OldName("close_shells_of")
 
 
-def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
+def _build_script(argv: Sequence[str], stdin: bytes | None, stdin_file: str, mark: str) -> bytes:
     """Return the bash code that runs a command and prints `mark` around its output.
 
     The code is enclosed in braces, so that bash runs nothing if only a part of it arrives.
@@ -261,14 +263,13 @@ def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
     else:
         # Save the input in a file. `tee` consumes all input even if /run is full.
         save_input = (
-            f"(set -o pipefail; umask 077; head --bytes {len(stdin)} "
-            f"| tee {_STDIN_FILE} >/dev/null)"
+            f"(set -o pipefail; umask 077; head --bytes {len(stdin)} | tee {stdin_file} >/dev/null)"
         )
         # `read -t 0` succeeds only at end of file, which means that the input was cut off.
         is_input_complete = "! read -t 0"
-        run_with_input = _in_subshell(f"rm {_STDIN_FILE}; {run}", stdin_file=_STDIN_FILE)
+        run_with_input = _in_subshell(f"rm {stdin_file}; {run}", stdin_file=stdin_file)
         report_failure = (
-            f"status=1; rm -f {_STDIN_FILE}; "
+            f"status=1; rm -f {stdin_file}; "
             "echo 'the input was cut off, or did not fit into /run' >&2"
         )
         # After a failure the shell exits, so that it never runs leftover input as commands.
