@@ -21,6 +21,7 @@ from kubedrill.judge.measurement import Measurement
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.run import (
+    EndpointRecord,
     Failover,
     ProbeFigures,
     ProbeInfo,
@@ -138,7 +139,7 @@ def test_the_table_of_failovers_tells_a_recovery_after_the_undo_from_none() -> N
     assert failovers.list_tables(run) == []
     whole = replace(undone, when="third", is_return=False)
     ((columns, rows),) = failovers.list_tables(
-        replace(run, failovers=(stuck, undone, stuck, whole, stuck))
+        replace(run, endpoint=EndpointRecord(failovers=(stuck, undone, stuck, whole, stuck)))
     )
     assert columns == ("fault", "new connections", "kept connections", "watches", "verdict")
     assert rows == [
