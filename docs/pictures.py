@@ -62,7 +62,7 @@ def run_failover(chrome: Chrome) -> Path:
     """Run ha-failover, and photograph the dashboard while etcd has no quorum."""
     hub = Hub()
     feed = Feed(cluster.local_platform(Console()).provider, NAME, paths.state() / "runs", hub)
-    with Server(hub, 0) as server, parallel.Pool(2) as pool:
+    with Server(hub, 0) as server, parallel.ThreadPool(2) as pool:
         feed.start()
         pool.start(server.serve_forever, 0.1)
         try:

@@ -53,7 +53,7 @@ class _State:
         late_dns_installs: holds the installation of CoreDNS, if that waits for Ready workers.
     """
 
-    pool: parallel.Pool
+    pool: parallel.ThreadPool
     publish: Callable[[str], str]
     first_key: str
     further_keys: list[str]
@@ -167,7 +167,7 @@ class BringUp:
 
         first_key, *further_keys = self._list_control_planes_joined_first()
         worker_keys = [key for key in self.spec.node_keys() if key.startswith("worker")]
-        pool = parallel.Pool()
+        pool = parallel.ThreadPool()
         state = _State(pool, publish, first_key, further_keys, worker_keys)
         try:
             with self.provider.kept_open():
@@ -187,7 +187,7 @@ class BringUp:
     def create_bare_nodes(self) -> None:
         """Create all nodes and prepare them for kubeadm, which a learner runs."""
         balancer_keys = [BALANCER] if self.spec.control_planes > 1 else []
-        with self.provider.kept_open(), parallel.Pool() as pool:
+        with self.provider.kept_open(), parallel.ThreadPool() as pool:
             boots = self._begin_boots(pool, [*balancer_keys, *self.spec.node_keys()])
             for key, boot in boots.items():
                 node = boot.result()
@@ -442,7 +442,7 @@ class BringUp:
         ):
             return
         await_dns_nodes(context, state.api, keys)
-        with context.step("CoreDNS"), parallel.Pool() as pool:
+        with context.step("CoreDNS"), parallel.ThreadPool() as pool:
             phase = pool.start(
                 context.run_kubeadm,
                 leader,
@@ -484,7 +484,7 @@ class BringUp:
         )
 
     def _begin_boots(
-        self, pool: parallel.Pool, keys: Iterable[str], after: threading.Event | None = None
+        self, pool: parallel.ThreadPool, keys: Iterable[str], after: threading.Event | None = None
     ) -> dict[str, Future[Node]]:
         """Boot nodes in the background, once the event `after` is set.
 

@@ -239,7 +239,7 @@ class Builder:
         compiled = [part for part in missing_parts if part.origin == COMPILED]
         prebuilt = [part for part in missing_parts if part.origin != COMPILED]
         # Three more workers: for the base image, the base layers and the node image.
-        with parallel.Pool(len(missing_parts) + 3, kills_commands=True) as workers:
+        with parallel.ThreadPool(len(missing_parts) + 3, kills_commands=True) as workers:
             base = workers.start(self._ensure_base)
             fetches = {part.name: workers.start(self._fetch, part, base) for part in prebuilt}
             steps = [*fetches.values(), workers.start(self._collect_base_layers, base)]

@@ -30,7 +30,7 @@ def gather(
     Args:
         control_planes: nodes from which the API may be read. The first one that responds is used.
     """
-    with parallel.Pool(8) as pool:
+    with parallel.ThreadPool(8) as pool:
         api_facts = pool.start(_inspect_api, nodes, control_planes)
         inspected_nodes = parallel.results(pool.start_each(_inspect_node, nodes))
         return inspected_nodes, api_facts.result()

@@ -22,7 +22,7 @@ from kubedrill.system import parallel
 _CACHE_SECONDS = 5.0
 # How much of a proxy's error response is read to find the reason.
 _REASON_BYTES = 1000
-_resolver = parallel.Pool(4, name="resolver")
+_resolver = parallel.ThreadPool(4, name="resolver")
 # For each host name: when it was resolved, and its addresses.
 _address_cache: dict[str, tuple[float, list[str]]] = {}
 # Linux's ephemeral ports, and the number of the next one that `_connect_from_fresh_port` tries.

@@ -1,11 +1,11 @@
-"""Run calls in threads: `each` for many at once, and `Pool` or `start` beside the caller.
+"""Run calls in threads: `each` for many at once, and `ThreadPool` or `start` beside the caller.
 
 Errors: a failed call never stops another. Once all have ended, the error of the first in the given
 order is raised, and the others are dropped; `failures` returns them all instead.
 
 Ctrl-C, or any other exception in the caller: no further call begins, and the running ones are
 waited for, so that no clean-up meets a thread that still changes a node. Another Ctrl-C ends that
-wait. Only `start` and `Pool.abandon` leave calls running.
+wait. Only `start` and `ThreadPool.abandon` leave calls running.
 
 A thread does not inherit its caller's context variables.
 """
@@ -35,7 +35,7 @@ def each(
     function: Callable[[_Item], _T], items: Iterable[_Item], *, limit: int = _DEFAULT_LIMIT
 ) -> list[_T]:
     """Call a function for all items, `limit` at a time, and return the results in their order."""
-    with Pool(limit) as pool:
+    with ThreadPool(limit) as pool:
         return results(pool.start_each(function, items))
 
 
@@ -56,7 +56,7 @@ def failures(
 
 def start(function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> Future[_T]:
     """Begin a call in a thread of its own, for which only the end of this process waits."""
-    pool = Pool(1)
+    pool = ThreadPool(1)
     call = pool.start(function, *args, **kwargs)
     call.add_done_callback(lambda _: pool.abandon())
     return call
@@ -75,7 +75,7 @@ def await_end(calls: Iterable[Future[Any]], seconds: float | None = None) -> boo
     return not concurrent.futures.wait(unfinished, seconds).not_done
 
 
-class Pool:
+class ThreadPool:
     """Up to `limit` threads that work beside the caller. A `with` block waits for them at its end.
 
     The error of a call is raised only to whoever reads its result.
@@ -99,7 +99,7 @@ class Pool:
         self._stop_callbacks: list[Callable[[], object]] = []
         self._is_abandoned = False
 
-    def __enter__(self) -> Pool:
+    def __enter__(self) -> ThreadPool:
         return self
 
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
@@ -168,5 +168,5 @@ def stoppable(stop: Callable[[], object]) -> contextlib.AbstractContextManager[N
     Raises:
         CancelledError: the call was aborted.
     """
-    pool: Pool | None = getattr(_thread_local, "pool", None)
+    pool: ThreadPool | None = getattr(_thread_local, "pool", None)
     return pool._registering_stop(stop) if pool else contextlib.nullcontext()

@@ -111,7 +111,7 @@ def _run_to_end(
     timeout: float | None,
     sink: TextIO | None,
 ) -> Result:
-    """Run a command like subprocess.run, but let a `parallel.Pool` kill it.
+    """Run a command like subprocess.run, but let a `parallel.ThreadPool` kill it.
 
     In such a pool, the command gets its own process group, so that its children end with it.
     """

@@ -106,7 +106,7 @@ def test_they_are_shared_while_they_are_kept_and_gone_afterwards(
 
 
 def test_a_node_that_dies_under_a_command_ends_it(subject: Node, apart: Place) -> None:
-    with apart.provider.kept_open(), parallel.Pool(1) as pool:
+    with apart.provider.kept_open(), parallel.ThreadPool(1) as pool:
         subject.run(["true"])
         assert subject.run(SHELLS).stdout
         running = pool.start(

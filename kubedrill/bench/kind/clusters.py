@@ -102,7 +102,7 @@ class Kind:
         file.write_text(config.build_cluster_config(spec, self.image, facts.cgroup_version()))
         create = ("create", "cluster", "--config", str(file), "--retain", "--wait", "0s")
         # Run kind in a thread, so that flannel can be applied while kind is still working.
-        with parallel.Pool() as pool:
+        with parallel.ThreadPool() as pool:
             creation = pool.start(self._run_kind, *create, within=_CREATE_TIMEOUT)
             try:
                 api = self._install_flannel(spec, creation)

@@ -174,7 +174,7 @@ def cluster_status(
             node, has_etcd_member=node in etcd_nodes, timeout=cluster.limit(_RESPONSE_SECONDS)
         )
 
-    with parallel.Pool() as pool:
+    with parallel.ThreadPool() as pool:
         # The nodes are checked in the background while this thread reads the API.
         checks = pool.start_each(check_node, nodes_to_check)
         status = _build_status(cluster, states, _read_api(cluster, states, also))

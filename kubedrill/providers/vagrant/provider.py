@@ -287,7 +287,7 @@ class VagrantProvider:
                 # Create VirtualBox VMs one at a time, as Vagrant itself does. If they were created
                 # in parallel, each would get its own host-only network.
                 stack.enter_context(file_lock(paths.state() / "virtualbox.lock"))
-            pool = stack.enter_context(parallel.Pool())
+            pool = stack.enter_context(parallel.ThreadPool())
             is_box_ready = is_virtualbox or hypervisor.has_volume(f"{vm.box}_vagrant_box_image")
             if is_box_ready:
                 vagrant_up = pool.start(machines.up, vm.name)

@@ -143,7 +143,7 @@ class Helm:
         flags.append(f"--kubeconfig={self._directory / 'kubeconfig'}")
         helm = [rendering.find_helm(), verb, *flags, *rest]
         command = ["sh", "-c", _WATCHDOG_SCRIPT, str(pid_file), *helm]
-        with parallel.Pool() as pool:
+        with parallel.ThreadPool() as pool:
             result = pool.start(shell.run, command, env=self._environment, check=False)
             try:
                 yield result

@@ -139,7 +139,7 @@ def _get_cluster_with_images(
     """
     with (
         contextlib.ExitStack() as open_files,
-        parallel.Pool(_PARALLEL_IMAGES) as background,
+        parallel.ThreadPool(_PARALLEL_IMAGES) as background,
     ):
         read_image = partial(_read_image, console, open_files)
         # Read the images of `--image` first, so that a missing one fails before a cluster

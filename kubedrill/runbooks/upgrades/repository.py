@@ -31,7 +31,7 @@ def url_for_version(version: str) -> str:
 @contextlib.contextmanager
 def starting(jump_host: Node, offer: UpgradeOffer | None) -> Iterator[None]:
     """Run `serve` during this context, if there is an upgrade."""
-    with parallel.Pool() as pool:
+    with parallel.ThreadPool() as pool:
         serving = pool.start(serve, jump_host, offer) if offer else None
         yield
         if serving:

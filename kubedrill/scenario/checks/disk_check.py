@@ -211,7 +211,7 @@ class DiskCheck:
             return False
 
         write_seconds = []
-        with parallel.Pool(len(self._servers)) as pool:
+        with parallel.ThreadPool(len(self._servers)) as pool:
             # The threads watch the API servers while this thread writes.
             watches = pool.start_each(becomes_unready, self._servers)
             began_at = lab.now()

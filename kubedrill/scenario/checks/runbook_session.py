@@ -184,7 +184,7 @@ class RunbookSession:
             key = self._shorten_node_name(node.name)
             nodes.append(InventoryNode(node.name, key, node.role, node.address))
         # Loading may build the image of Ansible, for which Ctrl-C should not have to wait.
-        with parallel.Pool(kills_commands=True) as pool:
+        with parallel.ThreadPool(kills_commands=True) as pool:
             loading_future = pool.start(
                 loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
             )
@@ -197,7 +197,7 @@ class RunbookSession:
     def _serve_upgrade(self, upgrade: UpgradeOffer) -> None:
         """Make the packages and images of the new version available to the nodes."""
         lab = self._lab
-        with parallel.Pool() as pool:
+        with parallel.ThreadPool() as pool:
             apt = pool.start(repository.configure_apt, self.jump_host.node, self.servers, upgrade)
             unchanged_components = images.offer_to_kubeadm(
                 lab.cluster, self.jump_host.node, upgrade

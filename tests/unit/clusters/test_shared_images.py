@@ -119,7 +119,7 @@ def test_links_are_listed_while_snapshots_are_removed(
     (tmp_path / "own" / "fs").mkdir(parents=True)
     make_snapshot(tmp_path / "kept", "kept")
     numbers = itertools.count()
-    with parallel.Pool(1) as pool:
+    with parallel.ThreadPool(1) as pool:
         listed = pool.start(lambda: [shared_images.list_linked(LocalNode()) for _ in range(100)])
         while not listed.done():
             # containerd never uses a number twice.

@@ -71,7 +71,7 @@ def test_a_pod_that_is_removed_waits_for_nothing(plugin: Run) -> None:
 
 
 def test_after_a_boot_it_waits_for_the_lease(plugin: Run, tmp_path: Path) -> None:
-    with parallel.Pool(1) as pool:
+    with parallel.ThreadPool(1) as pool:
         said = pool.start(plugin, "ADD", 600)
         with pytest.raises(TimeoutError):
             said.result(0.3)

@@ -82,7 +82,7 @@ def test_it_waits_where_it_is_held(script: Run, tmp_path: Path) -> None:
     put(tmp_path, join_phases.HOLD_KUBELET_MARKER)
     turn = tmp_path / "run/kubedrill-turn"
 
-    with parallel.Pool(1) as pool:
+    with parallel.ThreadPool(1) as pool:
         running = pool.start(script)
         with pytest.raises(TimedOut):
             until(

@@ -111,7 +111,7 @@ def test_a_kubectl_at_the_same_time_loses_nothing(config: Path) -> None:
         for number in range(20):
             kubeconfig.merge_into(config, f"c{number}", ADMIN, SERVER)
 
-    with parallel.Pool(2) as pool:
+    with parallel.ThreadPool(2) as pool:
         for future in [pool.start(kubectl), pool.start(kubedrill)]:
             future.result()
     expected = {f"k{number}" for number in range(20)} | {
@@ -144,7 +144,7 @@ def test_a_foreign_lock_is_waited_for_and_never_removed(mark: str, config: Path)
 def test_a_lock_that_is_let_go_in_time_is_no_error(config: Path) -> None:
     lock = config.with_name("config.lock")
     lock.touch()
-    with parallel.Pool(1) as pool:
+    with parallel.ThreadPool(1) as pool:
         merging = pool.start(kubeconfig.merge_into, config, "lab", ADMIN, SERVER)
         with pytest.raises(TimeoutError):
             merging.result(timeout=0.2)
@@ -158,7 +158,7 @@ def test_a_lock_that_is_let_go_in_time_is_no_error(config: Path) -> None:
 def test_another_kubedrill_that_takes_too_long_is_named(config: Path) -> None:
     with (
         kubeconfig_lock.hold_lock(config),
-        parallel.Pool(1) as pool,
+        parallel.ThreadPool(1) as pool,
         pytest.raises(Busy, match=f"process {os.getpid()} holds it"),
     ):
         pool.start(kubeconfig.merge_into, config, "lab", ADMIN, SERVER).result()

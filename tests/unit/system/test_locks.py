@@ -78,7 +78,7 @@ def test_only_the_clean_up_of_an_ended_command_is_awaited(
             is_held.set()
             threading.Event().wait(0.5)
 
-    with parallel.Pool() as pool:
+    with parallel.ThreadPool() as pool:
         pool.start(clean_up)
         assert is_held.wait(10)
         with (

@@ -129,7 +129,7 @@ def test_ctrl_c_at_the_end_of_a_block_waits_too() -> None:
         press_ctrl_c()
         linger()
 
-    with pytest.raises(KeyboardInterrupt), parallel.Pool() as pool:
+    with pytest.raises(KeyboardInterrupt), parallel.ThreadPool() as pool:
         call = pool.start(change)
     assert call.done()
 
@@ -161,7 +161,7 @@ def test_an_error_in_a_block_begins_nothing_new_and_waits_for_what_runs() -> Non
         linger()
 
     def fail_meanwhile() -> None:
-        with parallel.Pool(1) as pool:
+        with parallel.ThreadPool(1) as pool:
             calls.extend(pool.start_each(change, range(2)))
             assert has_begun.wait(PATIENCE)
             raise KubedrillError("the caller's")
@@ -174,7 +174,7 @@ def test_an_error_in_a_block_begins_nothing_new_and_waits_for_what_runs() -> Non
 
 
 def test_a_block_waits_for_its_calls_and_leaves_their_errors_to_the_reader() -> None:
-    with parallel.Pool(1) as pool:
+    with parallel.ThreadPool(1) as pool:
         failed = pool.start(shell.run, ["false"])
         said = pool.start(shell.run, ["sh", "-c", "sleep 0.1; echo done"])
     assert said.result(timeout=0).stdout == "done\n"
@@ -183,7 +183,7 @@ def test_a_block_waits_for_its_calls_and_leaves_their_errors_to_the_reader() -> 
 
 def test_an_abandoned_pool_begins_nothing_new_and_waits_for_nothing() -> None:
     may_end = threading.Event()
-    pool = parallel.Pool(1)
+    pool = parallel.ThreadPool(1)
     hanging, queued = pool.start_each(may_end.wait, [PATIENCE, PATIENCE])
     until(hanging.running, bool, within=PATIENCE, every=0.01, what="the first call")
     pool.abandon()
@@ -220,7 +220,7 @@ def test_ctrl_c_can_kill_a_command_with_its_children(tmp_path: Path) -> None:
             shell.run(command)  # one that begins after Ctrl-C is killed, too
 
     def interrupted() -> None:
-        with parallel.Pool(kills_commands=True) as pool:
+        with parallel.ThreadPool(kills_commands=True) as pool:
             calls.append(pool.start(run_twice))
             until(begun.exists, lambda there: (there, "not begun"), within=30, what="the command")
             raise KeyboardInterrupt

@@ -92,7 +92,7 @@ class DockerCheckpoints:
             self._docker.commit(name, _checkpoint_image(cluster, checkpoint, name), labels)
 
         any_container = next(iter(containers.values()))
-        with parallel.Pool(8) as pool:
+        with parallel.ThreadPool(8) as pool:
             copying = pool.start(self.copy, cluster, str(any_container["Image"]), copies)
             parallel.results(pool.start_each(commit, containers))
             return copying.result()
