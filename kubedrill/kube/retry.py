@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 
 from kubedrill.errors import CommandFailed
 from kubedrill.kube import client
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 
 # Seconds for all attempts of a call.
 _TOTAL_SECONDS = 60.0
@@ -15,7 +16,9 @@ _TOTAL_SECONDS = 60.0
 _PAUSE_SECONDS = 1.0
 
 
-def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -> Result:
+def retry_until_answered(
+    give: Callable[[], Result], *, patience: float = 1.0, clock: Clock = time
+) -> Result:
     """Repeat a kubectl call until the API answers, and return the result.
 
     Args:
@@ -42,6 +45,7 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
         every=_PAUSE_SECONDS * patience,
         what="an API that accepts requests",
         transient=(client.ApiUnavailable,),
+        clock=clock,
     )
 
 

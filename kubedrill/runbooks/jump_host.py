@@ -72,20 +72,25 @@ _MAX_LINES = 2000
 _MAX_BYTES = 2**20
 
 
+WrapContainer = Callable[[Docker, str, str], Node]
+
+
+def wrap_container(docker: Docker, name: str, address: str) -> Node:
+    """Return a container as a node, to run commands and write files in it."""
+    # Its callbacks do nothing, and its role is a placeholder.
+    return DockerNode(docker, Shells(_do_nothing), name, "worker", address, _do_nothing)
+
+
 class JumpHost:
     """The container for one runbook. It has Docker's usual isolation, and mounts no host path."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, docker: Docker, wrap: WrapContainer) -> None:
         self._cluster = cluster
-        self._docker = Docker()
+        self._docker = docker
         self._control_planes = filter_by_role(cluster.nodes, "control-plane")
         subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
         address = str(subnet[_ADDRESS_INDEX])
-        name = f"{cluster.spec.name}-jump-host"
-        # Wrap the container as a node, to run commands and write files in it. Its callbacks do
-        # nothing, and its role is a placeholder.
-        shells = Shells(_do_nothing)
-        self.node: Node = DockerNode(self._docker, shells, name, "worker", address, _do_nothing)
+        self.node = wrap(docker, f"{cluster.spec.name}-jump-host", address)
         self._cursor = OutputCursor()
         # As of the last call of `follow`.
         self.running_tasks: running_tasks.RunningTasks = {}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -44,7 +44,15 @@ _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 class Caretaker:
     """Prepares and cleans up a cluster that kubedrill created."""
 
-    def __init__(self, cluster: Cluster, console: Console) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        console: Console,
+        read_status: Callable[[Cluster], status.ClusterStatus] = status.cluster_status,
+        collect_logs: Callable[[Sequence[Node], Path], object] = logs.collect,
+    ) -> None:
+        self._read_status = read_status
+        self._collect_logs = collect_logs
         self.cluster = cluster
         self.console = console
         # The namespaces that `clear` may delete. Empty until `prepare` has checked their labels.
@@ -76,7 +84,7 @@ class Caretaker:
         within = recovery.PLUGIN_RESTART if has_users_plugin else 60
         try:
             lab.expect_quietly(
-                lambda: status.cluster_status(self.cluster),
+                lambda: self._read_status(self.cluster),
                 lambda health: (health.healthy, health.summary),
                 within=within,
             )
@@ -86,7 +94,7 @@ class Caretaker:
 
     def keep_logs(self, folder: Path) -> None:
         """Save the logs of all nodes in a directory. Called for runs that have not passed."""
-        logs.collect(self.cluster.nodes, folder)
+        self._collect_logs(self.cluster.nodes, folder)
 
     def record(self, run: Run, taken: TimeAndLoad) -> None:
         """Append a run's figures to the history, for trends. `taken` is the host's CPU usage."""

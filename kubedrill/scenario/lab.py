@@ -109,7 +109,7 @@ class Lab:
         self.slow = slow
         self._journal = journal
         self._narrator = narrator
-        self.api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
+        self.api: Kube = cluster.open_api(timeout=2)
         self.cluster_nodes: ClusterNodes = cluster
         self.patience = speed.stretch_factor(cluster.slowdown)
         self._waiter = Waiter(self, narrator, self._adapt_cause)
@@ -202,7 +202,9 @@ class Lab:
         The command must be safe to run twice.
         """
         return retry.retry_until_answered(
-            lambda: self.kubectl(*arguments, stdin=stdin), patience=self.patience
+            lambda: self.kubectl(*arguments, stdin=stdin),
+            patience=self.patience,
+            clock=self.cluster.clock,
         )
 
     def context(self) -> str:

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from kubedrill import report
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
@@ -76,11 +77,14 @@ class InterruptedAfterReport(KeyboardInterrupt):
 
 
 class Parts(NamedTuple):
-    """The classes that a run uses. remote_lab.py has those for shared clusters."""
+    """What a run uses besides its cluster. remote_lab.py has the parts for shared clusters."""
 
     lab: Callable[..., Lab]
-    monitor: type[Monitor]
-    caretaker: type[Caretaker]
+    monitor: Callable[..., Monitor]
+    caretaker: Callable[..., Caretaker]
+    start_clock: Callable[[], RunClock] = RunClock
+    read_cpu: Callable[[], cpu.CpuTime | None] = cpu.read
+    pages: run_record.PageWriter = report
 
 
 # For a new cluster that is deleted right after its only drill.
@@ -188,7 +192,8 @@ def measure(
         lock_cluster(cluster.spec.name, _describe_for_lock(drill)),
         contextlib.ExitStack() as stack,
     ):
-        clock = RunClock()
+        parts = parts or Parts(Lab, Monitor, Caretaker)
+        clock = parts.start_clock()
         started = clock.started
         system_errors.require_writable(paths.state())
         dry_run.stop_before_change(f"run {drill.name} on {describe_cluster(cluster)}")
@@ -203,12 +208,11 @@ def measure(
             return lab.kubectl_retrying(*arguments, stdin=stdin)
 
         journal = Journal.of(cluster.spec.name)
-        classes = parts or Parts(Lab, Monitor, Caretaker)
         run_name = f"{drill.name}-{secrets.token_hex(4)}"
-        monitor = classes.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
+        monitor = parts.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
         # Use a lambda, since `monitor.start` replaces the object `monitor.waits`.
         stack.callback(lambda: monitor.waits.stop())
-        lab: Lab = classes.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
+        lab: Lab = parts.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
         # Publish the run's progress for the dashboard.
         live_run = Live(
             cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase
@@ -216,10 +220,11 @@ def measure(
         read_state = partial(_read_live_state, narrator, monitor, clock)
         with live.publish_progress(directory, live_run, read_state) as publish_progress:
             publish_progress()
-            caretaker = classes.caretaker(cluster, console)
+            caretaker = parts.caretaker(cluster, console)
             caretaker.entry = entry
             measured = _sample_and_judge(
                 drill,
+                parts,
                 caretaker,
                 lab,
                 narrator,
@@ -245,6 +250,7 @@ def _describe_for_lock(drill: Scenario) -> str:
 
 def _sample_and_judge(
     drill: Scenario,
+    parts: Parts,
     caretaker: Caretaker,
     lab: Lab,
     narrator: Narrator,
@@ -254,7 +260,7 @@ def _sample_and_judge(
     is_cluster_temporary: bool,
 ) -> Measured:
     """Call a drill, undo the faults that it has left, and judge the run."""
-    stopwatch = cpu.Stopwatch(read=cpu.read)
+    stopwatch = cpu.Stopwatch(read=parts.read_cpu)
     drill_ending = _prepare_and_call(drill, caretaker, lab, directory, watching)
     ending, doubts = wind_down.finish(drill_ending, caretaker, lab, watching)
 
@@ -269,7 +275,7 @@ def _sample_and_judge(
     judged_run = run_record.build(drill, caretaker, lab, narrator, clock, ending, doubts)
     invocation = RunInvocation(is_cluster_temporary=is_cluster_temporary)
     judged_run = replace(judged_run, invocation=invocation)
-    keep = partial(run_record.save, caretaker, lab, directory, cpu_usage)
+    keep = partial(run_record.save, caretaker, lab, parts.pages, directory, cpu_usage)
     ending = replace(ending, is_interrupted=drill_ending.is_interrupted)
     reasons = tuple(doubt.reason for doubt in doubts)
     pass_doubts = tuple(doubt.reason for doubt in doubts if doubt.voids_nothing)

@@ -100,7 +100,7 @@ def _animate(started_at: float, ended: threading.Event) -> None:
                 continue
             is_quiet = time.monotonic() - _last_output_at >= _QUIET_SECONDS
             if is_quiet and _may_draw():
-                _draw(f"{time.monotonic() - started_at:7.0f} s {frame} {_compose_text()}")
+                _draw(f"{time.monotonic() - started_at:7.0f} s {frame} {compose_text()}")
 
 
 @contextlib.contextmanager
@@ -115,7 +115,7 @@ def breaking_silence(say: Callable[[str], None]) -> Iterator[None]:
             with _lock:
                 is_due = time.monotonic() - _last_output_at >= _QUIET_SECONDS_IN_PIPE
                 may_print = not _is_shown and not _suspensions
-                text = _compose_text() if is_due and may_print else ""
+                text = compose_text() if is_due and may_print else ""
             if text:
                 say(text)
 
@@ -242,7 +242,8 @@ def note(text: str) -> None:
     _note = text
 
 
-def _compose_text() -> str:
+def compose_text() -> str:
+    """Return what the line says now, without the time and the spinner."""
     if _note:
         return _note
     if not _activities:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import functools
 import io
 import re
 import tarfile
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import kubeadm_manifests
 import programs
@@ -58,6 +59,11 @@ Script = Callable[["FakeNode", Call], "Result | None"]
 def succeeds(_node: FakeNode, _call: Call) -> Result:
     """The script of nodes in which every command succeeds and prints nothing."""
     return Result(0, "", "")
+
+
+@functools.cache  # parsing takes milliseconds, and a wait reads the same manifest again and again
+def _parse_manifest(text: bytes) -> Any:
+    return yaml.safe_load(text)
 
 
 class FakeNode:
@@ -172,7 +178,7 @@ class FakeNode:
         found = re.fullmatch(r"sh -c pid=.*\?([a-z-]+)\( .*/cmdline", call.line)
         if not found:
             return None
-        pod = yaml.safe_load(self._files()[f"/etc/kubernetes/manifests/{found[1]}.yaml"])
+        pod = _parse_manifest(self._files()[f"/etc/kubernetes/manifests/{found[1]}.yaml"])
         return Result(
             0, "".join(f"{word}\0" for word in pod["spec"]["containers"][0]["command"]), ""
         )

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, ClassVar, cast
+from typing import Any, cast
 
 import pytest
 import yaml
@@ -22,21 +22,18 @@ from kubedrill.faults.node.processes import StopUnit
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge import outages
 from kubedrill.judge.writes import WritesCheck
-from kubedrill.kube import retry
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
+from kubedrill.kube.environment import Environment
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
-from kubedrill.scenario import lab
-from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.lab_parts import waiter
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.recording.pod_watch import PodWatch
 from kubedrill.scenario.recording.recorder import HistoryRecorder, ServiceSelector
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.wait_log import WaitLog
+from kubedrill.system import wait
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 
 OK = Result(0, "", "")
 NO = Result(3, "inactive\n", "")
@@ -66,6 +63,13 @@ class Clock:
 
     def sleep(self, seconds: float) -> None:
         self.time += seconds
+
+
+def fake_environment(
+    api_client: Callable[..., Any], clock: wait.Clock | None = None
+) -> Environment:
+    """Return the environment of a cluster with a fake API, in which no wait takes real time."""
+    return Environment(api_client, clock or Clock())
 
 
 class FakeMonitor:
@@ -169,17 +173,28 @@ class FakeMonitor:
         raise AssertionError(restored)
 
 
-class FakeKube:
-    """An API, and what each of its servers answers when it is asked whether it is ready:
-    nothing where it is.
+@dataclass
+class ApiState:
+    """What all clients of one fake API see.
+
+    Args:
+        lacking: by server, its next refusals when it is asked whether it is ready.
+        questions: the servers that were asked that.
+        objects: by path, the items that the API lists.
     """
 
-    lacking: ClassVar[dict[str, list[str]]] = {}
-    questions: ClassVar[list[str]] = []
-    happened: ClassVar[list[EventSnapshot]] = []
-    there: ClassVar[list[PodSnapshot]] = []
+    lacking: dict[str, list[str]] = field(default_factory=dict)
+    questions: list[str] = field(default_factory=list)
+    events: list[EventSnapshot] = field(default_factory=list)
+    pods: list[PodSnapshot] = field(default_factory=list)
+    objects: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
 
-    def __init__(self, text: str, *, timeout: float) -> None:
+
+class FakeKube:
+    """A client of a fake API."""
+
+    def __init__(self, text: str, *, timeout: float, state: ApiState | None = None) -> None:
+        self.state = state or ApiState()
         self.server = yaml.safe_load(text)["clusters"][0]["cluster"]["server"]
         self.timeout = timeout
         self.asked: list[tuple[str, str]] = []
@@ -193,21 +208,21 @@ class FakeKube:
 
     def readyz(self) -> str:
         """Refuse as often as the test says."""
-        self.questions.append(self.server)
-        if refusals := self.lacking.get(self.server):
+        self.state.questions.append(self.server)
+        if refusals := self.state.lacking.get(self.server):
             raise ApiUnavailable("it does not respond", evidence=[refusals.pop()])
         return "ok"
 
     def pods(self, namespace: str = "", selector: str = "") -> tuple[PodSnapshot, ...]:
         """Those of the namespace that a test has put there."""
         self.asked.append((namespace, selector))
-        return tuple(pod for pod in self.there if pod.namespace == namespace)
+        return tuple(pod for pod in self.state.pods if pod.namespace == namespace)
 
-    def items(self, _path: str) -> list[dict[str, Any]]:
-        return []
+    def items(self, path: str) -> list[dict[str, Any]]:
+        return self.state.objects.get(path, [])
 
     def events(self, _namespace: str) -> tuple[EventSnapshot, ...]:
-        return tuple(self.happened)
+        return tuple(self.state.events)
 
 
 class World:
@@ -218,7 +233,9 @@ class World:
     ) -> None:
         self.clock = Clock()
         self.provider = FakeProvider(script=self.answer)
-        cluster = self.provider.lab(control_planes, workers)
+        self.api = ApiState()
+        environment = fake_environment(partial(FakeKube, state=self.api), self.clock)
+        cluster = self.provider.lab(control_planes, workers, environment=environment)
         FakeKubernetes.put(
             self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
         )
@@ -321,20 +338,7 @@ Make = Callable[..., World]
 def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
     """Makes worlds, whose labs find a clock and an API that live in memory."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    for module in (lab, baseline):
-        monkeypatch.setattr(module, "Kube", FakeKube)
-    monkeypatch.setattr(FakeKube, "lacking", {})
-    monkeypatch.setattr(FakeKube, "questions", [])
-    monkeypatch.setattr(FakeKube, "happened", [])
-    monkeypatch.setattr(FakeKube, "there", [])
-
-    def made(**counts: Any) -> World:
-        world = World(tmp_path, **counts)
-        for one in (waiter, retry):
-            monkeypatch.setattr(one, "until", partial(until, clock=world.clock))
-        return world
-
-    return made
+    return partial(World, tmp_path)
 
 
 @pytest.fixture

@@ -30,6 +30,7 @@ crictl rmi
 crictl stop --timeout=
 crictl stopp
 ctr --namespace=
+ctr content get
 ctr images export --local --platform=
 ctr images delete --sync
 ctr images import --label= --local --platform=
@@ -80,6 +81,7 @@ kubectl rollout status --timeout=
 kubectl run --dry-run= --image=
 kubectl scale --replicas=
 kubectl set env
+kubectl set image
 kubectl taint --overwrite
 kubectl uncordon
 kubectl version --output=
@@ -95,7 +97,7 @@ return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync system
 timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-bootstrap-objects
 find findmnt mountpoint realpath systemd-detect-virt shift ip6tables
 basename dpkg-query id ldconfig nsenter ss ssh ssh-keygen systemd-sysusers comm flock conntrack tac nping env sh
-busctl apt-get xargs
+busctl apt-get xargs update-ca-certificates
 """  # noqa: E501
 # The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides
 # check-etcd.
@@ -120,6 +122,7 @@ _AROUND = {"crictl exec": 3, "setsid": 1, "time": 1, "timeout": 2, "unshare --mo
 _NO_COMMAND = re.compile(
     r"^\s*#.*|\w+\(\)|\$\(\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)\)", re.MULTILINE
 )
+_HERE_DOCUMENT = re.compile(r"(?ms)<<([A-Z]+)$.*?^\1$")
 
 
 def check(argv: Sequence[str]) -> None:
@@ -214,6 +217,7 @@ def commands(argv: Sequence[str]) -> Iterator[Sequence[str]]:
 
 def _script(text: str) -> Iterator[list[str]]:
     """Return the commands of a shell script, but not those within double quotes."""
+    text = _HERE_DOCUMENT.sub("", text)
     lexer = shlex.shlex(
         _NO_COMMAND.sub("", text.replace("\\\n", " ")), posix=True, punctuation_chars="();<>|&\n"
     )

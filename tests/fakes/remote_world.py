@@ -6,8 +6,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import programs
+from lab_world import FakeKube, fake_environment
 
 from kubedrill.errors import CommandFailed
+from kubedrill.kube.environment import Environment
 from kubedrill.remote.cluster import ForeignCluster, ForeignNode, ForeignSpec
 from kubedrill.remote.login import Login
 from kubedrill.system.shell import Result
@@ -54,6 +56,7 @@ def foreign(
     image: str = "registry.example/hello:1",
     pull_secret: str = "",
     on_nodes: bool = False,
+    environment: Environment | None = None,
 ) -> ForeignCluster:
     """A managed cluster with two workers."""
     nodes = tuple(
@@ -63,5 +66,12 @@ def foreign(
         name="shop-at-1234", control_planes=0, workers=2, exact="v1.33.4-eks-1"
     )
     return ForeignCluster(
-        spec, nodes, 0, login=login, image=image, pull_secret=pull_secret, on_nodes=on_nodes
+        spec,
+        nodes,
+        0,
+        login=login,
+        image=image,
+        pull_secret=pull_secret,
+        on_nodes=on_nodes,
+        environment=environment or fake_environment(FakeKube),
     )

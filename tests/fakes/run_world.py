@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -12,23 +12,19 @@ import pytest
 from fake_kubernetes import ADMIN, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
-from lab_world import Clock, snapshot_nodes
+from lab_world import fake_environment, snapshot_nodes
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.node.processes import StopUnit
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Run, Sample
-from kubedrill.scenario import Scenario, caretaker, runner, workload
-from kubedrill.scenario import lab as lab_module
-from kubedrill.scenario.checks import baseline
+from kubedrill.scenario import Scenario, runner, workload
+from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.lab_parts import waiter
 from kubedrill.scenario.recording.recorder import HistoryRecorder
-from kubedrill.scenario.running import run_record
 from kubedrill.scenario.sampling.wait_log import WaitLog
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 OK = Result(0, "", "")
@@ -51,7 +47,15 @@ class World:
         self.healthy = True
         self.broken: Callable[[Call], Result | None] = lambda _call: None
         self.provider = FakeProvider(script=self.answer)
-        self.cluster = self.provider.lab(1, 1)
+        environment = fake_environment(partial(FakeKube, self))
+        self.cluster = self.provider.lab(1, 1, environment=environment)
+        self.parts = runner.Parts(
+            Lab,
+            partial(FakeMonitor, self),
+            partial(Caretaker, read_status=self.status, collect_logs=self.collect),
+            read_cpu=lambda: None,
+            pages=self,
+        )
         FakeKubernetes.put(
             self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
         )
@@ -78,13 +82,17 @@ class World:
 
     def run(self, body: Callable[[Lab], None], slow: bool = False) -> tuple[Run, Path]:
         return runner.run(
-            Scenario("a-drill", "A title.", "", body), self.cluster, Console(), slow=slow
+            Scenario("a-drill", "A title.", "", body),
+            self.cluster,
+            Console(),
+            slow=slow,
+            parts=self.parts,
         )
 
     def reports(self) -> list[Path]:
         return list(runner.runs().rglob("report.json"))
 
-    # --- what stands for modules
+    # The readings of nodes, and the pages
 
     def status(self, cluster: Cluster) -> Any:
         assert cluster is self.cluster
@@ -97,132 +105,119 @@ class World:
         self.did.append("logs")
         return []
 
-    def write(self, run: Run, samples: dict[str, Sequence[Sample]], folder: Path) -> None:
+    def write(self, run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> None:
         assert (folder / "report.json").exists()
         self.did.append(f"page of {len(samples)} probes")
 
+    def index(self, _runs: Path) -> None:
+        self.did.append("index of all")
 
-def monitor_of(world: World) -> type:
-    """The monitor of a world."""
 
-    class FakeMonitor:
-        """One lane."""
+class FakeMonitor:
+    """One lane."""
 
-        def __init__(
-            self,
-            cluster: Cluster,
-            run: str,
-            now: object,
-            started: float,
-            folder: Path,
-            kubectl: Any,
-            clock: object,
-        ) -> None:
-            assert run.startswith("a-drill-")
-            world.runs.append(run)
-            assert folder.is_dir()
-            self.sampling = False
-            self.own_services: list[Any] = []
-            self.stopped = False
-            self.kubectl = kubectl
-            self.recorder = HistoryRecorder(cluster, now)
-            self.doubted_probes: dict[str, frozenset[str]] = {}
-            self.cores = SimpleNamespace(notes=tuple)
-            self.waits = WaitLog((), float)
-            self.waits.totals, self.waits.throttled = world.waited, world.throttled
+    def __init__(
+        self,
+        world: World,
+        cluster: Cluster,
+        run: str,
+        now: object,
+        started: float,
+        folder: Path,
+        kubectl: Any,
+        clock: object,
+    ) -> None:
+        assert run.startswith("a-drill-")
+        world.runs.append(run)
+        assert folder.is_dir()
+        self.world = world
+        self.sampling = False
+        self.own_services: list[Any] = []
+        self.stopped = False
+        self.kubectl = kubectl
+        self.recorder = HistoryRecorder(cluster, now)
+        self.doubted_probes: dict[str, frozenset[str]] = {}
+        self.cores = SimpleNamespace(notes=tuple)
+        self.waits = WaitLog((), float)
+        self.waits.totals, self.waits.throttled = world.waited, world.throttled
 
-        def start(self, inside: str, _every: float) -> None:
-            self.kubectl("apply", "-f", "-", stdin="kind: Pod")
-            self.sampling = True
-            world.did.append("sample")
+    def start(self, inside: str, _every: float) -> None:
+        self.kubectl("apply", "-f", "-", stdin="kind: Pod")
+        self.sampling = True
+        self.world.did.append("sample")
 
-        def await_proven_recoveries(self) -> None:
-            """All samples are there already."""
+    def await_proven_recoveries(self) -> None:
+        """All samples are there already."""
 
-        def stop(self) -> None:
-            """End; twice is harmless."""
-            if self.sampling and not self.stopped:
-                self.stopped = True
-                world.did.append("stop sampling")
+    def stop(self) -> None:
+        """End; twice is harmless."""
+        if self.sampling and not self.stopped:
+            self.stopped = True
+            self.world.did.append("stop sampling")
 
-        def names(self) -> list[str]:
-            return [LANE.name] if self.sampling else []
+    def names(self) -> list[str]:
+        return [LANE.name] if self.sampling else []
 
-        def find_probe(self, name: str) -> ProbeInfo:
-            return LANE
+    def find_probe(self, name: str) -> ProbeInfo:
+        return LANE
 
-        def explain_missing_requests(self, name: str) -> str:
-            """No pod was on a dead node."""
-            return ""
+    def explain_missing_requests(self, name: str) -> str:
+        """No pod was on a dead node."""
+        return ""
 
-        def list_pod_probe_names(self) -> list[str]:
-            return []
+    def list_pod_probe_names(self) -> list[str]:
+        return []
 
-        def list_probes(self) -> list[ProbeInfo]:
-            return [LANE]
+    def list_probes(self) -> list[ProbeInfo]:
+        return [LANE]
 
-        def works(self, name: str) -> bool:
-            return world.answers
+    def works(self, name: str) -> bool:
+        return self.world.answers
 
-        def has_worked(self, name: str) -> bool:
-            return world.answers
+    def has_worked(self, name: str) -> bool:
+        return self.world.answers
 
-        def samples(self) -> dict[str, Sequence[Sample]]:
-            return {LANE.name: SAMPLES} if self.stopped else {}
+    def samples(self) -> dict[str, Sequence[Sample]]:
+        return {LANE.name: SAMPLES} if self.stopped else {}
 
-        def figures(self, name: str, faults: object) -> ProbeFigures:
-            return FIGURES
+    def figures(self, name: str, faults: object) -> ProbeFigures:
+        return FIGURES
 
-        def doubts(self) -> list[str]:
-            return world.doubts if self.stopped else ["nothing was sampled"]
+    def doubts(self) -> list[str]:
+        return self.world.doubts if self.stopped else ["nothing was sampled"]
 
-        def complete(self, *, tries_once: bool = False) -> None:
-            """What could not be had before the heal."""
-            world.did.append("fetch once" if tries_once else "fetch")
+    def complete(self, *, tries_once: bool = False) -> None:
+        """What could not be had before the heal."""
+        self.world.did.append("fetch once" if tries_once else "fetch")
 
-    return FakeMonitor
+
+class FakeKube:
+    """An API that knows of events."""
+
+    def __init__(self, world: World, text: str, *, timeout: float) -> None:
+        self.world = world
+
+    def readyz(self) -> str:
+        return "ok"
+
+    def nodes(self) -> list[NodeSnapshot]:
+        return snapshot_nodes(self.world.cluster)
+
+    def pods(self, _namespace: str, _selector: str = "") -> tuple[()]:
+        """None, so that nobody is asked for names."""
+        return ()
+
+    def events(self) -> list[EventSnapshot]:
+        if not self.world.healthy:
+            raise ApiUnavailable("refused")
+        return self.world.events
 
 
 @pytest.fixture
 def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     """A healthy cluster, on a computer of which it is not known how busy it is."""
-    monkeypatch.setattr(runner.cpu, "read", lambda: None)
-    made = World()
-
-    class FakeKube:
-        """An API that knows of events."""
-
-        def __init__(self, text: str, *, timeout: float) -> None:
-            pass
-
-        def readyz(self) -> str:
-            return "ok"
-
-        def nodes(self) -> list[NodeSnapshot]:
-            return snapshot_nodes(made.cluster)
-
-        def pods(self, _namespace: str, _selector: str = "") -> tuple[()]:
-            """None, so that nobody is asked for names."""
-            return ()
-
-        def events(self) -> list[EventSnapshot]:
-            if not made.healthy:
-                raise ApiUnavailable("refused")
-            return made.events
-
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    monkeypatch.setattr(runner, "Monitor", monitor_of(made))
-    for module in (lab_module, baseline):
-        monkeypatch.setattr(module, "Kube", FakeKube)
-    monkeypatch.setattr(waiter, "until", partial(until, clock=Clock()))
-    monkeypatch.setattr(caretaker, "status", SimpleNamespace(cluster_status=made.status))
-    monkeypatch.setattr(caretaker, "logs", SimpleNamespace(collect=made.collect))
-    monkeypatch.setattr(
-        run_record,
-        "report",
-        SimpleNamespace(write=made.write, index=lambda _: made.did.append("index of all")),
-    )
-    return made
+    return World()
 
 
 def good(lab: Lab) -> None:

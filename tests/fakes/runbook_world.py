@@ -6,15 +6,16 @@ then finds out through the same files, commands and requests as on a real cluste
 
 from __future__ import annotations
 
-import contextlib
 import json
 import math
+import re
+import time as real_time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
+from ipaddress import IPv4Network
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import kubeadm_manifests
@@ -23,31 +24,33 @@ import run_world
 from fake_kubernetes import ADMIN, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
-from lab_world import Clock, snapshot_nodes
+from lab_world import Clock, fake_environment, snapshot_nodes
 from run_world import OK, World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, Runbook
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.endpoints.layout import Host, Layout
+from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource
 from kubedrill.errors import NotFound
 from kubedrill.faults.undo.journal import Journal
+from kubedrill.host.clock import ClockReading, RunClock
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.nodes.store import Store
+from kubedrill.judge.writes import WritesCheck
 from kubedrill.kube.client import ApiUnavailable
+from kubedrill.kube.network import Addresses
 from kubedrill.kube.snapshots import ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 from kubedrill.providers.base import File, NodeSpec
-from kubedrill.results import live
-from kubedrill.results.run import Run
-from kubedrill.runbooks import ansible_image, jump_host, manifests, preparation
+from kubedrill.providers.docker.provider import STORES
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Run, Sample
+from kubedrill.runbooks import manifests
 from kubedrill.runbooks.preparation import HOME
-from kubedrill.runbooks.upgrades import images, offer, repository
-from kubedrill.scenario import lab as lab_module
-from kubedrill.scenario import runner
+from kubedrill.runbooks.tools import RunbookTools
+from kubedrill.runbooks.upgrades.offer import UpgradeOffer
 from kubedrill.scenario.caretaker import Caretaker
-from kubedrill.scenario.checks import baseline, runbook_session
-from kubedrill.scenario.lab_parts import waiter
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.system import live_line
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
-from kubedrill.terminal.console import Console
 
 OLD = "1.33.4"
 NEW = "1.34.3"
@@ -56,16 +59,19 @@ CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 RUNBOOK_ENDS_AT = 100
 # The start of the run on the nodes' clock.
 RUN_START = 1000
+_SUBNET = IPv4Network("172.28.0.0/24")
 _FAR_FUTURE = 1e10
-_LONG_WAIT = 100
+# The seconds from which a pause belongs to a long wait, and to which such a pause is stretched.
+_LONG_PAUSE = 0.5
+_STRETCHED_PAUSE = 60
 Answer = Callable[[FakeNode, Call], Result | None]
 Say = Callable[[str], None]
 _ANSIBLE_IMAGE = "an image with Ansible"
-_UPGRADE = SimpleNamespace(
-    old=OLD,
-    new=NEW,
-    old_store=SimpleNamespace(kubernetes=OLD, volume="old-store"),
-    new_store=SimpleNamespace(kubernetes=NEW, volume="new-store"),
+NEW_IMAGE = f"registry.k8s.io/kube-proxy:v{NEW}"
+UPGRADE = UpgradeOffer(
+    Store("old-store", f"v{OLD}", None, None, "flannel:x", "pause:x", ()),
+    Store("new-store", f"v{NEW}", None, None, "flannel:x", "pause:x", ()),
+    Bundle(f"v{NEW}", {}, {}, (NEW_IMAGE,)),
 )
 
 
@@ -84,6 +90,9 @@ class FakeDocker:
     def containers(self, _label: str) -> list[dict[str, Any]]:
         return [{"Names": ["/lab-jump-host"], "Id": "1"}] if self.has_jump_host else []
 
+    def inspect_container(self, _name: str) -> dict[str, Any]:
+        return {"Mounts": [{"Destination": f"{STORES}/v{OLD}", "Name": "old-store"}]}
+
     def remove_container(self, _id: str) -> None:
         self.has_jump_host = False
 
@@ -94,46 +103,33 @@ class FakeDocker:
         """No test reads the runbook's files."""
 
 
-class FakeDownloads:
-    """Stands for all that builds or downloads. Each step says its name, or adds it to `done`."""
+class RunbookMonitor(run_world.FakeMonitor):
+    """Also samples writes, of which none is lost. The probes in `silent` get no response."""
 
-    def __init__(self, world: RunbookWorld, archive: Path) -> None:
-        self._world = world
-        self._archive = archive
-        self.done: set[str] = set()
-        self.unchanged_components: list[str] = []
+    def __init__(self, silent: set[str], *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._silent = silent
 
-    def ensure_image(self, docker: FakeDocker, say: Say, _version: str) -> str:
-        assert docker is self._world.docker
-        say("building Ansible's image")
-        return _ANSIBLE_IMAGE
+    def end(self, _probe: str) -> None:
+        """All samples are there already."""
 
-    def fetch_programs(self, node: FakeNode, say: Say) -> Path:
-        say(f"fetching sshd for {node.name}")
-        self._archive.touch()
-        return self._archive
+    def list_failing_own_probes(self) -> list[str]:
+        return []
 
-    def get_platform(self, console: Console) -> str:
-        assert isinstance(console, Console)
-        return "this platform"
+    def silent_for(self, probe: str) -> float:
+        return math.inf if probe in self._silent else 0
 
-    def find_upgrade(self, platform: str, cluster: Cluster, version: str, say: Say) -> object:
-        say(f"finding {version} for {cluster.spec.name} on {platform}")
-        return _UPGRADE
+    def samples(self) -> dict[str, Sequence[Sample]]:
+        return dict.fromkeys(("api-read", "api-write"), run_world.SAMPLES)
 
-    def fetch_images(self, cluster: Cluster, upgrade: Any) -> None:
-        self.done.add(f"{cluster.spec.name} has the images of {upgrade.new}")
+    def find_probe(self, name: str) -> ProbeInfo:
+        return replace(run_world.LANE, name=name)
 
-    def offer_images(self, cluster: Cluster, host: FakeNode, upgrade: Any) -> list[str]:
-        self.done.add(f"{host.name} offers {upgrade.new} to {cluster.spec.name}")
-        return self.unchanged_components
+    def figures(self, name: str, faults: object) -> ProbeFigures:
+        return replace(run_world.FIGURES, lane=name)
 
-    def serve_packages(self, host: FakeNode, upgrade: Any) -> None:
-        self._served = (host, upgrade)
-
-    def configure_apt(self, host: FakeNode, nodes: Sequence[FakeNode], upgrade: Any) -> None:
-        assert self._served == (host, upgrade)
-        self.done.add(f"{host.name} serves {upgrade.new} to {len(nodes)} nodes")
+    def writes_check(self, _restored: Restored | None) -> WritesCheck:
+        return WritesCheck(9, (), (), 0, 0)
 
 
 class FakeJumpHost(FakeNode):
@@ -169,11 +165,14 @@ class RunbookWorld:
         unready: the nodes that are not Ready.
         pods: the pods outside kube-system.
         heartbeats: by node, its last heartbeat, if that is not new.
-        shown_waits: what the live line has shown.
+        shown: what the live line has said during each command and each pause.
+        silent_probes: the probes that get no response.
+        tools: for `RunbookCheck` and the like. They build and download nothing.
+        api_client: the class of the API's clients.
         said: the event log of `create_lab`.
     """
 
-    def __init__(self, world: World, monkeypatch: pytest.MonkeyPatch, directory: Path) -> None:
+    def __init__(self, world: World, directory: Path) -> None:
         self.world = world
         self.clock = Clock()
         self.status: int | None = 0
@@ -193,17 +192,28 @@ class RunbookWorld:
         self._agenda: list[tuple[float, Callable[[], object]]] = []
         self._last_pid = 100
         self.docker = FakeDocker()
-        self.downloads = FakeDownloads(self, directory / "programs.tar")
-        self.shown_waits: list[str] = []
+        self.upgrade = UPGRADE
+        self.shown: list[str] = []
         self.said: list[str] = []
+        self.silent_probes: set[str] = set()
+        self.api_client: Callable[..., FakeApi] = FakeApi
+        self.tools = RunbookTools(
+            open_docker=lambda: self.docker,
+            wrap_container=lambda *_: self.jump_host,
+            ensure_image=lambda *_: _ANSIBLE_IMAGE,
+            fetch_programs=self._fetch_programs,
+            find_upgrade=self._find_upgrade,
+        )
+        began = real_time.time()
+        run_clock = RunClock(
+            lambda: ClockReading(self.clock.time, self.clock.time, began + self.clock.time)
+        )
+        world.parts = world.parts._replace(
+            monitor=partial(RunbookMonitor, self.silent_probes, world),
+            caretaker=partial(Caretaker, read_status=world.status, collect_logs=lambda *_: None),
+            start_clock=lambda: run_clock,
+        )
         self.build()
-        self._replace_docker(monkeypatch)
-        for module in (lab_module, baseline):
-            monkeypatch.setattr(module, "Kube", partial(FakeApi, self))
-        monkeypatch.setattr(waiter, "until", self._wait)
-        # No dashboard reads the progress, which is written anew for each line.
-        monkeypatch.setattr(live, "publish_progress", lambda *_: contextlib.nullcontext(tuple))
-        monkeypatch.setattr(live_line, "showing", self._show_wait)
 
     def build(
         self,
@@ -216,7 +226,10 @@ class RunbookWorld:
         """Replace the cluster by a healthy one of this shape. `settings` are fields of its spec."""
         world = self.world
         world.provider = FakeProvider(script=self._answer)
-        cluster = world.provider.lab(planes, workers, etcd=etcd, balancer=balancer)
+        environment = fake_environment(self._open_api, self)
+        cluster = world.provider.lab(
+            planes, workers, etcd=etcd, balancer=balancer, environment=environment
+        )
         if etcd:
             settings["etcd"] = "external"
         world.cluster = replace(cluster, spec=cluster.spec.model_copy(update=settings))
@@ -235,26 +248,18 @@ class RunbookWorld:
             for program in self.list_programs(name):
                 self.start(name, program, 0)
 
-    def _replace_docker(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(runbook_session, "Docker", lambda: self.docker)
-        monkeypatch.setattr(runbook_session.clusters, "local_platform", self.downloads.get_platform)
-        monkeypatch.setattr(jump_host, "Docker", lambda: self.docker)
-        monkeypatch.setattr(jump_host, "DockerNode", lambda *_: self.jump_host)
-        monkeypatch.setattr(jump_host, "stores_of", lambda *_: {OLD: "old-store"})
-        monkeypatch.setattr(ansible_image, "ensure", self.downloads.ensure_image)
-        monkeypatch.setattr(preparation, "fetch_programs", self.downloads.fetch_programs)
-        monkeypatch.setattr(offer, "find", self.downloads.find_upgrade)
-        monkeypatch.setattr(images, "fetch", self.downloads.fetch_images)
-        monkeypatch.setattr(images, "offer_to_kubeadm", self.downloads.offer_images)
-        monkeypatch.setattr(repository, "serve", self.downloads.serve_packages)
-        monkeypatch.setattr(repository, "configure_apt", self.downloads.configure_apt)
-        monkeypatch.setattr(Caretaker, "keep_logs", lambda *_: None)
-        # The fake monitor has one probe, and no history of writes.
-        figures = dict.fromkeys(("api-read", "api-write"), run_world.FIGURES)
-        monkeypatch.setattr(Lab, "figures", lambda _, probe: figures[probe])
-        monkeypatch.setattr(Lab, "require_writes", lambda *_: None)
-        monkeypatch.setattr(Lab, "await_watched", lambda *_: None)
-        monkeypatch.setattr(runner.Monitor, "end", lambda *_: None, raising=False)
+    def _open_api(self, kubeconfig: str, *, timeout: float) -> FakeApi:
+        return self.api_client(self, kubeconfig)
+
+    def _fetch_programs(self, node: FakeNode, say: Say) -> Path:
+        say(f"fetching sshd for {node.name}")
+        archive = self._directory / "programs.tar"
+        archive.touch()
+        return archive
+
+    def _find_upgrade(self, cluster: Cluster, version: str, say: Say) -> UpgradeOffer:
+        say(f"finding {version} for {cluster.spec.name}")
+        return self.upgrade
 
     # Running a drill
 
@@ -270,7 +275,6 @@ class RunbookWorld:
         self._effects = effects
 
         def body(lab: Lab) -> None:
-            lab.now = self.monotonic
             lab.accepted_omissions = self.accepted
             drill(lab)
 
@@ -281,25 +285,26 @@ class RunbookWorld:
         self._effects = effects
         cluster = self.world.cluster
         now = self.monotonic
-        monitor = run_world.monitor_of(self.world)(
+        monitor = self.world.parts.monitor(
             cluster, "a-drill-1", now, 0, self._directory, None, None
         )
         narrator = Narrator(now, self.said.append, lambda: None)
         return Lab(cluster, monitor, Journal.of("lab"), narrator, now, slow=False)
 
-    def _show_wait(self, words: str) -> contextlib.AbstractContextManager[None]:
-        self.shown_waits.append(words)
-        return contextlib.nullcontext()
-
     def monotonic(self) -> float:
         return self.clock.time
 
-    def _wait(self, *steps: Any, within: float, every: float, **options: Any) -> Any:
-        """Poll seldom, since polls make tests slow: only `later` changes the cluster."""
-        pause = within if within >= _LONG_WAIT else max(every, 1)
-        return until(*steps, within=within, every=pause, clock=self, **options)
-
     def sleep(self, seconds: float) -> None:
+        """Pause in a wait. Polls make tests slow, and only `later` changes the cluster.
+
+        So a long wait sleeps on until the next full minute after the runbook's end.
+        """
+        self.shown.append(live_line.compose_text())
+        if seconds >= _LONG_PAUSE and self.waited >= 0:
+            seconds = _STRETCHED_PAUSE - self.waited % _STRETCHED_PAUSE
+        self.pass_time(seconds)
+
+    def pass_time(self, seconds: float) -> None:
         """Let time pass, but only until the next effect of `later`."""
         next_effect_at = self._agenda[0][0] if self._agenda else math.inf
         self.clock.sleep(max(0, min(seconds, next_effect_at - self.clock.time)))
@@ -316,6 +321,12 @@ class RunbookWorld:
     def waited(self) -> float:
         """The seconds for which the drill went on after the runbook's end."""
         return self.clock.time - RUNBOOK_ENDS_AT
+
+    @property
+    def shown_waits(self) -> list[str]:
+        """What the live line has waited for, in order and without deadlines and states."""
+        waits = [re.split(r" \(giving up|; now: ", line)[0] for line in self.shown]
+        return [wait for wait in dict.fromkeys(waits) if wait.startswith("waiting for ")]
 
     # The cluster
 
@@ -339,7 +350,15 @@ class RunbookWorld:
             programs.append("etcd")
         return programs
 
+    def install_balancer(self, lab: Lab, name: str, program: str, **fields: Any) -> None:
+        """Let a user's load balancer serve the API, with one program on one node."""
+        host = Host(name, {MAIN_FILES[program]: ConfigSource(MAIN_FILES[program], "")}, None)
+        lab.endpoint.swapped = Layout(program, Addresses(_SUBNET), (host,), None, **fields)
+
     # What a runbook does
+
+    def end_runbook(self) -> None:
+        self.status = 0
 
     def append(self, name: str, path: str, text: str) -> None:
         node = self.node(name)
@@ -408,6 +427,7 @@ class RunbookWorld:
     # The commands of nodes
 
     def _answer(self, node: FakeNode, call: Call) -> Result | None:
+        self.shown.append(live_line.compose_text())
         answer = self.answers(node, call)
         if answer:
             return answer
@@ -447,7 +467,7 @@ _STATIC_PODS = (*CONTROL_PLANE, "etcd")
 class FakeApi:
     """The API of a `RunbookWorld`. `server` is the node of a direct client; '' for the endpoint."""
 
-    def __init__(self, world: RunbookWorld, kubeconfig: str, *, timeout: float) -> None:
+    def __init__(self, world: RunbookWorld, kubeconfig: str) -> None:
         self._world = world
         planes = world.list_nodes("control-plane")
         self.server = next((name for name in planes if f"lab-{name}" in kubeconfig), "")
@@ -524,6 +544,6 @@ def build_pod(namespace: str, name: str, node: str, **labels: str) -> PodSnapsho
 
 
 @pytest.fixture
-def runbook_world(world: World, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> RunbookWorld:
+def runbook_world(world: World, tmp_path: Path) -> RunbookWorld:
     """Three control planes and a worker. A test file also needs the fixture `run_world.world`."""
-    return RunbookWorld(world, monkeypatch, tmp_path)
+    return RunbookWorld(world, tmp_path)

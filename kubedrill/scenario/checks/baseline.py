@@ -127,7 +127,7 @@ def create_api_clients(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
     for plane in planes:
         url = f"https://{plane.address}:{API_PORT}"
         config = kubeconfig.create_standalone(plane.name, admin_conf, url, cluster.proxy)
-        servers[plane.name] = Kube(config, timeout=cluster.limit(2))
+        servers[plane.name] = cluster.open_api(timeout=2, admin_conf=config)
     return servers
 
 

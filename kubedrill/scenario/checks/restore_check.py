@@ -28,6 +28,7 @@ from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT, Re
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.stops import diagnosis, known_errors
 from kubedrill.runbooks.stops.model import StopCause
+from kubedrill.runbooks.tools import LOCAL_TOOLS, RunbookTools
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline, prepare_step, recovery
@@ -78,10 +79,10 @@ class RestoreCheck:
     the cluster are never undone.
     """
 
-    def __init__(self, lab: Lab, runbook: Runbook) -> None:
+    def __init__(self, lab: Lab, runbook: Runbook, tools: RunbookTools = LOCAL_TOOLS) -> None:
         self._lab = lab
         self._session = RunbookSession(
-            lab, runbook, [Work.RESTORE], {placeholders.SNAPSHOT: _SNAPSHOT_PATH}
+            lab, runbook, [Work.RESTORE], tools, {placeholders.SNAPSHOT: _SNAPSHOT_PATH}
         )
         self._etcd_nodes = etcd.etcd_nodes(lab.cluster.nodes)
         self._servers = baseline.create_api_clients(lab, lab.cluster)

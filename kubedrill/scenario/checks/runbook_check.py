@@ -27,6 +27,7 @@ from kubedrill.results.run import Requirement, Window
 from kubedrill.runbooks import evidence, work
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.stops.diagnosis import SUPPLY_THE_LACK
+from kubedrill.runbooks.tools import LOCAL_TOOLS, RunbookTools
 from kubedrill.runbooks.upgrades import add_ons
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario.checks import prepare_step, recovery, wholeness
@@ -58,10 +59,10 @@ class RunbookCheck:
     Entering the context prepares the nodes; leaving ends the runbook.
     """
 
-    def __init__(self, lab: Lab, runbook: Runbook) -> None:
+    def __init__(self, lab: Lab, runbook: Runbook, tools: RunbookTools = LOCAL_TOOLS) -> None:
         self._lab = lab
         self._session = RunbookSession(
-            lab, runbook, work.UPGRADE_WORK if runbook.upgrade_to else ()
+            lab, runbook, work.UPGRADE_WORK if runbook.upgrade_to else (), tools
         )
         self._upgrade: UpgradeCheck | None = None
         self._certificates: dict[str, set[str]] = {}

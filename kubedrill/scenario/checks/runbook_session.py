@@ -8,7 +8,6 @@ import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TypeVar
 
-from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge.findings import flaws, omissions
@@ -16,10 +15,8 @@ from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
-from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import FaultSpan, RunOmission
 from kubedrill.runbooks import (
-    ansible_image,
     blocked,
     evidence,
     files,
@@ -44,7 +41,8 @@ from kubedrill.runbooks.preparing.prepare_file import LoadedPreparation
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.runbooks.stops import diagnosis, known_errors, steps
 from kubedrill.runbooks.stops.model import FailedStep, StopCause, StopContext
-from kubedrill.runbooks.upgrades import images, offer, repository
+from kubedrill.runbooks.tools import RunbookTools
+from kubedrill.runbooks.upgrades import images, repository
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer
 from kubedrill.runbooks.work import Work
 from kubedrill.scenario.checks import runbook_wait
@@ -88,10 +86,13 @@ class RunbookSession:
         lab: Lab,
         runbook: Runbook,
         checked_work: Collection[Work],
+        tools: RunbookTools,
         values: Mapping[str, str] | None = None,
         collected: files.RunbookFiles | None = None,
     ) -> None:
         self._lab = lab
+        self._tools = tools
+        self._docker = tools.open_docker()
         self._console = Console()
         self._checked_work = checked_work
         self._loaded: LoadedRunbook | None = None  # set by `begin`
@@ -101,7 +102,7 @@ class RunbookSession:
         self.runbook = placeholders.fill(runbook, {**self._list_addresses(), **(values or {})})
         lab.secrets.update(runbook.list_secrets())
         self.name = self._files.main
-        self.jump_host = JumpHost(lab.cluster)
+        self.jump_host = JumpHost(lab.cluster, self._docker, tools.wrap_container)
         self.servers = preparation.list_servers(lab.cluster)
         self.offer: UpgradeOffer | None = None
         self.log = TaskLog()
@@ -145,8 +146,8 @@ class RunbookSession:
         """Validate the runbook, start the guard and the jump host, and install sshd on nodes."""
         lab = self._lab
         preparation.require_confinable(lab.cluster.spec)
-        image = ansible_image.ensure(Docker(), lab.say, self.runbook.ansible)
-        programs = preparation.fetch_programs(self.servers[0], lab.say)
+        image = self._tools.ensure_image(self._docker, lab.say, self.runbook.ansible)
+        programs = self._tools.fetch_programs(self.servers[0], lab.say)
         began = lab.now()
         with contextlib.ExitStack() as on_error, live_line.waiting_for("the nodes to be prepared"):
             self._loaded = self._load_and_find_upgrade()
@@ -186,12 +187,11 @@ class RunbookSession:
         # Loading may build the image of Ansible, for which Ctrl-C should not have to wait.
         with parallel.ThreadPool(kills_commands=True) as pool:
             loading_future = pool.start(
-                loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
+                self._tools.load, self.runbook, self._files, nodes, self._checked_work, lab.say
             )
             self._preparation = prepare_file.load(self.runbook, self._files, nodes, lab.say)
             if self.runbook.upgrade_to:
-                platform = clusters.local_platform(self._console)
-                self.offer = offer.find(platform, lab.cluster, self.runbook.upgrade_to, lab.say)
+                self.offer = self._tools.find_upgrade(lab.cluster, self.runbook.upgrade_to, lab.say)
         return loading_future.result()
 
     def _serve_upgrade(self, upgrade: UpgradeOffer) -> None:
@@ -234,7 +234,9 @@ class RunbookSession:
         if self._preparation is None:
             return None
         loaded = self._preparation.loaded
-        session = RunbookSession(self._lab, self._preparation.runbook, (), collected=loaded.files)
+        session = RunbookSession(
+            self._lab, self._preparation.runbook, (), self._tools, collected=loaded.files
+        )
         session.name = session.runbook.file.name
         session._loaded = loaded
         session._subject = "the preparation"

@@ -73,6 +73,7 @@ class Waiter:
                 within=seconds + 30,
                 every=0.1,
                 what="the end of a pause",
+                clock=self._lab.cluster.clock,
             )
 
     def poll(
@@ -86,7 +87,15 @@ class Waiter:
         """Wait without a line in the event log. Raise TimedOut in the end."""
         limit = self._lab.cluster.limit(within)
         pause = every * self._lab.patience
-        return until(read, check, within=limit, every=pause, what=what, transient=_TRANSIENT)
+        return until(
+            read,
+            check,
+            within=limit,
+            every=pause,
+            what=what,
+            transient=_TRANSIENT,
+            clock=self._lab.cluster.clock,
+        )
 
     def expect(
         self,
@@ -124,6 +133,7 @@ class Waiter:
                     transient=_TRANSIENT,
                     seen=progress.tell_state,
                     because=explain_delay,
+                    clock=self._lab.cluster.clock,
                 )
         except Hopeless as error:
             self._narrator.detail(f"{what}: {error.what}", "fail", summary=f"gave up {wait_text}")

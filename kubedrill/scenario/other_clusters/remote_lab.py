@@ -12,7 +12,7 @@ from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Fault, OnNode
 from kubedrill.host.cpu import TimeAndLoad
-from kubedrill.kube.client import Kube, NodeSnapshot, PodSnapshot
+from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.kube.diagnosis.refusals import ReadOnlyHint
 from kubedrill.kube.namespace_removal import NamespaceStuck
 from kubedrill.kube.network import to_yaml
@@ -71,7 +71,7 @@ class RemoteLab(Lab):
         # Wrap the journal of faults, so that each node undoes its fault by itself after a while.
         self._journal = SelfHealing(self._journal, self.cluster_nodes)
         # Use a longer timeout than for a local cluster: the API may be far away.
-        self.api = Kube(cluster.admin_conf(), timeout=10)
+        self.api = cluster.environment.api_client(cluster.admin_conf(), timeout=10)
 
     def workers(self) -> list[Node]:
         """Return the workers on which faults are possible; if there are none, all."""

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Protocol
 
-from kubedrill import report
 from kubedrill.errors import TimedOut
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
@@ -18,7 +18,14 @@ from kubedrill.judge.verdict import (
     void_doubted,
 )
 from kubedrill.results import observed, run_files
-from kubedrill.results.run import ClusterEvent, DrillRecord, EndpointRecord, Run, RunSoftware
+from kubedrill.results.run import (
+    ClusterEvent,
+    DrillRecord,
+    EndpointRecord,
+    Run,
+    RunSoftware,
+    Sample,
+)
 from kubedrill.scenario import Scenario, rejudge
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
@@ -30,6 +37,16 @@ from kubedrill.system import live_line, version
 
 # The drills' own probes whose requests go to a Service.
 _SERVICE_PROBES = ("service", "address", "pod-service", "pod-dns", "pod-api")
+
+
+class PageWriter(Protocol):
+    """Writes the pages of a run, and the index of all runs. The package `report` is one."""
+
+    def write(
+        self, run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path, /
+    ) -> object: ...
+
+    def index(self, runs: Path, /) -> object: ...
 
 
 def build(
@@ -97,7 +114,12 @@ def build(
 
 
 def save(
-    caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.TimeAndLoad, final_run: Run
+    caretaker: Caretaker,
+    lab: Lab,
+    pages: PageWriter,
+    directory: Path,
+    cpu_usage: cpu.TimeAndLoad,
+    final_run: Run,
 ) -> None:
     """Save a run with its report and its line of history.
 
@@ -110,8 +132,8 @@ def save(
     run_files.save(final_run, directory)
     rejudge.save_load(lab.host_load(), directory)
     observed.save(monitor.recorder.read(), directory)
-    report.write(final_run, monitor.samples(), directory)
-    report.index(directory.parent)
+    pages.write(final_run, monitor.samples(), directory)
+    pages.index(directory.parent)
     caretaker.record(final_run, cpu_usage)
 
 

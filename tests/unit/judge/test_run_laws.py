@@ -61,7 +61,7 @@ def test_what_goes_wrong_after_a_failure_leaves_it_the_verdict_and_the_headline(
 
 
 def test_an_unmet_expectation_is_told_once_when_it_is_judged_again(
-    world: World, monkeypatch: pytest.MonkeyPatch
+    world: World,
 ) -> None:
     def body(lab: Lab) -> None:
         lab.baseline(0)
@@ -69,7 +69,6 @@ def test_an_unmet_expectation_is_told_once_when_it_is_judged_again(
             expect_in_vain(lab)
 
     run, directory = world.run(body)
-    monkeypatch.setattr(rejudge, "report", run_world.run_record.report)
     _, again = rejudge.rejudge(directory)
     assert (again.verdict, again.reason) == ("failed", run.ended)
     assert sentences.list_details(again) == []

@@ -134,6 +134,6 @@ def test_a_run_names_its_ansible_if_it_uses_one(
     runbook = runbook_world.script(ansible="2.16")
     runbook.file.write_text(script)
     lab = runbook_world.create_lab()
-    with RunbookCheck(lab, runbook):
+    with RunbookCheck(lab, runbook, runbook_world.tools):
         assert lab.facts.get("ansible-core", "")[:5] == core
         assert any("add --ansible 2.22" in note for note in lab.notes) == bool(core)

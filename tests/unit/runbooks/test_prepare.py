@@ -134,7 +134,7 @@ def enter(cluster: RunbookWorld, effect: Effect, check: Any = RunbookCheck, **op
     write(runbook.file.parent, {"users.sh": "true\n"})
     lab = cluster.create_lab(lambda: effect(cluster))
     lab.accepted_omissions = cluster.accepted
-    with check(lab, replace(runbook, prepare=runbook.file.with_name("users.sh"))):
+    with check(lab, replace(runbook, prepare=runbook.file.with_name("users.sh")), cluster.tools):
         assert cluster.docker.has_jump_host
     return lab
 
@@ -187,7 +187,7 @@ def test_the_verdict_on_a_failed_preparation_has_a_next_step(cluster: RunbookWor
     runbook = cluster.script()
 
     def drill(lab: Lab) -> None:
-        with RunbookCheck(lab, replace(runbook, prepare=runbook.file)):
+        with RunbookCheck(lab, replace(runbook, prepare=runbook.file), cluster.tools):
             pytest.fail("the runbook would run")
 
     run = cluster.play(drill, lambda: fail_a_task(cluster))

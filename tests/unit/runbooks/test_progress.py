@@ -26,7 +26,6 @@ BLOCKED = (
     "worker-1 cannot be drained: PodDisruptionBudget shop/web allows no eviction "
     "(shop/web-1: shop/web needs 2 healthy pods, and has 2 of {})"
 )
-SHOW_WAIT = live_line.showing
 
 
 @pytest.mark.parametrize(
@@ -145,23 +144,22 @@ def test_the_api_gets_one_request_in_5_s_without_a_drain(is_down: bool) -> None:
 
 
 def test_the_wait_shows_the_task_and_the_blocked_drain(
-    runbook_world: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+    runbook_world: RunbookWorld,
 ) -> None:
-    monkeypatch.setattr(live_line, "showing", SHOW_WAIT)  # the world has replaced it
     cluster = runbook_world
     cluster.status = None
     cluster.running = "Drain\tworker-1"
     cluster.objects = build_blocked_drain(replicas=2)
     cluster.later(10, lambda: None)
-    cluster.later(20, lambda: setattr(cluster, "status", 0))
+    cluster.later(20, cluster.end_runbook)
     lines = []
 
     def read_live_line(_node: FakeNode, call: Call) -> None:
         if "cat status" in call.line:
-            lines.append(live_line._compose_text())
+            lines.append(live_line.compose_text())
 
     cluster.answers = read_live_line
-    session = RunbookSession(cluster.create_lab(), cluster.script(), ())
+    session = RunbookSession(cluster.create_lab(), cluster.script(), (), cluster.tools)
     session.begin()
     session.run()
     assert lines[0] == "waiting for the runbook"

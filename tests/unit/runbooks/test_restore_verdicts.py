@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 import pytest
@@ -17,17 +18,13 @@ from runbook_world import RUN_START, FakeApi, RunbookWorld, build_pod
 from kubedrill.api import Lab, RestoreCheck
 from kubedrill.errors import NotFound, TimedOut
 from kubedrill.judge.findings.flaws import FLAWS_KIND
-from kubedrill.kube.client import ApiUnavailable
 from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Run
 from kubedrill.runbooks.preparation import HOME
-from kubedrill.runbooks.restores import members
 from kubedrill.runbooks.restores.problems import AFTER_SNAPSHOT, IN_SNAPSHOT
 from kubedrill.runbooks.restores.programs import ETCD_FILES_SCRIPT
 from kubedrill.scenario import workload
-from kubedrill.scenario.checks import recovery
-from kubedrill.system import live_line
 from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
@@ -64,9 +61,9 @@ class Restore:
         self.is_revision_bumped = True
         self.accepts_writes = True
         self.daemon_set = ""
-        self.awaited_probes: list[tuple[str, list[str], float]] = []
         # By (node, kind of object): what the cache of its API server has, if that is not etcd's.
         self.caches: dict[tuple[str, str], list[str]] = {}
+        cluster.api_client = partial(RestoredApi, self)
         self.build(planes=3)
 
     def build(self, planes: int, etcd: int = 0) -> None:
@@ -97,7 +94,7 @@ class Restore:
             effects()
 
         def drill(lab: Lab) -> None:
-            with RestoreCheck(lab, self.cluster.script()) as check:
+            with RestoreCheck(lab, self.cluster.script(), self.cluster.tools) as check:
                 lab.baseline(0, inside=None)
                 check.take_snapshot()
                 self._is_before_runbook = False
@@ -111,8 +108,8 @@ class Restore:
     def run_runbook(self, **options: Any) -> tuple[Lab, RestoreCheck]:
         """Take the steps up to the runbook's end, 30 s into a run that gets no verdict."""
         lab = self.cluster.create_lab()
-        self.cluster.sleep(30)
-        with RestoreCheck(lab, self.cluster.script(**options)) as check:
+        self.cluster.pass_time(30)
+        with RestoreCheck(lab, self.cluster.script(**options), self.cluster.tools) as check:
             check.take_snapshot()
             self._is_before_runbook = False
             check.run_runbook()
@@ -161,22 +158,21 @@ class Restore:
         return json.dumps([{"peerURLs": [url]} for url in member.peers or everybody])
 
 
+class RestoredApi(FakeApi):
+    """An API server that lists the objects of a `Restore`."""
+
+    def __init__(self, restore: Restore, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._restore = restore
+
+    def items(self, path: str, patience: float = 1, **query: str) -> list[dict[str, Any]]:
+        self.readyz()
+        return self._restore.list_objects(self.server, path, query)
+
+
 @pytest.fixture
-def restore(runbook_world: RunbookWorld, monkeypatch: pytest.MonkeyPatch) -> Restore:
-    made = Restore(runbook_world)
-
-    def list_items(api: FakeApi, path: str, **query: str) -> list[dict[str, Any]]:
-        api.readyz()
-        return made.list_objects(api.server, path, query)
-
-    def await_answer(lab: Lab, what: str, probes: list[str], *, within: float) -> None:
-        lab.say(what)
-        made.awaited_probes.append((what, probes, within))
-
-    monkeypatch.setattr(FakeApi, "items", list_items)
-    # The fake monitor has no probe that writes.
-    monkeypatch.setattr(recovery, "await_answer", await_answer)
-    return made
+def restore(runbook_world: RunbookWorld) -> Restore:
+    return Restore(runbook_world)
 
 
 @pytest.fixture
@@ -230,15 +226,21 @@ def test_a_sound_restore_passes_at_once(restore: Restore, planes: int, etcd: int
         (PROGRAMS_RUN, "they do"),
     ]
     assert run.facts["from the start of the runbook until the cluster worked again"] == "100 s"
-    assert restore.awaited_probes == [("writes succeed", ["api-write"], 120)]
     assert {"waiting for the restored etcd", "waiting for a working cluster"} <= set(
         restore.cluster.shown_waits
     )
     assert restore.cluster.waited <= 10
 
 
+def test_writes_must_succeed_again_within_two_minutes(alone: Restore) -> None:
+    alone.cluster.silent_probes.add("api-write")
+    run = alone.play()
+    assert run.verdict != "passed"
+    assert "writes succeed: not within 120 s" in run.reason
+
+
 def test_the_time_of_a_restore_counts_from_the_start_of_the_runbook(alone: Restore) -> None:
-    alone.cluster.sleep(30)
+    alone.cluster.pass_time(30)
     assert "the cluster worked again after 70 s" in alone.play().recorded.summary
 
 
@@ -306,13 +308,10 @@ def test_a_runbook_that_breaks_off_is_told_why_and_what_it_lacked(alone: Restore
 
 
 def test_an_etcd_that_could_never_be_examined_is_no_pass(
-    alone: Restore, monkeypatch: pytest.MonkeyPatch
+    alone: Restore,
 ) -> None:
-    def refuse(*_: object) -> None:
-        raise ApiUnavailable("connection refused")
-
     lab, check = alone.run_runbook()
-    monkeypatch.setattr(members, "read", refuse)
+    del alone.cluster.node(FIRST).disk[f"{HOME}/witness.log"]  # each examination reads it
     with pytest.raises(TimedOut, match="the restored etcd: not within 180 s"):
         check.require_working_cluster()
     assert lab.requirements == []
@@ -476,15 +475,14 @@ def test_a_slow_restore_is_awaited(alone: Restore, at_first: Member, directory: 
 
 
 def test_a_wait_says_all_that_is_still_wrong(
-    restore: Restore, monkeypatch: pytest.MonkeyPatch
+    restore: Restore,
 ) -> None:
     _, check = restore.run_runbook()
     restore.caches["control-plane-2", "configmaps"] = [AFTER_SNAPSHOT]
     restore.cluster.down.add("control-plane-3")
-    shown: list[str] = []
-    monkeypatch.setattr(live_line, "show_observed_state", shown.append)
     check.require_working_cluster()
-    assert shown == [
+    shown = {line.partition("; now: ")[2] for line in restore.cluster.shown} - {""}
+    assert list(shown) == [
         "the API server on lab-control-plane-2 still shows data of after the snapshot; "
         "the API server does not respond on lab-control-plane-3"
     ]

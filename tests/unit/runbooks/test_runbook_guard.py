@@ -4,52 +4,42 @@ from __future__ import annotations
 
 import re
 from ipaddress import IPv4Address, IPv4Network
-from pathlib import Path
-from unittest.mock import MagicMock, Mock
+from unittest.mock import Mock
 
 import pytest
 import run_world
-from run_world import World
+import runbook_world as worlds
+from fake_node import Call, FakeNode
+from runbook_world import RunbookWorld
 
-from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
+from kubedrill.api import RunbookCheck
 from kubedrill.endpoints import guard
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.loading import spec_loader
-from kubedrill.runbooks import ansible_image, loading, preparation
-from kubedrill.runbooks.jump_host import JumpHost
-from kubedrill.scenario.checks import runbook_session
+from kubedrill.runbooks import preparation
 from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
+runbook_world = worlds.runbook_world  # a fixture
 
 
-def test_all_nodes_are_guarded_before_the_jump_host_exists(
-    world: World,
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+def test_all_nodes_are_guarded_before_the_jump_host_exists(runbook_world: RunbookWorld) -> None:
+    cluster = runbook_world
     guarded = []
 
-    def create(_jump_host: JumpHost, *_: object) -> dict[str, str]:
-        for name in world.provider.names():
-            node = world.provider.node(name)
-            has_rules = f"{preparation.HOME}/guard.nft" in node.disk
-            is_started = any("restart kubedrill-guard" in call.line for call in node.calls)
-            guarded.append(has_rules and is_started)
-        return {}
+    def note_guard(node: FakeNode, call: Call) -> None:
+        has_rules = f"{preparation.HOME}/guard.nft" in node.disk
+        if (
+            "restart kubedrill-guard" in call.line
+            and has_rules
+            and not cluster.docker.has_jump_host
+        ):
+            guarded.append(node.name.removeprefix("lab-"))
 
-    def body(lab: Lab) -> None:
-        with RunbookCheck(lab, EXAMPLE_RUNBOOK):
-            pass
-
-    monkeypatch.setattr(runbook_session, "Docker", Mock())
-    monkeypatch.setattr(ansible_image, "ensure", lambda *_: "")
-    monkeypatch.setattr(loading, "load", lambda *_: MagicMock())
-    monkeypatch.setattr(preparation, "fetch_programs", lambda *_, **__: Path())
-    monkeypatch.setattr(preparation, "prepare_servers", lambda *_: None)
-    monkeypatch.setattr(JumpHost, "create", create)
-    monkeypatch.setattr(JumpHost, "remove", lambda _: None)
-    world.run(body)
-    assert guarded == [True, True]
+    cluster.answers = note_guard
+    with RunbookCheck(cluster.create_lab(), cluster.script(), cluster.tools):
+        assert cluster.docker.has_jump_host
+    assert set(guarded) == set(cluster.list_nodes())
 
 
 @pytest.mark.parametrize(

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import run_world
 import runbook_world as worlds
 from fake_node import Call, FakeNode
-from runbook_world import NEW, OLD, RunbookWorld
+from runbook_world import NEW, NEW_IMAGE, OLD, UPGRADE, RunbookWorld
 
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.probes import own_service
 from kubedrill.results.run import FaultSpan, Phase, RunOmission
 from kubedrill.runbooks import loading, manifests
 from kubedrill.runbooks.inventory import InventoryNode
@@ -39,7 +39,9 @@ class Bench:
 
     def begin(self, effects: Callable[[], object] = lambda: None, **options: Any) -> RunbookSession:
         self.lab = self.cluster.create_lab(effects)
-        session = RunbookSession(self.lab, self.cluster.script(**options), self.checked_work)
+        session = RunbookSession(
+            self.lab, self.cluster.script(**options), self.checked_work, self.cluster.tools
+        )
         session.begin()
         return session
 
@@ -67,10 +69,11 @@ def bench(cluster: RunbookWorld) -> Bench:
     return Bench(cluster)
 
 
-def change_loaded(monkeypatch: pytest.MonkeyPatch, **fields: Any) -> None:
+def change_loaded(cluster: RunbookWorld, **fields: Any) -> None:
     """Give the loaded runbook what only Ansible could find in a playbook."""
-    load = loading.load
-    monkeypatch.setattr(loading, "load", lambda *given: replace(load(*given), **fields))
+    cluster.tools = replace(
+        cluster.tools, load=lambda *given: replace(loading.load(*given), **fields)
+    )
 
 
 # Preparation
@@ -82,7 +85,6 @@ def change_loaded(monkeypatch: pytest.MonkeyPatch, **fields: Any) -> None:
 )
 def test_placeholders_become_addresses(
     cluster: RunbookWorld,
-    monkeypatch: pytest.MonkeyPatch,
     balancer: bool,
     floats: bool,
     endpoint: str,
@@ -90,15 +92,15 @@ def test_placeholders_become_addresses(
     cluster.build(planes=1, balancer=balancer)
     lab = cluster.create_lab()
     if floats:
-        monkeypatch.setattr(lab.endpoint, "swapped", SimpleNamespace(floating=["10.0.0.1"]))
+        cluster.install_balancer(lab, PLANE, "keepalived", floating=("10.0.0.1",))
         endpoint = lab.endpoint.addresses.floating
     runbook = cluster.script(arguments=("{worker-1}", "{endpoint}", "{own}"))
-    session = RunbookSession(lab, runbook, (), {"own": "a value"})
+    session = RunbookSession(lab, runbook, (), cluster.tools, {"own": "a value"})
     assert session.runbook.arguments == ("172.28.0.101", endpoint, "a value")
 
 
 def test_a_session_knows_of_nothing_before_its_runbook_runs(cluster: RunbookWorld) -> None:
-    session = RunbookSession(cluster.create_lab(), cluster.script(), ())
+    session = RunbookSession(cluster.create_lab(), cluster.script(), (), cluster.tools)
     assert (session.offer, session.problem, session.output) == (None, "", "")
     assert (session.start_timestamp, session.ended_at) == (0, 0)
     assert session.list_unchecked_work() == []
@@ -108,10 +110,8 @@ def test_a_session_knows_of_nothing_before_its_runbook_runs(cluster: RunbookWorl
 
 
 def test_the_runbook_is_loaded_for_the_nodes_and_the_checked_work(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
+    bench: Bench,
 ) -> None:
-    load = loading.load
-
     def check(runbook: Any, files: Any, nodes: Any, checked_work: Any, say: Any) -> Any:
         assert nodes == [
             InventoryNode("lab-control-plane-1", PLANE, "control-plane", "172.28.0.11"),
@@ -119,9 +119,9 @@ def test_the_runbook_is_loaded_for_the_nodes_and_the_checked_work(
         ]
         assert checked_work == [Work.RESTORE]
         say("loading")
-        return load(runbook, files, nodes, checked_work, say)
+        return loading.load(runbook, files, nodes, checked_work, say)
 
-    monkeypatch.setattr(loading, "load", check)
+    bench.cluster.tools = replace(bench.cluster.tools, load=check)
     bench.checked_work = [Work.RESTORE]
     bench.begin()
     assert bench.has_said("loading")
@@ -144,10 +144,10 @@ def test_a_preparation_that_fails_leaves_no_jump_host(bench: Bench, cluster: Run
 def test_each_step_is_announced(bench: Bench, cluster: RunbookWorld) -> None:
     def answer(node: FakeNode, call: Call) -> None:
         if node.role == "worker" and "prepare.sh" in call.line:
-            cluster.sleep(3)
+            cluster.pass_time(3)
 
     cluster.answers = answer
-    cluster.sleep(10)
+    cluster.pass_time(10)
     session = bench.run()
     session.await_background_jobs()
     session.end()
@@ -165,10 +165,11 @@ def test_each_step_is_announced(bench: Bench, cluster: RunbookWorld) -> None:
 
 
 def test_what_was_left_out_or_replaced_is_noted(
-    bench: Bench, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+    bench: Bench,
+    cluster: RunbookWorld,
 ) -> None:
     cluster.script().file.with_name("production").write_text("current-context: production\n")
-    change_loaded(monkeypatch, notes=["replaced:\x1bansible_host"])
+    change_loaded(bench.cluster, notes=["replaced:\x1bansible_host"])
     bench.begin()
     assert bench.lab.notes == [
         "left out of the runbook's directory: production (a kubeconfig)",
@@ -179,14 +180,22 @@ def test_what_was_left_out_or_replaced_is_noted(
 def test_an_upgrade_gets_the_packages_and_images_of_its_version(
     bench: Bench, cluster: RunbookWorld
 ) -> None:
-    cluster.downloads.unchanged_components = ["etcd", "CoreDNS"]
+    substitutes = replace(UPGRADE.old_store, etcd_tag="3.7.3", dns_tag="v1.15.0")
+    cluster.upgrade = replace(UPGRADE, old_store=substitutes)
+    coredns = "registry.k8s.io/coredns/coredns:v1.12.0"
+    cluster.outputs["jump-host", "config images list"] = coredns
+    cluster.outputs[PLANE, "get configmap kubeadm-config"] = (
+        '{"data": {"ClusterConfiguration": "{}"}}'
+    )
     bench.begin(upgrade_to="1.34")
-    assert bench.has_said("finding 1.34 for lab on this platform")
-    assert cluster.downloads.done == {
-        f"lab has the images of {NEW}",
-        f"lab-jump-host offers {NEW} to lab",
-        f"lab-jump-host serves {NEW} to 2 nodes",
-    }
+    assert bench.has_said("finding 1.34 for lab")
+    assert any(call.argv[-2:] == (OLD, NEW) for call in cluster.jump_host.calls)
+    for node in map(cluster.node, (PLANE, WORKER)):
+        commands = [call.argv for call in node.calls]
+        assert ("crictl", "pull", NEW_IMAGE) in commands
+        assert any(argv[-1] == repository.url_for_version(OLD) for argv in commands)
+        assert "172.28.0.4" in node.text("/etc/containerd/certs.d/registry.k8s.io/hosts.toml")
+    assert any(f"coredns={coredns}" in call.argv for call in cluster.node(PLANE).calls)
     assert [bind.split(":")[0] for bind in cluster.docker.binds] == ["old-store", "new-store"]
     for name in (WORKER, "jump-host"):
         assert f"172.28.0.4 {repository.HOST}\n" in cluster.node(name).text(f"{HOME}/hosts")
@@ -315,9 +324,9 @@ def test_a_running_node_that_cannot_be_read_prevents_a_pass(
 
 
 def test_nodes_outside_the_limit_are_named_and_prevent_a_pass(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
+    bench: Bench,
 ) -> None:
-    change_loaded(monkeypatch, omissions=[RunOmission("limit", "limit", "leaves out worker-2")])
+    change_loaded(bench.cluster, omissions=[RunOmission("limit", "limit", "leaves out worker-2")])
     bench.run().record_histories()
     assert bench.lab.notes == ["leaves out worker-2"]
     (requirement,) = bench.lab.requirements
@@ -361,29 +370,47 @@ def test_only_unchecked_work_is_flagged(bench: Bench, cluster: RunbookWorld) -> 
 
 
 def test_a_group_that_the_playbook_makes_is_known(
-    bench: Bench, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+    bench: Bench,
+    cluster: RunbookWorld,
 ) -> None:
-    change_loaded(monkeypatch, made_groups=["os_*"])
+    change_loaded(bench.cluster, made_groups=["os_*"])
     cluster.task(10, "Patch", "play", "os_debian:planes")
     bench.run().flag_unknown_groups()
     (flag,) = bench.lab.requirements
     assert flag.measured.startswith("no node is in planes; add --group planes=")
 
 
+def watch_service(bench: Bench, node: str) -> str:
+    """Watch a Service whose only pod runs on a node, and return the name of its probe."""
+    service = own_service.parse_service_flag(f"{node}/web:80")
+    labels = {"app": "web"}
+    bench.cluster.objects[f"/api/v1/namespaces/{node}/pods"] = [
+        {
+            "metadata": {"name": "web", "namespace": node, "labels": labels},
+            "spec": {"nodeName": f"lab-{node}"},
+            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        }
+    ]
+    watched = bench.lab.services.watched
+    watched.add(service, {"metadata": {"namespace": node}, "spec": {"selector": labels}})
+    watched.record_ready_pods(bench.lab.api)
+    return service.probe_name
+
+
 def test_reboots_and_stops_of_etcd_are_faults_in_their_order(
-    bench: Bench, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+    bench: Bench,
+    cluster: RunbookWorld,
 ) -> None:
     cluster.stop(PLANE, "etcd", 30)
     cluster.reboot(WORKER, 10, 20)
     session = bench.run()
-    hit: list[str] = []
-    monkeypatch.setattr(bench.lab.services.watched, "mark_nodes_hit", hit.extend)
+    probes = [watch_service(bench, node) for node in (PLANE, WORKER)]
     session.record_histories()
     assert bench.lab.spans == [
         FaultSpan("reboot", "lab-worker-1", "", 10, 20),
         FaultSpan("stop etcd on", "lab-control-plane-1", "", 30, None),
     ]
-    assert hit == ["lab-worker-1"]
+    assert list(map(bench.lab.services.watched.was_hit, probes)) == [False, True]
 
 
 def test_a_blocked_connection_joins_what_the_twin_has_left_out(

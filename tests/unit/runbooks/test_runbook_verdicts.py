@@ -6,7 +6,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 import run_world
@@ -14,7 +13,6 @@ import runbook_world as worlds
 from runbook_world import CONTROL_PLANE, NEW, OLD, RUN_START, RunbookWorld, build_pod
 
 from kubedrill.api import Lab, RunbookCheck
-from kubedrill.endpoints.running import ApiEndpoint
 from kubedrill.judge.findings import flaws
 from kubedrill.judge.requirements import CLUSTER_INTACT
 from kubedrill.kube.namespaces import PROBE_APP_NAME
@@ -48,7 +46,7 @@ class Drill:
             cluster.pods.append(pod)
 
         def drill(lab: Lab) -> None:
-            with RunbookCheck(lab, cluster.script(**options)) as check:
+            with RunbookCheck(lab, cluster.script(**options), cluster.tools) as check:
                 check.measure_baseline()
                 check.run_runbook()
                 self.prepare(lab)
@@ -178,13 +176,11 @@ def test_a_cluster_that_stays_broken_is_the_result_and_no_doubt(
 
 
 def test_a_load_balancer_that_stays_stopped_fails(
-    play: Drill, cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+    play: Drill,
+    cluster: RunbookWorld,
 ) -> None:
-    stopped = [(Mock(node="control-plane-2"), "keepalived")]
-    monkeypatch.setattr(ApiEndpoint, "list_stopped", lambda _: stopped)
-    balancer = Mock(floating=())
-    balancer.name = "keepalived"
-    play.prepare = lambda lab: setattr(lab.endpoint, "swapped", balancer)
+    cluster.outputs["control-plane-2", "is-active keepalived"] = "inactive"
+    play.prepare = lambda lab: cluster.install_balancer(lab, "control-plane-2", "keepalived")
     run = play(reboots(cluster, 1, 11, 31))
     assert run.verdict == "failed"
     assert "keepalived is stopped on control-plane-2" in run.reason

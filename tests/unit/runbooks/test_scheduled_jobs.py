@@ -6,15 +6,16 @@ from collections.abc import Callable
 
 import pytest
 import run_world
-from fake_node import Call
-from run_world import World
+import runbook_world as worlds
+from fake_node import Call, FakeNode
+from runbook_world import RunbookWorld
 
-from kubedrill.api import EXAMPLE_RUNBOOK, CommandFailed, Lab, Result
+from kubedrill.api import CommandFailed, Result
 from kubedrill.runbooks import scheduled_jobs
-from kubedrill.runbooks.jump_host import JumpHost
 from kubedrill.scenario.checks.runbook_session import RunbookSession
 
 world = run_world.world  # a fixture
+runbook_world = worlds.runbook_world  # a fixture
 REBOOT = "USEC=4102444800000000\nWARN_WALL=1\nMODE=reboot\n"
 ON_ACTIVE = "TimersMonotonic={ OnActiveUSec=1min ; next_elapse=2h 5min }"
 REPEATED = "TimersMonotonic={ OnUnitActiveUSec=1h ; next_elapse=0 }"
@@ -56,16 +57,14 @@ def test_only_jobs_of_this_maintenance_count(output: str, jobs: list[str]) -> No
 
 
 @pytest.fixture
-def await_jobs(world: World, monkeypatch: pytest.MonkeyPatch) -> AwaitJobs:
+def await_jobs(runbook_world: RunbookWorld) -> AwaitJobs:
     """Return the problem of a runbook whose worker shows states in turn. The last stays."""
-    monkeypatch.setattr(JumpHost, "list_leftovers", lambda _: [])
-    worker = world.provider.node("lab-worker-1")
+    cluster = runbook_world
+    worker = cluster.node("worker-1")
 
     def run(states: list[str]) -> str:
-        problems = []
-
-        def respond(call: Call) -> Result | None:
-            if scheduled_jobs.SCRIPT not in call.argv or worker.calls[-1:] != [call]:
+        def respond(node: FakeNode, call: Call) -> Result | None:
+            if scheduled_jobs.SCRIPT not in call.argv or node is not worker:
                 return None
             state = states.pop(0) if len(states) > 1 else states[0]
             if state == "down":
@@ -74,15 +73,11 @@ def await_jobs(world: World, monkeypatch: pytest.MonkeyPatch) -> AwaitJobs:
                 raise CommandFailed("sh", None, "", worker.name)
             return Result(0, state, "")
 
-        def body(lab: Lab) -> None:
-            session = RunbookSession(lab, EXAMPLE_RUNBOOK, ())
-            session.servers = [worker]
-            session.await_background_jobs()
-            problems.append(session.problem)
-
-        world.broken = respond
-        world.run(body)
-        return problems[0]
+        session = RunbookSession(cluster.create_lab(), cluster.script(), (), cluster.tools)
+        session.begin()
+        cluster.answers = respond
+        session.await_background_jobs()
+        return session.problem
 
     return run
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 import run_world
@@ -11,10 +10,8 @@ import runbook_world as worlds
 from fake_node import Call, FakeNode
 from runbook_world import RUN_START, FakeApi, RunbookWorld, build_pod
 
-from kubedrill.endpoints.running import ApiEndpoint
-from kubedrill.errors import NotFound
 from kubedrill.kube.client import ApiUnavailable
-from kubedrill.kube.snapshots import WorkloadSnapshot
+from kubedrill.kube.snapshots import ClusterSnapshot, WorkloadSnapshot
 from kubedrill.scenario.checks import wholeness
 from kubedrill.system.shell import Result
 
@@ -66,15 +63,18 @@ def test_only_a_rebooted_node_needs_pods_that_started_after_its_boot(
 @pytest.mark.parametrize("boots", [{}, BOOTS])
 def test_flannel_is_required_only_if_the_cluster_has_it(
     cluster: RunbookWorld,
-    monkeypatch: pytest.MonkeyPatch,
     network: str,
     boots: dict[str, float],
     is_healthy: bool,
 ) -> None:
     cluster.build(network=network)
+
+    class WithoutFlannel(FakeApi):
+        def cluster(self) -> ClusterSnapshot:
+            return replace(super().cluster(), flannel=WorkloadSnapshot("flannel", 4, 0))
+
+    cluster.api_client = WithoutFlannel
     lab = cluster.create_lab()
-    without_flannel = replace(lab.api.cluster(), flannel=WorkloadSnapshot("flannel", 4, 0))
-    monkeypatch.setattr(FakeApi, "cluster", lambda _: without_flannel)
     assert wholeness.check_health(lab, boots, ENDED_AT)[0] == is_healthy
 
 
@@ -85,14 +85,17 @@ def test_each_unhealthy_member_is_named(cluster: RunbookWorld) -> None:
 
 
 def test_each_api_server_must_be_ready(
-    cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+    cluster: RunbookWorld,
 ) -> None:
-    def respond(api: FakeApi) -> str:
-        if api.server in ("control-plane-2", "control-plane-3"):
-            raise ApiUnavailable("connection refused")
-        return "ok"
+    class OneReadyServer(FakeApi):
+        """The members of etcd are healthy all the same."""
 
-    monkeypatch.setattr(FakeApi, "readyz", respond)
+        def readyz(self) -> str:
+            if self.server in ("control-plane-2", "control-plane-3"):
+                raise ApiUnavailable("connection refused")
+            return "ok"
+
+    cluster.api_client = OneReadyServer
     is_healthy, reason = check_health(cluster)
     assert not is_healthy
     second, third = reason.split("; ")
@@ -136,24 +139,21 @@ def test_a_stale_server_counts_although_the_last_one_is_fresh(cluster: RunbookWo
 
 
 @pytest.mark.parametrize("is_users", [False, True])
-def test_only_the_users_load_balancer_is_examined(
-    cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch, is_users: bool
-) -> None:
-    stopped = [(SimpleNamespace(node="control-plane-2"), "haproxy")]
-    monkeypatch.setattr(ApiEndpoint, "list_stopped", lambda _: stopped)
+def test_only_the_users_load_balancer_is_examined(cluster: RunbookWorld, is_users: bool) -> None:
+    cluster.build(balancer=True)
+    for name in cluster.list_nodes():
+        cluster.outputs[name, "is-active haproxy"] = "inactive"
     lab = cluster.create_lab()
-    monkeypatch.setattr(lab.endpoint, "swapped", object() if is_users else None)
+    if is_users:
+        cluster.install_balancer(lab, "control-plane-2", "haproxy")
     expected = ["haproxy is stopped on control-plane-2"] if is_users else []
     assert wholeness.list_stopped_balancers(lab) == expected
 
 
 def test_a_load_balancer_on_a_node_that_is_down_is_left_to_the_health_check(
-    cluster: RunbookWorld, monkeypatch: pytest.MonkeyPatch
+    cluster: RunbookWorld,
 ) -> None:
-    def refuse(_: ApiEndpoint) -> None:
-        raise NotFound("the node does not run")
-
-    monkeypatch.setattr(ApiEndpoint, "list_stopped", refuse)
     lab = cluster.create_lab()
-    monkeypatch.setattr(lab.endpoint, "swapped", object())
+    cluster.install_balancer(lab, "control-plane-2", "haproxy")
+    cluster.node("control-plane-2").stop()
     assert wholeness.list_stopped_balancers(lab) == []

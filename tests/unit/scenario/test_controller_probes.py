@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import lab_world
 import pytest
 import yaml
-from lab_world import FakeKube, Make, World
+from lab_world import Make, World
 
 from kubedrill.api import ControllerProbes, Unmet
 from kubedrill.judge import outages
@@ -22,25 +20,21 @@ SERVERS = [f"lab-control-plane-{number}" for number in (1, 2, 3)]
 AT_HOME = [Sample(0, 0, "ok", " ".join(SERVERS))]
 
 
-@pytest.fixture
-def ready(monkeypatch: pytest.MonkeyPatch) -> dict[str, tuple[str, str]]:
-    """The status of each node's condition Ready, and the time of its last change."""
+def set_ready(world: World, changed: dict[str, tuple[str, str]]) -> None:
+    """Set the status of some nodes' condition Ready, and the time of its last change."""
     conditions = dict.fromkeys(["lab-worker-1", "lab-worker-2", *SERVERS], ("True", "noon"))
-
-    def nodes(_kube: FakeKube, _path: str) -> list[dict[str, Any]]:
-        found = []
-        for name, (status, since) in conditions.items():
-            condition = {"type": "Ready", "status": status, "lastTransitionTime": since}
-            found.append({"metadata": {"name": name}, "status": {"conditions": [condition]}})
-        return found
-
-    monkeypatch.setattr(FakeKube, "items", nodes)
-    return conditions
+    nodes = []
+    for name, (status, since) in (conditions | changed).items():
+        condition = {"type": "Ready", "status": status, "lastTransitionTime": since}
+        nodes.append({"metadata": {"name": name}, "status": {"conditions": [condition]}})
+    world.api.objects["/api/v1/nodes"] = nodes
 
 
 @pytest.fixture
-def world(make: Make, ready: dict[str, tuple[str, str]]) -> World:
-    return make(control_planes=3)
+def world(make: Make) -> World:
+    world = make(control_planes=3)
+    set_ready(world, {})
+    return world
 
 
 def hears(world: World, samples: dict[str, list[Sample]]) -> None:
@@ -108,10 +102,10 @@ def test_new_connections_must_recover_once_the_servers_lease_has_ended(
     ],
 )
 def test_a_worker_that_was_not_ready_meanwhile_fails_it(
-    world: World, ready: dict[str, tuple[str, str]], node: str, condition: tuple[str, str], ok: bool
+    world: World, node: str, condition: tuple[str, str], ok: bool
 ) -> None:
     probes = ControllerProbes(world.lab)
-    ready[node] = condition
+    set_ready(world, {node: condition})
     probes.require_ready_workers()
     (requirement,) = world.lab.requirements
     assert (requirement.ok, node in requirement.measured) == (ok, not ok)

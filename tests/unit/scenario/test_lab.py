@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import lab_world
 import pytest
-from lab_world import OTHER, WORKER, FakeKube, Make, World, at_least
+from lab_world import OTHER, WORKER, Make, World, at_least
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.errors import FaultRefused, HealFailed
@@ -326,14 +326,14 @@ class TestPhases:
     def test_nothing_is_sampled_before_each_api_server_is_ready(self, make: Make) -> None:
         world = make(control_planes=3)
         third = "https://172.28.0.13:6443"
-        FakeKube.lacking[third] = ["connection refused"] * 2
+        world.api.lacking[third] = ["connection refused"] * 2
         world.lab.baseline(0)
         assert world.monitor.inside == ["lab-worker-2"]
         assert (
-            FakeKube.questions == [f"https://172.28.0.1{number}:6443" for number in (1, 2, 3)] * 3
+            world.api.questions == [f"https://172.28.0.1{number}:6443" for number in (1, 2, 3)] * 3
         )
         world.monitor.inside.clear()
-        FakeKube.lacking[third] = ["connection refused"] * 1000
+        world.api.lacking[third] = ["connection refused"] * 1000
         with pytest.raises(
             Inconclusive, match=r"lab-control-plane-3: it does not respond; connection refused$"
         ):
@@ -342,7 +342,7 @@ class TestPhases:
 
     def test_the_only_api_server_is_asked_as_everybody_asks(self, world: World) -> None:
         world.lab.baseline(0)
-        assert FakeKube.questions == ["https://127.0.0.1:6443"]
+        assert world.api.questions == ["https://127.0.0.1:6443"]
 
     def test_nothing_is_sampled_before_names_lead_where_they_should(
         self, world: World, monkeypatch: pytest.MonkeyPatch
@@ -357,7 +357,7 @@ class TestPhases:
         hello = PodSnapshot(
             "drill", "hello-1", "worker-1", "10.244.1.2", "Running", True, 0, False, {}
         )
-        monkeypatch.setattr(FakeKube, "there", [hello])
+        world.api.pods += [hello]
         world.lab.baseline(0)
         assert world.monitor.inside == ["lab-worker-2"]
         world.monitor.inside.clear()

@@ -12,7 +12,7 @@ from typing import cast
 import pytest
 import yaml
 from foreign_nodes import node
-from lab_world import FakeKube, FakeMonitor
+from lab_world import FakeMonitor
 from remote_world import FakeLogin, foreign
 
 from kubedrill.errors import KubedrillError
@@ -20,8 +20,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.objects import Object
 from kubedrill.remote.node import RemoteNode
 from kubedrill.remote.switch import SelfHealing
-from kubedrill.scenario import lab, workload
-from kubedrill.scenario.other_clusters import remote_lab
+from kubedrill.scenario import workload
 from kubedrill.scenario.other_clusters.remote_lab import RemoteLab
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -34,8 +33,6 @@ Make = Callable[[list[Object]], RemoteLab]
 @pytest.fixture
 def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    for module in (lab, remote_lab):
-        monkeypatch.setattr(module, "Kube", FakeKube)
 
     def made(nodes: list[Object]) -> RemoteLab:
         login = FakeLogin(

@@ -7,7 +7,7 @@ from dataclasses import replace
 import lab_world
 import pytest
 from fake_provider import FakeProvider
-from lab_world import FakeKube, Make, World
+from lab_world import Make, World
 
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.client import PodSnapshot
@@ -57,7 +57,7 @@ def test_own_pods_that_lack_room_are_not_the_clusters_failure(
     world: World, why: str, error: type[Exception]
 ) -> None:
     pod = PodSnapshot("drill", "hello-1", "", "", "Pending", False, 0, False, {})
-    FakeKube.there.append(replace(pod, why=why))
+    world.api.pods.append(replace(pod, why=why))
     world.narrator.enter("fault")
     with pytest.raises(error, match=why):
         world.lab.expect("hello runs", lambda: world.lab.pods("hello"), lambda _: False, within=60)

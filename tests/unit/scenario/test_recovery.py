@@ -79,7 +79,7 @@ def test_what_is_missing_is_named(whole: World, monkeypatch: pytest.MonkeyPatch)
             WAITS[what](whole.lab)
 
 
-def test_hello_runs_behind_a_service(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hello_runs_behind_a_service(make: Make) -> None:
     world = make()
     pods = tuple(
         PodSnapshot(
@@ -87,7 +87,7 @@ def test_hello_runs_behind_a_service(make: Make, monkeypatch: pytest.MonkeyPatch
         )
         for number in (1, 2)
     )
-    monkeypatch.setattr(lab_world.FakeKube, "there", pods)
+    world.api.pods += pods
     assert workload.run_hello(world.lab, 2) == pods
     (applied,) = world.lines("apply")
     assert applied.startswith("lab-control-plane-1: kubectl apply")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import lab_world
 import pytest
-from lab_world import FakeKube, World, at_least
+from lab_world import World, at_least
 
 from kubedrill.errors import CommandFailed
 from kubedrill.judge.verdict import Inconclusive, Unmet
@@ -22,7 +22,7 @@ def test_pods_that_the_api_refuses(world: World, phase: str) -> None:
     """
     world.narrator.enter(phase)
     denied = 'admission webhook "sign.example.com" denied the request: unsigned'
-    FakeKube.happened.append(
+    world.api.events.append(
         EventSnapshot(1, "ReplicaSet hello-7d4", "FailedCreate", f"Error creating: {denied}")
     )
     with pytest.raises((Inconclusive, Unmet)) as caught:
@@ -43,7 +43,7 @@ def test_pods_that_the_api_refuses(world: World, phase: str) -> None:
 
 
 def test_refused_pods_do_not_end_a_wait_for_something_else(world: World) -> None:
-    FakeKube.happened.append(
+    world.api.events.append(
         EventSnapshot(1, "ReplicaSet hello-7d4", "FailedCreate", "exceeded quota: few, ...")
     )
     world.lab.pods("hello")
@@ -72,7 +72,7 @@ def test_a_node_that_rejects_the_pod_of_the_probes(world: World) -> None:
     pod = PodSnapshot(
         "kubedrill", "probe", "lab-worker-2", "", "Failed", False, 0, False, {}, why=why
     )
-    FakeKube.there.append(pod)
+    world.api.pods.append(pod)
     with pytest.raises(
         Inconclusive, match=r"^lab-worker-2 does not run the pod .* enough resource: cpu"
     ):

@@ -12,7 +12,7 @@ from typing import Any, cast
 import fake_shell
 import pytest
 import yaml
-from lab_world import Clock, FakeKube, FakeMonitor, snapshot_nodes
+from lab_world import Clock, FakeKube, FakeMonitor, fake_environment, snapshot_nodes
 from remote_world import FakeLogin, foreign
 
 from kubedrill.errors import Hopeless, KubedrillError
@@ -25,32 +25,30 @@ from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, P
 from kubedrill.remote import rights
 from kubedrill.remote.cluster import ForeignNode
 from kubedrill.scenario import lab, workload
-from kubedrill.scenario.lab_parts import waiter
-from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker, RemoteLab
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 GET = "get namespace kubedrill --ignore-not-found"
 NAME, JSON = f"{GET} --output=name", f"{GET} --output=json"
 FORBIDDEN = Result(1, "", "Error from server (Forbidden): namespaces is forbidden")
-Make = Callable[[dict[str, Result]], tuple[RemoteLab, FakeLogin]]
+Make = Callable[..., tuple[RemoteLab, FakeLogin]]
 
 
 @pytest.fixture
 def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    for module in (lab, remote_lab):
-        monkeypatch.setattr(module, "Kube", FakeKube)
 
-    def made(answers: dict[str, Result]) -> tuple[RemoteLab, FakeLogin]:
+    def made(
+        answers: dict[str, Result], api: Callable[..., FakeKube] = FakeKube
+    ) -> tuple[RemoteLab, FakeLogin]:
         login = FakeLogin(lambda line: answers.get(line))
         told = Narrator(lambda: 0.0, lambda _: None)
         monitor = cast(Monitor, FakeMonitor())
-        return RemoteLab(foreign(login), monitor, Journal.of("shop"), told, lambda: 0.0), login
+        cluster = foreign(login, environment=fake_environment(api))
+        return RemoteLab(cluster, monitor, Journal.of("shop"), told, lambda: 0.0), login
 
     return made
 
@@ -221,8 +219,10 @@ def test_hints_that_change_nothing_are_kept(make: Make, monkeypatch: pytest.Monk
 class Nodes(FakeKube):
     """An API with three nodes."""
 
-    unready = ""
-    cordoned = ""
+    def __init__(self, text: str, *, timeout: float, unready: str = "", cordoned: str = "") -> None:
+        super().__init__(text, timeout=timeout)
+        self.unready = unready
+        self.cordoned = cordoned
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         """A control plane and two workers."""
@@ -259,8 +259,7 @@ def test_a_control_plane_that_takes_pods_is_no_target(make: Make) -> None:
 def test_a_drain_evicts_the_drills_own_pods_and_can_be_undone_by_another_process(
     make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(remote_lab, "Kube", Nodes)
-    there, login = make({})
+    there, login = make({}, Nodes)
     fake_shell.answer(monkeypatch, {"sh -c": Result(0, "", "")})  # shell scripts that call kubectl
     with there.fault(Drain("ip-10-0-0-1")):
         (entry,) = Journal.of("shop").read()[0]
@@ -278,12 +277,9 @@ def test_a_drain_evicts_the_drills_own_pods_and_can_be_undone_by_another_process
     [("plane", "", "plane not Ready"), ("", "ip-10-0-0-2", "no other node takes pods")],
 )
 def test_a_cluster_that_needs_all_its_nodes_is_left_alone(
-    make: Make, monkeypatch: pytest.MonkeyPatch, unready: str, cordoned: str, why: str
+    make: Make, unready: str, cordoned: str, why: str
 ) -> None:
-    monkeypatch.setattr(remote_lab, "Kube", Nodes)
-    monkeypatch.setattr(Nodes, "unready", unready)
-    monkeypatch.setattr(Nodes, "cordoned", cordoned)
-    there, login = make({})
+    there, login = make({}, partial(Nodes, unready=unready, cordoned=cordoned))
     with pytest.raises(FaultRefused, match=why), there.fault(Drain("ip-10-0-0-1")):
         raise AssertionError
     assert login.lines() == []
@@ -321,9 +317,8 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
 
     there, _ = make({})
     monkeypatch.setattr(there.api, "nodes", forbidden, raising=False)
-    clock, told = Clock(), dict[str, float]()
+    clock, told = cast(Clock, there.cluster.clock), dict[str, float]()
     there.now = clock.monotonic
-    monkeypatch.setattr(waiter, "until", partial(until, clock=clock))
     monkeypatch.setattr(there._narrator, "_tell", lambda line: told.setdefault(line, clock.time))
     lacks = "image" if why.startswith("ImagePullBackOff") else ""
     pod = PodSnapshot(

@@ -40,7 +40,10 @@ DETAILS = (
 @pytest.mark.parametrize("verbose", [False, True])
 def test_details_are_for_verbose_and_the_log(world: World, capsys: Capture, verbose: bool) -> None:
     _, directory = runner.run(
-        Scenario("a-drill", "", "", good), world.cluster, Console(verbose=verbose)
+        Scenario("a-drill", "", "", good),
+        world.cluster,
+        Console(verbose=verbose),
+        parts=world.parts,
     )
     printed = capsys.readouterr().out
     log = (directory / result_screen.LOG_FILE).read_text()

@@ -72,9 +72,9 @@ class TestBrokenOff:
 
 
 class TestReport:
-    def test_what_is_in_it(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_what_is_in_it(self, world: World) -> None:
         times = chain([CpuTime(100, 50, 0)], repeat(CpuTime(300, 100, 20)))
-        monkeypatch.setattr(runner.cpu, "read", lambda: next(times))
+        world.parts = world.parts._replace(read_cpu=lambda: next(times))
         done, folder = world.run(good)
         assert (done.drill, done.title) == ("a-drill", "A title.")
         assert folder.parent == runner.runs()
@@ -99,11 +99,11 @@ class TestReport:
         assert [one.text for one in done.requirements] == ["no write is lost"]
 
     def test_events_of_before_the_run_are_left_out_and_the_rest_is_in_order(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
+        self,
+        world: World,
     ) -> None:
-        monkeypatch.setattr(
-            runner, "RunClock", lambda: RunClock(lambda: ClockReading(5.0, 5.0, 1_000_000.0))
-        )
+        clock = RunClock(lambda: ClockReading(5.0, 5.0, 1_000_000.0))
+        world.parts = world.parts._replace(start_clock=lambda: clock)
         world.events = [
             EventSnapshot(1_000_020.26, "Node lab-worker-1", "NodeReady", "it is"),
             EventSnapshot(999_990.0, "Node lab-worker-1", "Starting", "long ago"),

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import run_world
@@ -29,7 +30,6 @@ from kubedrill.results import history, run_files
 from kubedrill.results.run import Requirement
 from kubedrill.scenario import Scenario, discovery, rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.running import run_record
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
@@ -156,12 +156,13 @@ class TestVerdicts:
         assert (len(folders), len(set(world.runs))) == (3, 3)
 
     def test_a_full_disk_leaves_nothing_in_the_cluster(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
+        self,
+        world: World,
     ) -> None:
         def full(*_: object) -> None:
             raise OSError(errno.ENOSPC, "No space left on device")
 
-        monkeypatch.setattr(run_record.report, "write", full)
+        world.parts = world.parts._replace(pages=SimpleNamespace(write=full))
         with pytest.raises(OSError, match="No space"):
             world.run(good)
         assert world.did[-1] == "clear"
@@ -169,7 +170,7 @@ class TestVerdicts:
     def test_each_entry_of_a_nightly_file_has_its_own_series(self, world: World) -> None:
         drill = Scenario("a-drill", "A title.", "", good)
         for entry in ("", "patch", "reboot"):
-            runner.run(drill, world.cluster, Console(), entry=entry)
+            runner.run(drill, world.cluster, Console(), parts=world.parts, entry=entry)
         assert len(changes.series(history.read())) == 3
 
     def test_its_figures_are_recorded(self, world: World) -> None:
@@ -350,9 +351,7 @@ class TestVerdicts:
 
 
 @pytest.mark.parametrize("body", [good, unseen])
-def test_a_run_that_slept_has_no_verdict(
-    world: World, monkeypatch: pytest.MonkeyPatch, body: Callable[[Lab], None]
-) -> None:
+def test_a_run_that_slept_has_no_verdict(world: World, body: Callable[[Lab], None]) -> None:
     """Also when it is judged again from disk."""
     computer = Computer()
 
@@ -364,18 +363,17 @@ def test_a_run_that_slept_has_no_verdict(
         computer.sleep(10)
         body(lab)
 
-    monkeypatch.setattr(runner, "RunClock", partial(RunClock, read))
+    world.parts = world.parts._replace(start_clock=partial(RunClock, read))
     done, folder = world.run(sleeps)
     assert (done.verdict, done.cause) == ("inconclusive", "other")
     assert done.reason.startswith(
         "the host stays awake: it slept for 10.0 s, until 10 s after the start"
     )
-    monkeypatch.setattr(rejudge, "report", run_record.report)
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
 
 def test_a_wall_clock_that_was_set_is_told_and_changes_nothing(
-    world: World, monkeypatch: pytest.MonkeyPatch
+    world: World,
 ) -> None:
     computer = Computer()
 
@@ -383,7 +381,7 @@ def test_a_wall_clock_that_was_set_is_told_and_changes_nothing(
         computer.wall -= 3600
         good(lab)
 
-    monkeypatch.setattr(runner, "RunClock", partial(RunClock, computer.read))
+    world.parts = world.parts._replace(start_clock=partial(RunClock, computer.read))
     done, _ = world.run(is_set)
     assert done.verdict == "passed"
     assert done.facts["the wall clock was set"] == "by -3600.0 s, 0 s after the start"

@@ -21,6 +21,10 @@ def test_a_limit_of_the_user_replaces_that_of_the_drill(world: World) -> None:
 
     watching = Watching.of((), (), ["service 2s"])
     runner.run(
-        Scenario("a-drill", "A title.", "", body), world.cluster, Console(), watching=watching
+        Scenario("a-drill", "A title.", "", body),
+        world.cluster,
+        Console(),
+        parts=world.parts,
+        watching=watching,
     )
     assert limits == [2]
