@@ -7,6 +7,7 @@ and one for each drill. All runs use the same cluster, and their results are mer
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import player
 from kubedrill.rehearsal.report import result_files
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.scenario import Scenario, runner
+from kubedrill.scenario import Scenario
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
@@ -38,6 +39,7 @@ def rehearse(
     keep: bool,
     out: Path | None,
     show: Callable[[RehearsalResult], None] = lambda _: None,
+    prepare: Callable[..., AbstractContextManager[Site]] = prepare_site,
 ) -> RehearsalResult:
     """Run a rehearsal, and return its result.
 
@@ -46,14 +48,15 @@ def rehearse(
         keep: whether to leave a new cluster running.
         out: a directory that gets a copy of the report.
         show: called with the result before the cluster is removed.
+        prepare: provides the cluster, as `prepare_site` does.
     """
     plan = rehearsal_plan.read(settings, drills)  # 1. plan
-    # Print the plan before anything needs Docker. `prepare_site` ends a dry run.
+    # Print the plan before anything needs Docker. `prepare` ends a dry run.
     if dry_run.is_on():
         _print_plan(plan, console)
     with (
         result_files.reserve_out_directory(out),
-        prepare_site(plan, console, name=name, keep=keep) as site,
+        prepare(plan, console, name=name, keep=keep) as site,
     ):
         runs_twice = settings.with_fixes and plan.manifests.has_fixes
         result = _rehearse_once(plan, site, is_last=not runs_twice)
@@ -62,7 +65,7 @@ def rehearse(
             console.say("the same events again, with the fixes")
             fixed_result = _rehearse_once(plan.with_fixes(), site, is_last=True)
         result = replace(result, adaptations=frozenset(site.adaptations))
-        result = result_files.finish_report(plan, result, fixed_result, out)
+        result = result_files.finish_report(plan, result, fixed_result, out, site.pages)
         show(result)
     return result
 
@@ -182,7 +185,7 @@ def _install_play_and_judge(
     is_temporary = not (site.kept or site.is_borrowed)
     # `measure` calls `body`, which fills in the variables above. It records an error of `body` in
     # `measured.ending`.
-    with runner.measure(
+    with site.measure(
         scenario, site.cluster, site.console, parts=parts, is_cluster_temporary=is_temporary
     ) as measured:
         measured = player.add_samples(measured, more_samples)

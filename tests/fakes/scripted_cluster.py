@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
+import re
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -14,21 +16,24 @@ from typing import Any
 import pytest
 import yaml
 
-from kubedrill import report
 from kubedrill.api import Drain, FreezePod, KillNode, NodeSnapshot, Partition
+from kubedrill.clusters.data import node_data
 from kubedrill.errors import TimedOut
-from kubedrill.faults.changes import Script
 from kubedrill.faults.needs import TRIALS
+from kubedrill.faults.service_down import ServiceDown
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.cpu import CpuLog
 from kubedrill.judge import outages
 from kubedrill.judge.verdict import Ending, Inconclusive, Unmet
+from kubedrill.providers.base import File
 from kubedrill.rehearsal import steps
-from kubedrill.rehearsal.install import adjustments, applier, front_door, installation
+from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play import events, node_loss, pod_history
+from kubedrill.rehearsal.play import pod_history
 from kubedrill.rehearsal.report.result_files import RehearsalResult
+from kubedrill.report import junit
 from kubedrill.results import run_files
 from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample
@@ -41,6 +46,8 @@ WORKERS = ("worker-1", "worker-2", "worker-3")
 TOLERATION = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
+# How each script of a change with an undo begins.
+_CHANGE = "set -e\n"
 Item = dict[str, Any]
 
 
@@ -83,8 +90,29 @@ def webhook(name: str, **fields: Any) -> Item:
     return {**about, "metadata": {"name": name}, "webhooks": [{**hook, **fields}]}
 
 
+def move_paths(script: str, directory: Path) -> str:
+    """Return a node's script with each of its system files in a directory, to run it here."""
+    return re.sub(r"/(?:proc|run|var)/(?:[\w.-]+/)*", f"{directory}/", script)
+
+
 def _title(item: Item) -> str:
     return f"{item['kind']} {item['metadata']['name']}"
+
+
+def _is_for_probes(item: Item) -> bool:
+    """Return whether an object gives the probe pod its rights, which every rehearsal does."""
+    return item["metadata"]["name"] == adjustments.ACCOUNT
+
+
+class Pages:
+    """Writes a line in place of a run's page, which takes 5 MB."""
+
+    def write(self, run: Run, _samples: object, folder: Path) -> None:
+        (folder / "junit.xml").write_bytes(junit.xml(run))
+        (folder / "index.html").write_text(f"page of {run.drill}")
+
+    def index(self, _runs: Path) -> None:
+        pass
 
 
 class ScriptedCluster:
@@ -96,8 +124,10 @@ class ScriptedCluster:
     Attributes:
         existing: objects that the cluster has before the rehearsal.
         system: Kubernetes' own objects.
+        dns_pods: the pods of CoreDNS.
         cores: the CPU that each node can allocate.
-        data_at_risk: by node, the data that a drain would delete.
+        lone_pods: by node, a pod of another user's that no controller would replace.
+        refusals: what the API says against the manifests; nothing if it takes them.
         places: by workload, the only nodes that take its pods.
         never_ready: texts of expectations that do not come true.
         statuses: by the name of a workload or a Job, the status that its pods or the Job get.
@@ -105,6 +135,7 @@ class ScriptedCluster:
         said: the lines of the event log.
         scripts: each script that ran on a node, with its undo.
         shell_scripts: each node with a script that it ran without an undo.
+        undo_scripts: each script that ran as an undo, with how many objects were removed by then.
         watched: the lane and the Service of each client.
         did: faults, changes and kubectl commands, in order.
         applied: the objects of each installation.
@@ -117,6 +148,14 @@ class ScriptedCluster:
         log: what each container has printed.
         lacks: by node, the needs of faults whose trials fail there.
         is_deadlocked: whether no pod is created once one has been frozen.
+        are_rollouts_stuck: whether a restarted workload never gets its new pods.
+        fault_errors: by the class of a fault, what its injection raises.
+        expect_error: what each expectation raises.
+        lookup_error: what kubectl says when it is asked whether objects exist.
+        meanwhile: called whenever time is about to pass.
+        acted_at: the time of each change and each fault.
+        removed_when_said: for each line of the event log, the objects removed before it.
+        removed_when_run: for each script on a node, the objects removed before it.
     """
 
     namespace = "drill"
@@ -125,9 +164,11 @@ class ScriptedCluster:
         self.directory = directory
         self.existing: list[Item] = []
         self.system: list[Item] = []
+        self.dns_pods: list[Any] = []
         self.cores = "2"
         self.shell_scripts: list[tuple[str, str]] = []
-        self.data_at_risk: dict[str, list[str]] = {}
+        self.lone_pods: dict[str, str] = {}
+        self.refusals: list[str] = []
         self.needs: dict[str, str] = {}
         self.places: dict[str, list[str]] = {}
         self.never_ready: set[str] = set()
@@ -137,6 +178,7 @@ class ScriptedCluster:
         self.said: list[str] = []
         self.watched: list[tuple[str, str]] = []
         self.scripts: list[tuple[str, str]] = []
+        self.undo_scripts: list[tuple[str, int]] = []
         self.removed_files: list[str] = []
         self.did: list[str] = []
         self.applied: list[list[Item]] = []
@@ -151,6 +193,14 @@ class ScriptedCluster:
         self.log = "starting\nno database\n"
         self.lacks: dict[str, list[str]] = {}
         self.is_deadlocked = False
+        self.are_rollouts_stuck = False
+        self.fault_errors: dict[type, Exception] = {}
+        self.expect_error: Exception | None = None
+        self.lookup_error = ""
+        self.meanwhile: Callable[[], None] = lambda: None
+        self.acted_at: list[float] = []
+        self.removed_when_said: dict[str, list[str]] = {}
+        self.removed_when_run: dict[str, list[str]] = {}
         self.runner_parts: list[runner.Parts | None] = []
         self.controllers = ControllerDemands()
         self._numbers = itertools.count()
@@ -159,6 +209,8 @@ class ScriptedCluster:
                 name=name,
                 role="worker" if name in WORKERS else "control-plane",
                 run=partial(self._run, name),
+                state=lambda: "running",
+                write=self._write,
             )
             for name in ("plane", *WORKERS)
         ]
@@ -167,12 +219,21 @@ class ScriptedCluster:
             slow=1,
             slowdown=1,
             shares_kernel=False,
-            spec=SimpleNamespace(name="lab"),
+            node=self.node,
+            spec=SimpleNamespace(
+                name="lab", extra_args={"controllerManager": {"node-monitor-grace-period": "8s"}}
+            ),
             limit=lambda seconds: seconds,
             admin_conf=lambda: "the kubeconfig",
         )
-        self.api = SimpleNamespace(items=self._list, nodes=self._node_states, pods=lambda *_: [])
-        self._patch(monkeypatch)
+        self.api = SimpleNamespace(
+            items=self._list,
+            nodes=self._node_states,
+            pods=self._list_system_pods,
+            changes=self._watch_pods,
+        )
+        monkeypatch.setenv("XDG_STATE_HOME", str(self.directory))
+        monkeypatch.setenv("XDG_CACHE_HOME", str(self.directory))
 
     def rehearse(
         self,
@@ -186,35 +247,21 @@ class ScriptedCluster:
         file = self.directory / "a.yaml"
         file.write_text(yaml.safe_dump_all(items))
         wanted = Settings((str(file),), **settings)
-        return steps.rehearse(wanted, drills, Console(), name=name, keep=keep, out=out)
-
-    def _patch(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        def prepare_site(_: object, console: Console, *, name: str, keep: bool) -> Any:
-            return contextlib.nullcontext(Site(self, console, frozenset(), bool(name), keep))
-
-        def service_fault(what: str) -> SimpleNamespace:
-            return SimpleNamespace(of=lambda _, service, *delay: (what, service))
-
-        def at_risk(_: object, node: str) -> list[str]:
-            return self.data_at_risk.get(node, [])
-
-        monkeypatch.setenv("XDG_STATE_HOME", str(self.directory))
-        monkeypatch.setenv("XDG_CACHE_HOME", str(self.directory))
-        monkeypatch.setattr(report, "render", lambda run, *_: f"page of {run.drill}")
-        monkeypatch.setattr(report, "index", lambda _: None)
-        monkeypatch.setattr(steps, "prepare_site", prepare_site)
-        monkeypatch.setattr(runner, "measure", self._measure)
-        monkeypatch.setattr(pod_history, "record_pods", self._record_pods)
-        monkeypatch.setattr(adjustments, "apply_with_undo", self._journalled)
-        monkeypatch.setattr(
-            adjustments, "let_probes_watch_endpoints", lambda *_: contextlib.nullcontext()
+        return steps.rehearse(
+            wanted, drills, Console(), name=name, keep=keep, out=out, prepare=self._prepare_site
         )
-        monkeypatch.setattr(applier, "UserManifests", self._apply)
-        monkeypatch.setattr(front_door.conda_tools, "send", lambda *_: None)
-        monkeypatch.setattr(installation.user_data, "evicted", at_risk)
-        monkeypatch.setattr(events, "ServiceDown", service_fault("down"))
-        monkeypatch.setattr(events, "SlowService", service_fault("slow"))
-        monkeypatch.setattr(node_loss.recovery, "node_grace", lambda _: 8)
+
+    def _prepare_site(self, _: object, console: Console, *, name: str, keep: bool) -> Any:
+        site = Site(
+            self.cluster,
+            console,
+            frozenset(),
+            bool(name),
+            keep,
+            measure=self._measure,
+            pages=Pages(),
+        )
+        return contextlib.nullcontext(site)
 
     # The runner
 
@@ -231,6 +278,8 @@ class ScriptedCluster:
             ending = Ending(str(error))
         except Inconclusive as error:
             ending = Ending.of(error)
+        finally:
+            self._run_has_ended.set()
         folder = runner.runs() / f"{next(self._numbers)}-{drill.name}"
         folder.mkdir(parents=True)
         lanes = tuple(ProbeInfo(lane, lane, 0.1, "service", "new") for lane in self._samples)
@@ -244,11 +293,12 @@ class ScriptedCluster:
 
         def keep(final: Run) -> None:
             run_files.save(final, folder)
-            report.write(final, {}, folder)
+            Pages().write(final, {}, folder)
 
         yield runner.Measured(run, folder, self._samples, ending, (), keep)
 
     def _begin_run(self) -> None:
+        self._run_has_ended = threading.Event()
         self._tenths = 0
         self._objects: list[Item] = []
         self._groups = [
@@ -281,19 +331,22 @@ class ScriptedCluster:
             stop=lambda: self.stopped_after.append(len(self.removed)),
             explain_missing_requests=lambda _: "",
             pod_node="",
-            recorder=SimpleNamespace(read=ClusterHistory),
+            recorder=SimpleNamespace(read=ClusterHistory, reuse_pod_watch=self._feed_history),
             cores=CpuLog(self.now, lambda: None, 2),
             waits=SimpleNamespace(totals=(), throttled=()),
         )
 
-    @contextlib.contextmanager
-    def _record_pods(self, _: object, __: str, history: pod_history.PodHistory) -> Iterator[None]:
+    def _watch_pods(self, *_: object, **__: object) -> Iterator[Item]:
+        """Stay silent. `hold` feeds the history itself, so that no thread decides a test."""
+        self._run_has_ended.wait()
+        yield from ()
+
+    def _feed_history(self, history: pod_history.PodHistory) -> None:
         self._history, self._told = history, {}
         self._tell_of_pods()
         self._history.process_event(
             {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, self.now()
         )
-        yield
 
     def _tell_of_pods(self) -> None:
         present = {pod["metadata"]["uid"]: pod for pod in self._of_kind("Pod") if "status" in pod}
@@ -315,8 +368,11 @@ class ScriptedCluster:
 
     # Kubernetes
 
-    def _apply(self, files: Sequence[Any], _: Console) -> SimpleNamespace:
-        items = [json.loads(line) for file in files for line in file.text.splitlines()]
+    def _write(self, files: Sequence[File]) -> None:
+        self._written = files
+
+    def _apply(self, files: Sequence[File]) -> None:
+        items = [json.loads(line) for file in files for line in file.content.splitlines()]
         self.applied.append(json.loads(json.dumps(items)))
         for item in items[:]:
             items += self.operator(item)
@@ -334,7 +390,7 @@ class ScriptedCluster:
             self._groups += [
                 item["spec"]["group"] for item in self._of_kind("CustomResourceDefinition")
             ]
-        return SimpleNamespace(finish=lambda _: self._schedule())
+        self._schedule()
 
     def _schedule(self) -> None:
         """Give each workload its pods, on the running nodes that have the fewest of them."""
@@ -391,6 +447,9 @@ class ScriptedCluster:
         objects = self._objects if query else [*self._objects, *self.system]
         return [item for item in objects if path.endswith(f"/{item['kind'].lower()}s")]
 
+    def _list_system_pods(self, *arguments: str) -> list[Any]:
+        return self.dns_pods if "k8s-app=kube-dns" in arguments else []
+
     def _node_states(self) -> list[NodeSnapshot]:
         states = []
         for node in WORKERS:
@@ -410,11 +469,11 @@ class ScriptedCluster:
         if command[-1] in [TRIALS[need] for need in self.lacks.get(node, ())]:
             return shell.Result(1, "the kernel says no", "")
         if command[0] == "sh":
-            self.shell_scripts.append((node, command[2]))
-        if command[0] == "rm":
+            self._run_script(node, command[2])
+        if command[0] == "rm" and "-rf" not in command:
             self.removed_files += command[1:]
         if command[0] == "kubectl":
-            self.did.append(" ".join(command[1:]))
+            return self._run_kubectl(list(command[1:]), stdin)
         if command[0] == "curl":
             return shell.Result(0, f"{self.status_for_nodes}\n" * stdin.count("url = "), "")
         lines = []
@@ -425,15 +484,44 @@ class ScriptedCluster:
                 )
         return shell.Result(0, "".join(lines), "")
 
-    @contextlib.contextmanager
-    def _journalled(self, _: object, change: Any) -> Iterator[None]:
-        if isinstance(change, Script):
-            self.scripts.append((change.run, change.undo))
-        try:
-            yield
-        finally:
-            for item in yaml.safe_load_all(getattr(change, "manifest", "")):
-                self.removed.append(f"{item['kind']} {item['metadata']['name']}")
+    def _run_script(self, node: str, script: str) -> None:
+        """Keep a script, with its undo if the journal has one."""
+        self.removed_when_run[script] = self.removed[:]
+        entries, _ = Journal.of("lab").read()
+        undo = [step.argv[-1] for step in entries[-1].undo] if entries else []
+        if script in undo:
+            self.undo_scripts.append((script, len(self.removed)))
+        elif undo and undo != ["-"] and script.startswith(_CHANGE):
+            self.scripts.append((script.removeprefix(_CHANGE), undo[0].removeprefix(_CHANGE)))
+        else:
+            self.shell_scripts.append((node, script))
+
+    def _run_kubectl(self, arguments: Sequence[str], stdin: str) -> shell.Result:
+        """Answer kubectl on a node."""
+        items: list[Item] = []
+        if "--filename" in arguments:
+            if self.refusals:
+                return shell.Result(1, "", "\n".join(self.refusals))
+            self._apply(self._written)
+        elif arguments[-2:] == ["-f", "-"]:
+            if arguments[0] == "delete":
+                self.removed += [
+                    _title(item) for item in yaml.safe_load_all(stdin) if not _is_for_probes(item)
+                ]
+        elif arguments[-1] == "services":
+            items = [{"spec": {"clusterIPs": ["10.96.0.9"]}, "status": {}}]
+        elif node_data.KINDS in arguments:
+            items = [
+                {
+                    "kind": "Pod",
+                    "metadata": {"name": name, "namespace": "other"},
+                    "spec": {"nodeName": node},
+                }
+                for node, name in self.lone_pods.items()
+            ]
+        elif arguments[-1] != "endpointslices":
+            self.did.append(" ".join(arguments))
+        return shell.Result(0, json.dumps({"items": items}), "")
 
     # What `Lab` offers
 
@@ -441,6 +529,7 @@ class ScriptedCluster:
         return self._tenths / 10
 
     def hold(self, seconds: float) -> None:
+        self.meanwhile()
         self._tell_of_pods()
         for _ in range(round(10 * seconds)):
             for lane, samples in self._samples.items():
@@ -471,6 +560,9 @@ class ScriptedCluster:
 
     @contextlib.contextmanager
     def fault(self, *faults: Any, role: str) -> Iterator[None]:
+        if type(faults[0]) in self.fault_errors:
+            raise self.fault_errors[type(faults[0])]
+        self.acted_at.append(self.now())
         for fault in faults:
             if isinstance(fault, Drain | KillNode | Partition):
                 self.did.append(f"{type(fault).__name__} {fault.node}")
@@ -479,8 +571,9 @@ class ScriptedCluster:
                 self.did.append(f"FreezePod {fault.pod}")
                 self._frozen.add(fault.pod)
             else:
-                self.did.append(" ".join(fault))
-                self._down = fault[1].removeprefix("shop/") if fault[0] == "down" else ""
+                is_down = isinstance(fault, ServiceDown)
+                self.did.append(f"{'down' if is_down else 'slow'} {fault.service}")
+                self._down = fault.service.removeprefix("shop/") if is_down else ""
         if isinstance(faults[0], Drain):
             on_node = [pod for pod in self._of_kind("Pod") if pod["spec"]["nodeName"] in self._lost]
             self._replace([pod["metadata"]["name"] for pod in on_node], after=1)
@@ -501,6 +594,9 @@ class ScriptedCluster:
         if verb == "api-versions":
             output = "".join(["v1\n", *(f"{group}/v1\n" for group in self._groups)])
         elif verb == "get" and "--ignore-not-found" in arguments:
+            if self.lookup_error:
+                assert not check
+                return shell.Result(1, "", self.lookup_error)
             output = self._get(stdin)
         elif verb == "get":
             output = json.dumps(
@@ -520,11 +616,17 @@ class ScriptedCluster:
         elif verb == "delete" and arguments[0] == "namespaces":
             self.early_deletions.append((arguments[1:], len(self.removed)))
             return shell.Result(0, "", "")
+        elif verb == "apply" and all(map(_is_for_probes, yaml.safe_load_all(stdin))):
+            pass
         elif verb == "logs":
             assert (arguments[1], check) == ("--namespace=shop", False)
             output = self.log
         else:
             self.did.append(" ".join([verb, *arguments]))
+        if verb == "rollout" and self.are_rollouts_stuck:
+            for workload in self._of_kind("Deployment"):
+                if arguments[-1].endswith(f"/{workload['metadata']['name']}"):
+                    workload["status"]["updatedReplicas"] = 0
         if verb == "create":
             self._created = [
                 {**yaml.safe_load(stdin), "status": self.statuses.get("created", READY)}
@@ -560,6 +662,8 @@ class ScriptedCluster:
                 raise TimedOut("not in time", evidence=[why])
 
     def expect(self, what: str, read: Callable, check: Callable, **limits: float) -> Any:
+        if self.expect_error:
+            raise self.expect_error
         if what in self.never_ready:
             self.hold(1)
             raise Unmet(f"not seen: {what}")
@@ -591,8 +695,11 @@ class ScriptedCluster:
 
     def say(self, text: str) -> None:
         self.said.append(text)
+        self.removed_when_said[text] = self.removed[:]
 
-    change = say
+    def change(self, text: str) -> None:
+        self.acted_at.append(self.now())
+        self.say(text)
 
     def verify(self) -> None:
         pass

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
 
+from kubedrill import report
 from kubedrill.clusters.cluster import Cluster, local_platform
 from kubedrill.clusters.container_images import load, loaded_images
 from kubedrill.config.spec import ClusterSpec
@@ -20,6 +21,7 @@ from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPl
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers import audit_log
 from kubedrill.scenario.pool import Pool
+from kubedrill.scenario.running.run_record import PageWriter
 from kubedrill.system import dry_run, parallel
 from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal.console import Console
@@ -63,6 +65,8 @@ class Site:
         kept: whether the new cluster stays after the rehearsal.
         adaptations: the notes on how the manifests were changed for this cluster.
         is_audited: whether it was created with the audit log for drills of controllers.
+        measure: carries out one run on it, as `runner.measure` does.
+        pages: writes the final pages of the rehearsal.
     """
 
     cluster: Cluster
@@ -72,6 +76,8 @@ class Site:
     kept: bool
     adaptations: set[str] = field(default_factory=set)
     is_audited: bool = False
+    measure: Callable[..., contextlib.AbstractContextManager[runner.Measured]] = runner.measure
+    pages: PageWriter = report
 
 
 @contextlib.contextmanager

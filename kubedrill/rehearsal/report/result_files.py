@@ -22,6 +22,7 @@ from kubedrill.results import run_files
 from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import runner
 from kubedrill.scenario.output import narrator, repeat_command
+from kubedrill.scenario.running.run_record import PageWriter
 from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console
 
@@ -111,7 +112,11 @@ def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) ->
 
 
 def finish_report(
-    plan: RehearsalPlan, result: RehearsalResult, fixed: RehearsalResult | None, out: Path | None
+    plan: RehearsalPlan,
+    result: RehearsalResult,
+    fixed: RehearsalResult | None,
+    out: Path | None,
+    pages: PageWriter,
 ) -> RehearsalResult:
     """Add the fixes and their table to a report, and copy it to `out`.
 
@@ -126,9 +131,9 @@ def finish_report(
     if manifests.has_fixes and run.is_rehearsal:
         files = component.render_files(manifests.findings, manifests.inventory)
         component.write(result.directory / FIXES_DIRECTORY, files)
-    result = write(replace(result, run=run))
+    result = write(replace(result, run=run), pages)
     # Update the page that lists all runs.
-    report.index(runner.runs())
+    pages.index(runner.runs())
     if out is None:
         return result
     _publish(result.directory, out)
@@ -168,11 +173,11 @@ def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
     )
 
 
-def write(result: RehearsalResult) -> RehearsalResult:
+def write(result: RehearsalResult, pages: PageWriter = report) -> RehearsalResult:
     """Write all files of a report anew."""
     run_files.save(result.run, result.directory)
     evidence_file.save(result.evidence, result.directory)
-    report.write(result.run, result.samples, result.directory)
+    pages.write(result.run, result.samples, result.directory)
     summary = cells.markdown(result.run).encode("utf-8", "replace")
     (result.directory / "summary.md").write_bytes(summary)
     return result

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from xml.etree import ElementTree
 
 import pytest
@@ -21,18 +20,12 @@ from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import run_files
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
-from kubedrill.scenario.controllers import audit_switch
 
 NAME = "shop/mirror"
 SOUND = ControllerRow(NAME, ("Pods",), 9, 150)
 KNOWN = ControllerRow(NAME, ("Pods",), 300, 150, known=450)
 DEAF = ControllerRow(NAME, ("Pods",), None, 150, deaf=(DeafPod(f"{NAME}-1", ("Pods",), "x"),))
 UNSEEN = Unmeasured(NAME, NoEvidence.LATE, is_doubt=True)
-
-
-@pytest.fixture(autouse=True)
-def _without_a_log(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(audit_switch, "keep_log_enabled", contextlib.nullcontext)
 
 
 def rehearse(cluster: ScriptedCluster, *rows: controllers.Observation) -> RehearsalResult:

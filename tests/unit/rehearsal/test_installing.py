@@ -7,10 +7,8 @@ from typing import Any
 import pytest
 from scripted_cluster import Item, ScriptedCluster, application
 
-from kubedrill.errors import KubedrillError
-from kubedrill.rehearsal.install import adjustments, applier
+from kubedrill.rehearsal.install import adjustments
 from kubedrill.results.run import Run
-from kubedrill.system import shell
 
 WEB = application("web", 2)
 VOLUME = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}}
@@ -51,17 +49,15 @@ def test_a_users_cluster_loses_exactly_what_the_rehearsal_brought(cluster: Scrip
     ]
 
 
-def test_ctrl_c_is_acknowledged_before_the_removal(
-    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def interrupt(*_: object) -> None:
-        raise KeyboardInterrupt
+def test_ctrl_c_is_acknowledged_before_the_removal(cluster: ScriptedCluster) -> None:
+    def interrupt_once_installed() -> None:
+        if len(cluster.applied) > len(interruptions):
+            interruptions.append(cluster.now())
+            raise KeyboardInterrupt
 
-    removed_by_then = {}
-    monkeypatch.setattr(adjustments, "await_system_pods", interrupt)
-    monkeypatch.setattr(
-        cluster, "say", lambda text: removed_by_then.update({text: cluster.removed[:]})
-    )
+    interruptions: list[float] = []
+    cluster.meanwhile = interrupt_once_installed
+    removed_by_then = cluster.removed_when_said
     with pytest.raises(KeyboardInterrupt):
         rehearse(cluster, *WEB)
     assert removed_by_then["interrupted: removing what the rehearsal has installed"] == []
@@ -119,16 +115,17 @@ def test_a_cluster_with_the_users_objects_is_refused(
 
 
 def test_a_cluster_with_data_that_a_drain_deletes_is_refused(cluster: ScriptedCluster) -> None:
-    cluster.data_at_risk = {"worker-1": ["the emptyDir of a"], "worker-3": ["the pod b"]}
+    cluster.lone_pods = {"worker-1": "a", "worker-3": "b"}
     run = rehearse(cluster, *WEB)
     assert run.verdict == "inconclusive"
-    assert "would delete data of other pods: the emptyDir of a; the pod b;" in run.reason
+    losses = [f"pod other/{name}, which no controller creates again" for name in "ab"]
+    assert f"would delete data of other pods: {'; '.join(losses)};" in run.reason
     assert (cluster.applied, cluster.did) == ([], [])
 
 
 def test_a_new_cluster_is_not_guarded_and_keeps_the_application(cluster: ScriptedCluster) -> None:
     cluster.existing = [named("Service", "web", "shop")]
-    cluster.data_at_risk = {"worker-1": ["the emptyDir of a"]}
+    cluster.lone_pods = {"worker-1": "a"}
     assert rehearse(cluster, *WEB, name="").verdict == "passed"
     assert (kinds(cluster), cluster.removed) == (["Namespace", "Deployment", "Service"], [])
 
@@ -145,27 +142,16 @@ def test_objects_without_their_crd_are_left_out_with_a_note(cluster: ScriptedClu
     assert cluster.removed[3:] == ["CustomResourceDefinition a", "Net a"]
 
 
-def test_a_refused_object_fails_the_run_and_the_rest_is_removed(
-    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def refuse(*_: object) -> None:
-        raise KubedrillError("apply failed", evidence=["bad port", "bad name"])
-
-    monkeypatch.setattr(applier, "UserManifests", refuse)
+def test_a_refused_object_fails_the_run_and_the_rest_is_removed(cluster: ScriptedCluster) -> None:
+    cluster.refusals = ["bad port", "bad name"]
     run = rehearse(cluster, *WEB)
     assert (run.verdict, run.rehearsal.cells) == ("failed", ())
     assert run.reason == "the API refuses the manifests: bad port; bad name"
     assert cluster.removed == ["Namespace shop", "Deployment web", "Service web"]
 
 
-def test_nothing_is_applied_if_the_cluster_cannot_be_examined(
-    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def kubectl(*_: str, stdin: str, check: bool) -> shell.Result:
-        assert check is False
-        return shell.Result(1, "", "no such kind\nat all\n")
-
-    monkeypatch.setattr(cluster, "kubectl", kubectl)
+def test_nothing_is_applied_if_the_cluster_cannot_be_examined(cluster: ScriptedCluster) -> None:
+    cluster.lookup_error = "no such kind\nat all\n"
     run = rehearse(cluster, *WEB)
     assert run.reason == "the API refuses the manifests: no such kind; at all"
     assert (cluster.applied, cluster.removed) == ([], [])

@@ -7,8 +7,6 @@ from typing import Any
 import pytest
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.rehearsal.install import kube_proxy
-
 WEB = application("web", 1)
 
 
@@ -39,15 +37,12 @@ def test_a_named_cluster_loses_the_request_again(cluster: ScriptedCluster) -> No
 
 
 def test_the_application_does_not_wait_for_the_restart_but_the_end_does(
-    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+    cluster: ScriptedCluster,
 ) -> None:
-    removed_before = []
-    monkeypatch.setattr(
-        kube_proxy, "await_restart", lambda _: removed_before.extend(cluster.removed)
-    )
     cluster.system = [daemon_set(resources={})]
     cluster.rehearse(*WEB, event=("rollout",), name="lab")
-    assert "Service web" in removed_before
+    (wait,) = [script for script in cluster.removed_when_run if "rollout status" in script]
+    assert "Service web" in cluster.removed_when_run[wait]
     assert "rollout status" not in str(cluster.scripts)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 from xml.etree import ElementTree
@@ -11,8 +12,10 @@ import pytest
 import yaml
 from scripted_cluster import ScriptedCluster, application
 
+from kubedrill.faults.delay import SlowService
 from kubedrill.faults.errors import Unsupported
 from kubedrill.faults.needs import Lack
+from kubedrill.faults.service_down import ServiceDown
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.install import site
 from kubedrill.rehearsal.plan import rehearsal_plan
@@ -34,14 +37,8 @@ def states(run: runs.Run) -> dict[str, str]:
 
 def refuse(cluster: ScriptedCluster, kind: str, *, is_certain: bool = True) -> None:
     """Let the nodes refuse a fault of `dependency`, although its trials have worked."""
-    inject = cluster.fault
-
-    def fault(*faults: Any, role: str) -> Any:
-        if isinstance(faults[0], tuple) and faults[0][0] == kind:
-            raise Unsupported("no", [Lack("delay", "too late", is_certain)], todo=[])
-        return inject(*faults, role=role)
-
-    cluster.fault = fault
+    error = Unsupported("no", [Lack("delay", "too late", is_certain)], todo=[])
+    cluster.fault_errors[{"down": ServiceDown, "slow": SlowService}[kind]] = error
 
 
 def test_each_form_of_the_result_says_that_a_default_event_is_left_out(
@@ -150,7 +147,8 @@ def test_the_cluster_must_have_what_the_user_asked_for(
     pool = mock.MagicMock()
     pool.return_value.cluster = get_cluster
     monkeypatch.setattr(site, "Pool", pool)
-    monkeypatch.setattr(site, "_find_in_docker", lambda *_: [])
+    docker = SimpleNamespace(has_image=lambda _: False)
+    monkeypatch.setattr(site, "local_platform", lambda _: SimpleNamespace(docker=docker))
     file = tmp_path / "a.yaml"
     file.write_text(yaml.safe_dump_all(TWO))
     drills = [SLOW] if refused == "slow" else []

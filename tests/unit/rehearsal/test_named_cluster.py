@@ -9,13 +9,14 @@ import pytest
 
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.rehearsal.install import adjustments, admission, applier
+from kubedrill.system.shell import Result
 
 
-def test_a_release_of_the_same_name_is_a_conflict(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_release_of_the_same_name_is_a_conflict() -> None:
     lab, plan, helm = MagicMock(read=lambda read: read()), MagicMock(), MagicMock(namespace="shop")
     plan.settings.timeout, helm.name = "1m", "cart"
     lab.api.items.return_value = [{"metadata": {"name": "sh.helm.release.v1.cart.v17"}}]
-    monkeypatch.setattr(applier, "_find_existing", lambda *_: set())
+    lab.kubectl_retrying.return_value = lab.kubectl.return_value = Result(0, "", "")
     installer = applier.Applier(
         lab, MagicMock(is_borrowed=True), MagicMock(), plan, leave_in_place=True
     )

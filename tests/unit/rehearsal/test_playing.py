@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 from scripted_cluster import TOLERATION, ScriptedCluster, application
 
+from kubedrill.api import Drain
 from kubedrill.application.sources import rendering
-from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import Dependency
-from kubedrill.rehearsal.play import events, readiness
+from kubedrill.rehearsal.play import events
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import run_files
 from kubedrill.scenario import Scenario
@@ -104,34 +104,20 @@ class TestEvents:
     def test_a_rollout_starts_at_most_five_pods_at_a_time(
         self,
         cluster: ScriptedCluster,
-        monkeypatch: pytest.MonkeyPatch,
         replicas: int,
         restarted: int,
     ) -> None:
-        def list_restarted(inventory: Inventory) -> list[Workload]:
-            names = [line.rpartition("/")[2] for line in cluster.did]
-            return [workload for workload in inventory.workloads if workload.name in names]
-
-        monkeypatch.setattr(readiness, "list_unready", list_restarted)
+        cluster.are_rollouts_stuck = True
         both = [*application("api", replicas), *WEB]
         result = cluster.rehearse(*both, event=("rollout",), timeout="5s")
         assert (len(cluster.did), result.run.verdict) == (restarted, "failed")
 
     def test_each_event_begins_a_second_before_its_fault_and_after_the_last_event(
-        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+        self, cluster: ScriptedCluster
     ) -> None:
-        faults = []
-        monkeypatch.setattr(cluster, "change", lambda _: faults.append(cluster.now()))
-        inject = cluster.fault
-
-        def record(fault: object, role: str) -> object:
-            faults.append(cluster.now())
-            return inject(fault, role=role)
-
-        monkeypatch.setattr(cluster, "fault", record)
         result = cluster.rehearse(*LONE, BUDGET, event=TWO_EVENTS)
         rollout, drain = result.evidence.played.events
-        assert faults[:2] == [rollout.parts[0].start + 1, drain.parts[0].start + 1]
+        assert cluster.acted_at[:2] == [rollout.parts[0].start + 1, drain.parts[0].start + 1]
         assert drain.parts[0].start == rollout.parts[-1].end
 
     def test_a_pod_that_is_never_evicted_waits_for_its_node(self, cluster: ScriptedCluster) -> None:
@@ -188,13 +174,8 @@ class TestEvents:
 
 
 class TestEventsThatDoNotEnd:
-    def test_a_refused_drain_fails(
-        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        def refuse(fault: events.Drain, role: str) -> None:
-            raise DrainFailed(f"a budget blocks {fault.node}", is_hopeless=True)
-
-        monkeypatch.setattr(cluster, "fault", refuse)
+    def test_a_refused_drain_fails(self, cluster: ScriptedCluster) -> None:
+        cluster.fault_errors[Drain] = DrainFailed("a budget blocks worker-1", is_hopeless=True)
         result = cluster.rehearse(*WEB, BUDGET, event=("drain", "rollout"))
         assert result.run.verdict == "failed"
         assert states(result) == {"drain": "not hit", "rollout": "ok"}
@@ -208,12 +189,9 @@ class TestEventsThatDoNotEnd:
         ],
     )
     def test_a_drain_that_runs_out_of_time_fails(
-        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch, error: KubedrillError
+        self, cluster: ScriptedCluster, error: KubedrillError
     ) -> None:
-        def time_out(*_: object, role: str) -> None:
-            raise error
-
-        monkeypatch.setattr(cluster, "fault", time_out)
+        cluster.fault_errors[Drain] = error
         result = cluster.rehearse(*WEB, event=("drain",))
         assert result.run.verdict == "failed"
         (note,) = notes_of(result, "the event ends")

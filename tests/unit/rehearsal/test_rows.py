@@ -22,6 +22,7 @@ from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.rehearsal.play import clients
 from kubedrill.results.run import Sample
 from kubedrill.system import dry_run
+from kubedrill.terminal.console import Console
 
 WEB = application("web", 2)
 CLIENT = UserClient("shop/web", "curl", ("sh", "-c", "echo $(date) $$"))
@@ -289,17 +290,26 @@ def test_a_wrong_client_is_refused_with_its_line(tmp_path: Path, text: str, word
         load(tmp_path, f"filename: a\nclients: {text}")
 
 
-def test_dry_prints_the_plan(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+def test_dry_prints_the_plan_before_it_needs_a_cluster(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(steps, "prepare_site", lambda *_, **__: dry_run.stop_before_change())
     monitor = {"apiVersion": "a.example/v1", "kind": "Monitor", "metadata": {"name": "a"}}
     file = tmp_path / "a.yaml"
     file.write_text(
         yaml.safe_dump_all([*application("web", 2, nodeSelector={"pool": "a"}), monitor])
     )
-    program().run(["kubedrill", "rehearse", "--filename", str(file), "--event=drain", "--dry"])
-    assert capsys.readouterr().out.splitlines()[:-1] == [
+    settings = Settings((str(file),), event=("drain",))
+    with pytest.raises(dry_run.Stopped), dry_run.enabled():
+        steps.rehearse(
+            settings,
+            [],
+            Console(),
+            name="",
+            keep=False,
+            out=None,
+            prepare=lambda *_, **__: dry_run.stop_before_change(),
+        )
+    assert capsys.readouterr().out.splitlines() == [
         *("images:", "  web"),
         *("installation:", "  1 Deployment, 1 Service, by kubectl apply"),
         *("adaptations:", "  all workers get the label pool=a"),

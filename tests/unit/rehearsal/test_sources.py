@@ -50,7 +50,7 @@ def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[s
         lab.did.append(f"stop {what}")
 
     def run(lab: Any, site: Any, client: UserClient, row: TableRow, number: int, _: set) -> Any:
-        assert site.cluster is cluster
+        assert site.cluster is cluster.cluster
         return sample(lab, row, f"{client.image} {number}")
 
     def watch(lab: Any, row: TableRow, workload: Any) -> Any:
@@ -119,9 +119,7 @@ def test_a_wrong_accept_is_refused(cluster: ScriptedCluster, text: str, words: s
         cluster.rehearse(WORKER, accept=(text,))
 
 
-def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(tmp_path: Path) -> None:
     """The script runs on real files, named as the kubelet names them."""
     directory = tmp_path / "kubedrill_client-1_7" / "client"
     directory.mkdir(parents=True)
@@ -136,9 +134,14 @@ def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(
         (directory / name).write_bytes(gzip.compress(content) if ".gz" in name else content)
 
     pod = {"metadata": {"uid": "7"}, "spec": {"nodeName": "n"}, "status": {"phase": "Running"}}
-    node = SimpleNamespace(run=lambda command, show: shell.run(command))
+
+    def run_here(command: list[str], show: bool) -> shell.Result:
+        return shell.run(
+            [word.replace(in_pod.POD_LOGS_DIRECTORY, str(tmp_path)) for word in command]
+        )
+
+    node = SimpleNamespace(run=run_here)
     lab: Any = SimpleNamespace(read=lambda _: [pod], now=lambda: 9, node={"n": node}.get)
-    monkeypatch.setattr(in_pod, "POD_LOGS_DIRECTORY", str(tmp_path))
     source = clients._RunningClient(lab, TableRow("a/b", "a/b", "lane"), "client-1", ())
     write("0.log", 0, ["ok", "fail"])
     source.save()

@@ -143,14 +143,9 @@ def test_a_quote_has_no_token_and_no_error_of_the_kubelet(
     assert (quoted in told, "logged" in told, "opensesame" in told) == (True, bool(quoted), False)
 
 
-def test_a_busy_host_excuses_a_late_start_even_with_crashes(
-    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def fail(*_: object, **__: object) -> None:
-        raise Inconclusive("not ready", Excuse("why", "busy"))
-
+def test_a_busy_host_excuses_a_late_start_even_with_crashes(cluster: ScriptedCluster) -> None:
     cluster.statuses["web"] = crashing(1)
-    monkeypatch.setattr(cluster, "expect", fail)
+    cluster.expect_error = Inconclusive("not ready", Excuse("why", "busy"))
     run = rehearse(cluster, *WEB)
     assert (run.verdict, run.cause) == ("inconclusive", "busy")
 
@@ -228,18 +223,16 @@ def test_a_crash_may_be_a_wait_for_another_pod(
 
 @pytest.mark.parametrize(("database", "seconds"), [(None, 4), ({}, 21)])
 def test_crashes_count_once_all_other_pods_work(
-    cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch, database: Item | None, seconds: int
+    cluster: ScriptedCluster, database: Item | None, seconds: int
 ) -> None:
     status = cluster.statuses["web"] = crashing(3)
     if database is not None:
         cluster.statuses["db"] = database
-    hold = cluster.hold
 
-    def crash_each_second(seconds: float) -> None:
+    def crash() -> None:
         status["containerStatuses"][0]["restartCount"] += 1
-        hold(seconds)
 
-    monkeypatch.setattr(cluster, "hold", crash_each_second)
+    cluster.meanwhile = crash
     run = rehearse(cluster, *application("web", 1), *application("db", 1), timeout="20s")
     assert (run.verdict, run.duration) == ("failed", seconds)
 

@@ -7,9 +7,8 @@ from types import SimpleNamespace
 
 import fake_kubectl
 import pytest
-from scripted_cluster import ScriptedCluster, application
+from scripted_cluster import ScriptedCluster, application, move_paths
 
-from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE
 from kubedrill.system import shell
 
@@ -45,16 +44,15 @@ def test_kube_proxy_keeps_a_request_of_the_users(
 def test_conntrack_keeps_a_timeout_of_the_users(
     cluster: ScriptedCluster,
     tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
     since: str,
     in_the_end: str,
 ) -> None:
-    setting = tmp_path / "timeout"
+    setting = tmp_path / "nf_conntrack_tcp_timeout_syn_sent"
     setting.write_text("120")
-    monkeypatch.setattr(adjustments, "_SYN_SENT_SYSCTL", str(setting))
-    monkeypatch.setattr(adjustments, "_SYSCTL_BACKUP", str(tmp_path / "saved"))
-    ((change, undo),) = find_scripts(cluster, str(setting))
+    (scripts,) = find_scripts(cluster, setting.name)
+    change, undo = (move_paths(script, tmp_path) for script in scripts)
     shell.run(["sh", "-ec", change])
+    assert setting.read_text() == "3\n"
     setting.write_text(since)
     shell.run(["sh", "-ec", undo])
     assert setting.read_text() == in_the_end
@@ -65,6 +63,5 @@ def test_coredns_keeps_a_node_selector_of_the_users(
     cluster: ScriptedCluster, selector: dict[str, str], changes: int
 ) -> None:
     add_system(cluster, "Deployment", "coredns", nodeSelector=selector)
-    leaving = SimpleNamespace(node="worker-1", deleting=True)
-    cluster.api.pods = lambda *arguments: [leaving] if "k8s-app=kube-dns" in arguments else []
+    cluster.dns_pods = [SimpleNamespace(node="worker-1", deleting=True)]
     assert len(find_scripts(cluster, "coredns")) == changes

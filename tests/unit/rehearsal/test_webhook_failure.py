@@ -6,10 +6,8 @@ import os
 from pathlib import Path
 
 import pytest
-from scripted_cluster import ScriptedCluster, application, webhook
+from scripted_cluster import ScriptedCluster, application, move_paths, webhook
 
-from kubedrill.rehearsal.install import adjustments
-from kubedrill.rehearsal.play import webhook_loss
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.system import shell
 
@@ -78,11 +76,10 @@ def run_script(script: str, directory: Path, calls: str = "") -> list[str]:
 
 
 def test_the_undo_deletes_only_webhooks_that_are_not_back(
-    cluster: ScriptedCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    cluster: ScriptedCluster, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(webhook_loss, "_DOWN_MARKER", str(tmp_path / "down"))
     cluster.rehearse(*SERVER, HOOK, event=(EVENT,))
-    change, undo = cluster.scripts[-1]
+    change, undo = (move_paths(script, tmp_path) for script in cluster.scripts[-1])
     assert run_script(undo, tmp_path) == []
     assert run_script(f"{change}; {undo}; {undo}", tmp_path) == [f"{HOOK['kind']}/guard"]
 
@@ -93,7 +90,8 @@ def test_the_undo_is_disarmed_once_the_webhooks_are_back(
 ) -> None:
     cluster.is_deadlocked = is_deadlocked
     cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s")
-    assert (webhook_loss._DOWN_MARKER in cluster.removed_files) != is_deadlocked
+    marker = cluster.scripts[-1][0].removeprefix("touch ")
+    assert (marker in cluster.removed_files) != is_deadlocked
 
 
 def test_only_new_webhooks_of_the_application_are_deleted_with_it(
@@ -101,11 +99,11 @@ def test_only_new_webhooks_of_the_application_are_deleted_with_it(
 ) -> None:
     cluster.system = [{**HOOK, "metadata": {"uid": "old"}}]
     cluster.rehearse(*SERVER, event=("rollout",), name="mine")
-    (unhook,) = [script for _, script in cluster.shell_scripts if "webhook" in script]
+    (unhook,) = {script for script, _ in cluster.undo_scripts if "webhook" in script}
     calls = "old shop/guard a\n1 shop/guard b\n2 shop/other c\n3 shopping/guard d"
     assert run_script(unhook, tmp_path, calls) == ["b", "c"]
-    (plan,) = adjustments._Removal("", unhook).plans(cluster, "mark")
-    assert [step.argv[-1] for step in plan.undo] == [unhook, "-", unhook]
+    removed_by_then = [count for script, count in cluster.undo_scripts if script == unhook]
+    assert removed_by_then[-2:] == [0, len(cluster.removed)], "before and after the objects"
 
 
 def test_a_pod_that_the_event_kills_gets_no_advice_on_sigterm(cluster: ScriptedCluster) -> None:
