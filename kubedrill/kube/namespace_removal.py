@@ -19,7 +19,7 @@ from kubedrill.kube import objects
 from kubedrill.kube.namespaces import OWNER_LABELS
 from kubedrill.kube.objects import Object
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 
 # The usual and the longest time of a deletion. The controller begins only after 5 s.
 _USUAL_SECONDS = 8
@@ -76,10 +76,12 @@ class NamespaceRemover:
         kubectl: Callable[..., Result],
         say: Callable[[str], None],
         patience: float = 1,
+        clock: Clock = time,
     ) -> None:
         self._kubectl = kubectl
         self._say = say
         self._patience = patience
+        self._clock = clock
 
     def remove(self, *names: str) -> None:
         """Delete namespaces that kubedrill created, and wait until they are gone.
@@ -115,7 +117,14 @@ class NamespaceRemover:
 
         within = _LONGEST_SECONDS * self._patience
         try:
-            until(are_gone, bool, within=within, every=self._patience, what="the deletion")
+            until(
+                are_gone,
+                bool,
+                within=within,
+                every=self._patience,
+                what="the deletion",
+                clock=self._clock,
+            )
         except TimedOut:
             raise errors[0] from None
 

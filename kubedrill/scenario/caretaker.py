@@ -171,7 +171,7 @@ class Caretaker:
         self._is_cleanup_stuck = False
 
     def _make_remover(self, lab: Lab) -> NamespaceRemover:
-        return NamespaceRemover(lab.kubectl, self.console.say, lab.patience)
+        return NamespaceRemover(lab.kubectl, self.console.say, lab.patience, self.cluster.clock)
 
     def _remove_objects(self, lab: Lab) -> None:
         """Delete the drill's objects and namespaces. Raise NamespaceStuck if one of these stays.

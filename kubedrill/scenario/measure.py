@@ -100,6 +100,7 @@ def _wait_and_report(lab: Lab, seconds: float) -> None:
         within=seconds + 60,
         every=0.2,
         what="the end of the measurement",
+        clock=lab.cluster.clock,
     )
 
 

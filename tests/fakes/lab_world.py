@@ -76,6 +76,12 @@ class FakeMonitor:
     """Lanes whose figures a test sets."""
 
     def __init__(self) -> None:
+        self.probes = ["api-read", "service"]
+        self.pod_probes = ["pod-dns"]
+        # By the name of a probe, the seconds since its last good response.
+        self.silence: Callable[[str], float] = lambda _: 0.0
+        # By the name of a probe, why it has sent too few requests.
+        self.missing: dict[str, str] = {}
         self.inside: list[str] = []
         self.own_services: list[Any] = []
         self.stops = 0
@@ -116,12 +122,17 @@ class FakeMonitor:
     def await_proven_recoveries(self) -> None:
         """All samples are there already."""
 
-    def explain_missing_requests(self, _name: str) -> str:
-        """No pod was on a dead node."""
-        return ""
+    def explain_missing_requests(self, name: str) -> str:
+        return self.missing.get(name, "")
 
     def names(self) -> list[str]:
-        return ["api-read", "service"]
+        return self.probes
+
+    def list_probes(self) -> list[ProbeInfo]:
+        return [self.find_probe(name) for name in self.probes]
+
+    def silent_for(self, name: str) -> float:
+        return self.silence(name)
 
     def samples(self) -> dict[str, Any]:
         """Ten requests a second. Those in `gaps` fail, and so do the first `bad` ones."""
@@ -137,7 +148,11 @@ class FakeMonitor:
             else:
                 samples.append(Sample(start, start, "ok"))
         return dict.fromkeys(
-            [*self.names(), "pod-dns", *(service.probe_name for service in self.own_services)],
+            [
+                *self.names(),
+                *self.pod_probes,
+                *(service.probe_name for service in self.own_services),
+            ],
             samples,
         )
 
@@ -229,13 +244,20 @@ class World:
     """A lab with all that it touches."""
 
     def __init__(
-        self, folder: Path, workers: int = 2, control_planes: int = 1, slow: float = 1.0
+        self,
+        folder: Path,
+        workers: int = 2,
+        control_planes: int = 1,
+        slow: float = 1.0,
+        balancer: bool = False,
     ) -> None:
         self.clock = Clock()
         self.provider = FakeProvider(script=self.answer)
         self.api = ApiState()
         environment = fake_environment(partial(FakeKube, state=self.api), self.clock)
-        cluster = self.provider.lab(control_planes, workers, environment=environment)
+        cluster = self.provider.lab(
+            control_planes, workers, balancer=balancer, environment=environment
+        )
         FakeKubernetes.put(
             self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
         )

@@ -43,6 +43,7 @@ class World:
         self.did: list[str] = []
         self.runs: list[str] = []
         self.doubts: list[str] = []
+        self.figures = FIGURES
         self.answers = True
         self.healthy = True
         self.broken: Callable[[Call], Result | None] = lambda _call: None
@@ -181,7 +182,7 @@ class FakeMonitor:
         return {LANE.name: SAMPLES} if self.stopped else {}
 
     def figures(self, name: str, faults: object) -> ProbeFigures:
-        return FIGURES
+        return self.world.figures
 
     def doubts(self) -> list[str]:
         return self.world.doubts if self.stopped else ["nothing was sampled"]

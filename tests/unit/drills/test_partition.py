@@ -13,12 +13,12 @@ from unittest.mock import create_autospec
 
 import loading
 import pytest
+from control_plane_answers import report_health
 from drill_lab import DrillLab
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.api import ControllerProbes
-from kubedrill.faults import targets
 from kubedrill.faults.model import Fault, NotUndone, Target
 from kubedrill.faults.network import Partition
 from kubedrill.kube.components import etcd
@@ -54,6 +54,11 @@ class Etcd:
     def answer(self, node: FakeNode, call: Call) -> Result:
         """Answer a command on a control plane."""
         alone = node.name == self.cut
+        if "endpoint status --cluster" in call.line:
+            number = PLANES.index(self.leader) + 1
+            status = {"header": {"member_id": number}, "leader": number}
+            member = {"Endpoint": f"https://172.28.0.{10 + number}:2379", "Status": status}
+            return Result(0, json.dumps([member]), "")
         if "endpoint status" in call.line:
             leader = 0 if alone else PLANES.index(self.leader) + 1
             header = {"member_id": PLANES.index(node.name) + 1}
@@ -72,7 +77,7 @@ class Etcd:
             assert f"--server=https://{node.address}:6443" in call.argv
             found = ["kube-root-ca.crt", *self.there.get(node.name, [])]
             return Result(0, "".join(f"configmap/{name}\n" for name in found), "")
-        return Result(0, "", "")
+        return report_health(call, PLANES, members=PLANES, servers=PLANES) or Result(0, "", "")
 
 
 class FakeLab(DrillLab):
@@ -80,7 +85,7 @@ class FakeLab(DrillLab):
 
     def __init__(self, drill: ModuleType) -> None:
         self.etcd = Etcd()
-        super().__init__(FakeProvider(script=self.etcd.answer).lab(planes=3))
+        super().__init__(FakeProvider(script=self.etcd.answer).lab(planes=3, balancer=True))
         self.monitor = SimpleNamespace(
             silent_for=lambda lane: 0.1, names=lambda: ["api-read", "cp-1", "cp-2", "cp-3"]
         )
@@ -133,12 +138,7 @@ def drill() -> ModuleType:
 @pytest.fixture
 def lab(drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> FakeLab:
     made = FakeLab(drill)
-    monkeypatch.setattr(targets, "etcd_leader", lambda _: Target(made.etcd.leader, "etcd leader"))
-    monkeypatch.setattr(
-        targets, "behind_balancer", lambda _: tuple(Target(name, "behind") for name in PLANES)
-    )
     monkeypatch.setattr(drill, "ControllerProbes", create_autospec(ControllerProbes))
-    monkeypatch.setattr(etcd, "healthy", lambda _: PLANES)
     return made
 
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 import run_world
 from run_world import World
 
 from kubedrill.clusters.membership.drain import DrainFailed
-from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.scenario.lab import Lab
 
 world = run_world.world  # a fixture
@@ -24,17 +25,15 @@ world = run_world.world  # a fixture
 )
 def test_the_host_excuses_only_a_drain_that_ran_out_of_time(
     world: World,
-    monkeypatch: pytest.MonkeyPatch,
     is_hopeless: bool,
     has_excuse: bool,
     verdict: str,
 ) -> None:
     def drain(lab: Lab) -> None:
         lab.baseline(0)
-        load = HostLoad(LoadLog(slowdown=8 if has_excuse else 1))
-        monkeypatch.setattr(lab, "host_load", lambda: load)
         raise DrainFailed("shop/web keeps its pod", is_hopeless=is_hopeless)
 
+    world.cluster = replace(world.cluster, slow=8 if has_excuse else 1)
     run, _ = world.run(drain)
     assert run.verdict == verdict
     assert run.reason.startswith("shop/web keeps its pod")

@@ -4,8 +4,11 @@ on nodes and with a clock that live in memory.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import lab_world
 import pytest
+from fake_node import Call
 from lab_world import OTHER, WORKER, Make, World, at_least
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
@@ -17,8 +20,7 @@ from kubedrill.faults.targets import NoTarget
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.client import ApiUnavailable, PodSnapshot
 from kubedrill.results.run import FaultSpan
-from kubedrill.scenario.checks import dns
-from kubedrill.scenario.checks.dns import DnsAnswers
+from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures
 
@@ -344,20 +346,20 @@ class TestPhases:
         world.lab.baseline(0)
         assert world.api.questions == ["https://127.0.0.1:6443"]
 
-    def test_nothing_is_sampled_before_names_lead_where_they_should(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
+    def test_nothing_is_sampled_before_names_lead_where_they_should(self, world: World) -> None:
         said = ["10.96.0.9", "10.96.0.9", "10.96.0.7"]
 
-        def ask(*_: object) -> DnsAnswers:
-            assert world.monitor.inside == []
-            return DnsAnswers("10.96.0.7", {"coredns-1": said.pop(0) if len(said) > 1 else said[0]})
+        def resolve(call: Call) -> Result | None:
+            if "dig" in call.argv:
+                assert world.monitor.inside == []
+                return Result(0, said.pop(0) if len(said) > 1 else said[0], "")
+            return Result(0, "10.96.0.7", "") if "clusterIP" in call.line else None
 
-        monkeypatch.setattr(dns, "ask", ask)
+        world.broken = resolve
         hello = PodSnapshot(
             "drill", "hello-1", "worker-1", "10.244.1.2", "Running", True, 0, False, {}
         )
-        world.api.pods += [hello]
+        world.api.pods += [hello, replace(hello, namespace="kube-system", name="coredns-1")]
         world.lab.baseline(0)
         assert world.monitor.inside == ["lab-worker-2"]
         world.monitor.inside.clear()

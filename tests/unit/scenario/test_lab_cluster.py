@@ -104,9 +104,7 @@ class TestCluster:
             "kind: Service",
         ]
 
-    def test_a_port_that_a_user_has_taken_is_left_to_the_user(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
+    def test_a_port_that_a_user_has_taken_is_left_to_the_user(self, world: World) -> None:
         answers = [
             Result(
                 1,
@@ -116,7 +114,7 @@ class TestCluster:
         ]
         world.broken = lambda call: answers.pop() if answers else None
         mine = {"metadata": {"name": "hello"}, "spec": {"ports": [{"nodePort": 31234}]}}
-        monkeypatch.setattr(world.lab.api, "items", lambda _path: [mine])
+        world.api.objects["/api/v1/namespaces/drill/services"] = [mine]
         world.lab.apply(
             workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT)
         )

@@ -53,6 +53,7 @@ class Machine:
         self.labs = 0
         self.cannot = ""
         self.installing = ""
+        self.interrupts_removal = False
 
     def has(self, name: str, **settings: Any) -> None:
         self.specs[name] = load(None, {"name": name, **settings})
@@ -87,6 +88,9 @@ class Machine:
 
     def down(self, provider: object, name: str, console: object, *, quiet: bool = False) -> bool:
         assert provider is self
+        if self.interrupts_removal:
+            self.interrupts_removal = False
+            raise KeyboardInterrupt
         self.downs.append(name)
         return self.specs.pop(name, None) is not None
 
@@ -562,18 +566,10 @@ class TestADrillWithoutAnUndo:
         assert (verbs, machine.downs) == (["create", "run", "create", "create"], [])
 
 
-def test_a_signal_during_the_removal_leaves_no_cluster(
-    machine: Machine, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_signal_during_the_removal_leaves_no_cluster(machine: Machine) -> None:
     clusters = Pool()
     clusters.cluster(DRILLS.small)
-    remove = machine.down
-
-    def interrupt_once(*_: object, **__: object) -> None:
-        monkeypatch.setattr(machine, "down", remove)
-        raise KeyboardInterrupt
-
-    monkeypatch.setattr(machine, "down", interrupt_once)
+    machine.interrupts_removal = True
     with pytest.raises(KeyboardInterrupt):
         clusters.close()
     assert machine.specs == {}

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from types import SimpleNamespace
+from collections.abc import Callable, Sequence
+from functools import partial
 
 import lab_world
 import pytest
+from control_plane_answers import report_health
 from fake_provider import FakeProvider
 from lab_world import Make, World
 
-from kubedrill.faults.model import Target
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.verdict import Unmet
-from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.results.run import ProbeInfo
+from kubedrill.kube.client import PodSnapshot
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
@@ -24,23 +23,16 @@ make = lab_world.make  # a fixture
 PLANES = [f"lab-control-plane-{number}" for number in (1, 2, 3)]
 
 
-def node(name: str, *, ready: bool) -> NodeSnapshot:
-    return NodeSnapshot(name, ready, "", "control" in name, False, (), "", "v1.37.2")
+def keep_healthy(world: World, members: Sequence[str], servers: Sequence[str]) -> None:
+    """Let etcdctl and HAProxy call only these members and API servers healthy."""
+    world.broken = partial(report_health, planes=PLANES, members=members, servers=servers)
 
 
 @pytest.fixture
-def whole(make: Make, monkeypatch: pytest.MonkeyPatch) -> World:
+def whole(make: Make) -> World:
     """Three control planes and a worker after a fault; a test takes a part away."""
-    world = make(control_planes=3, workers=1)
-    names = [*PLANES, "lab-worker-1"]
-    monkeypatch.setattr(
-        world.lab.api, "nodes", lambda: [node(name, ready=True) for name in names], raising=False
-    )
-    monkeypatch.setattr(world.monitor, "silent_for", lambda _: 0.2, raising=False)
-    monkeypatch.setattr(recovery.etcd, "healthy", lambda _: PLANES)
-    monkeypatch.setattr(
-        recovery.targets, "behind_balancer", lambda _: [Target(name, "") for name in PLANES]
-    )
+    world = make(control_planes=3, workers=1, balancer=True)
+    keep_healthy(world, members=PLANES, servers=PLANES)
     world.narrator.enter("converge")
     return world
 
@@ -62,13 +54,11 @@ def test_what_is_whole_is_seen_at_once(whole: World, what: str) -> None:
     assert whole.kinds() == [("converge", "wait", what)]
 
 
-def test_what_is_missing_is_named(whole: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        whole.lab.api, "nodes", lambda: [node("lab-worker-1", ready=False)], raising=False
-    )
-    monkeypatch.setattr(whole.monitor, "silent_for", lambda _: 7.0, raising=False)
-    monkeypatch.setattr(recovery.etcd, "healthy", lambda _: PLANES[:1])
-    monkeypatch.setattr(recovery.targets, "behind_balancer", lambda _: [Target(PLANES[1], "")])
+def test_what_is_missing_is_named(whole: World) -> None:
+    whole.change_node("worker-1", ready=False)
+    del whole.nodes[:3]
+    whole.monitor.silence = lambda _: 7.0
+    keep_healthy(whole, members=PLANES[:1], servers=PLANES[1:2])
     for what, why in {
         "the API of every control plane responds": "silent for 7.0 s",
         "all members of etcd are healthy": "healthy: lab-control-plane-1",
@@ -104,14 +94,15 @@ def test_hello_runs_behind_a_service(make: Make) -> None:
     ids=["in turn", "together", "before the first is back"],
 )
 def test_a_lost_quorum_fails_at_any_load(
-    whole: World, monkeypatch: pytest.MonkeyPatch, second: tuple[float, float], state: str
+    whole: World, second: tuple[float, float], state: str
 ) -> None:
     recorder = whole.monitor.recorder = HistoryRecorder(FakeProvider().lab(3, 1), lambda: 40)
     recorder.add_witness("lab-control-plane-1", [(1, 10)], [(1, 13)])
     recorder.add_witness("lab-control-plane-2", [second], [second])
     recorder.add_witness("lab-control-plane-3", [], [])
     whole.monitor.starve(0, 40)
-    monkeypatch.setattr(whole.lab, "figures", lambda _: SimpleNamespace(windows=[(20, 22)]))
+    whole.monitor.probes = ["api-write"]
+    whole.monitor.gaps = ((20, 22),)
     recovery.require_quorum(whole.lab)
     assert [requirement.state for requirement in whole.lab.requirements] == [state]
 
@@ -125,14 +116,8 @@ def test_the_help_of_the_load_balancer_is_told_if_there_is_one(
     assert len(world.lab.notes) == notes
 
 
-def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(
-    whole: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    probes = [
-        ProbeInfo("api-read", "", 0.1, "read", "new"),
-        ProbeInfo("own-web", "", 0.1, "service", "new"),
-    ]
-    monkeypatch.setattr(whole.monitor, "list_probes", lambda: probes, raising=False)
+def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(whole: World) -> None:
+    whole.monitor.probes = ["api-read", "own-web"]
     whole.lab.hold(8)
     recovery.blame_cluster(whole.lab, 2, "no pod was ready")
     assert whole.lab.probe_limits.explanations_by_probe == {

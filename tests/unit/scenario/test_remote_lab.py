@@ -42,15 +42,22 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
 
     def made(
-        answers: dict[str, Result], api: Callable[..., FakeKube] = FakeKube
+        answers: dict[str, Result],
+        api: Callable[..., FakeKube] = FakeKube,
+        clock: Clock | None = None,
+        tell: Callable[[str], None] = lambda _: None,
     ) -> tuple[RemoteLab, FakeLogin]:
         login = FakeLogin(lambda line: answers.get(line))
-        told = Narrator(lambda: 0.0, lambda _: None)
         monitor = cast(Monitor, FakeMonitor())
-        cluster = foreign(login, environment=fake_environment(api))
-        return RemoteLab(cluster, monitor, Journal.of("shop"), told, lambda: 0.0), login
+        cluster = foreign(login, environment=fake_environment(api, clock))
+        now = cluster.clock.monotonic
+        return RemoteLab(cluster, monitor, Journal.of("shop"), Narrator(now, tell), now), login
 
     return made
+
+
+def api_of(there: RemoteLab) -> FakeKube:
+    return cast(FakeKube, there.api)
 
 
 def test_objects_get_a_namespace_that_is_created_if_it_is_missing(make: Make) -> None:
@@ -141,27 +148,32 @@ def test_the_report_names_the_context_not_settings_that_nobody_knows(make: Make)
     }
 
 
-def test_an_image_that_no_node_can_pull_is_told_once_with_what_helps(
-    make: Make, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_image_that_no_node_can_pull_is_told_once_with_what_helps(make: Make) -> None:
     there, _ = make({})
     pod = PodSnapshot(
-        "kubedrill", "hello-1", "", "", "Pending", False, 0, False, {}, why="ErrImagePull: no such"
+        there.namespace,
+        "hello-1",
+        "",
+        "",
+        "Pending",
+        False,
+        0,
+        False,
+        {},
+        why="ErrImagePull: no such",
     )
-    monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
+    api_of(there).state.pods = [pod]
     assert [there.pods("hello") for _ in range(3)] == [(pod,)] * 3
     (step,) = there._narrator.steps
     assert "nodes cannot pull registry.example/hello:1" in step.text
     assert "invoke build --image" in step.text
 
 
-def test_nobody_is_told_to_remove_what_others_need(
-    make: Make, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_nobody_is_told_to_remove_what_others_need(make: Make) -> None:
     """Whatever keeps pods away: taints, cordons, quotas, webhooks."""
     there, _ = make({})
     pod = PodSnapshot(
-        "kubedrill",
+        there.namespace,
         "hello-1",
         "",
         "",
@@ -173,8 +185,8 @@ def test_nobody_is_told_to_remove_what_others_need(
         why="0/1: untolerated taint(s)",
     )
     tainted = NodeSnapshot("gpu", True, "", False, True, ("team=gpu:NoSchedule",), "", "")
-    monkeypatch.setattr(there.api, "nodes", lambda: (tainted,), raising=False)
-    monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
+    api_of(there).listed_nodes = [tainted]
+    api_of(there).state.pods = [pod]
     there.pods("hello")
     found = there._waiter._explain_missing_pods(0, is_before_faults=True)
     assert type(found) is KubedrillError, "an autoscaler may still announce another node"
@@ -184,21 +196,19 @@ def test_nobody_is_told_to_remove_what_others_need(
     )
     assert found.todo == ("others may need it this way: ask the administrator of the cluster",)
     denied = 'Error creating: admission webhook "sign.example.com" denied the request: unsigned'
-    monkeypatch.setattr(
-        there.api,
-        "events",
-        lambda *_: (EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", denied),),
-    )
+    api_of(there).state.events = [EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", denied)]
     found = there._waiter._explain_missing_pods(0, is_before_faults=True)
     assert isinstance(found, Hopeless)
     assert "unsigned" in found.what
     assert "delete" not in str(found)
 
 
-def test_hints_that_change_nothing_are_kept(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hints_that_change_nothing_are_kept(make: Make) -> None:
     there, _ = make({})
-    pod = PodSnapshot("kubedrill", "hello-1", "a", "", "Pending", False, 0, False, {}, why="Error")
-    monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
+    pod = PodSnapshot(
+        there.namespace, "hello-1", "a", "", "Pending", False, 0, False, {}, why="Error"
+    )
+    api_of(there).state.pods = [pod]
     there.pods("hello")
     assert (
         there._waiter._explain_missing_pods(0, is_before_faults=True)
@@ -208,7 +218,7 @@ def test_hints_that_change_nothing_are_kept(make: Make, monkeypatch: pytest.Monk
 
     message = "maximum cpu usage per Container is 10m"
     refusal = EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", message)
-    monkeypatch.setattr(there.api, "events", lambda *_: (refusal,))
+    api_of(there).state.events = [refusal]
     assert (
         there._waiter._explain_missing_pods(0, is_before_faults=True)
         .todo[0]
@@ -308,27 +318,22 @@ def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) 
     ],
 )
 def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
-    make: Make, monkeypatch: pytest.MonkeyPatch, node: str, why: str, event: str, ends: bool
+    make: Make, node: str, why: str, event: str, ends: bool
 ) -> None:
     """Also to a user with one Role, who may not list nodes."""
 
-    def forbidden() -> None:
-        raise ApiUnavailable("/api/v1/nodes returned 403")
+    class WithoutNodes(FakeKube):
+        def nodes(self) -> tuple[NodeSnapshot, ...]:
+            raise ApiUnavailable("/api/v1/nodes returned 403")
 
-    there, _ = make({})
-    monkeypatch.setattr(there.api, "nodes", forbidden, raising=False)
-    clock, told = cast(Clock, there.cluster.clock), dict[str, float]()
-    there.now = clock.monotonic
-    monkeypatch.setattr(there._narrator, "_tell", lambda line: told.setdefault(line, clock.time))
+    clock, told = Clock(), dict[str, float]()
+    there, _ = make({}, WithoutNodes, clock, lambda line: told.setdefault(line, clock.time))
     lacks = "image" if why.startswith("ImagePullBackOff") else ""
     pod = PodSnapshot(
-        "kubedrill", "hello-1", node, "", "Pending", False, 0, False, {}, why=why, lacks=lacks
+        there.namespace, "hello-1", node, "", "Pending", False, 0, False, {}, why=why, lacks=lacks
     )
-    monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
-    monkeypatch.setattr(
-        there.api, "events", lambda *_: (EventSnapshot(1, "Pod hello-1", event, "said"),)
-    )
-    there.monitor.cores.taken = lambda moments: ""  # type: ignore[method-assign]
+    api_of(there).state.pods = [pod]
+    api_of(there).state.events = [EventSnapshot(1, "Pod hello-1", event, "said")]
     with pytest.raises(Inconclusive):
         workload.await_hello(there, 2, within=300)
     assert (

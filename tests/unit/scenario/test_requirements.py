@@ -324,14 +324,8 @@ class TestFullCores:
             full.lab.baseline(1)
 
 
-def test_a_lane_whose_own_node_was_down_is_no_busy_computer(
-    full: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(
-        full.monitor,
-        "explain_missing_requests",
-        lambda name: "worker-1 was down" if name == "pod-dns" else "",
-    )
+def test_a_lane_whose_own_node_was_down_is_no_busy_computer(full: World) -> None:
+    full.monitor.missing["pod-dns"] = "worker-1 was down"
     full.monitor.count = 2
     full.lab.require_no_failure("pod-dns")
     (one,) = full.lab.requirements

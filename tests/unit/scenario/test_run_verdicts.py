@@ -393,13 +393,11 @@ def test_a_wall_clock_that_was_set_is_told_and_changes_nothing(
 )
 def test_lanes_that_were_dead_all_the_time_come_first(
     world: World,
-    monkeypatch: pytest.MonkeyPatch,
     body: Callable[[Lab], None],
     verdict: str,
     further: str,
 ) -> None:
-    dead = replace(run_world.FIGURES, samples=9, failed=6, unknown=3)
-    monkeypatch.setattr(run_world, "FIGURES", dead)
+    world.figures = replace(run_world.FIGURES, samples=9, failed=6, unknown=3)
     first = "every probe gets a response: never, from beginning to end: API read"
     done, _ = world.run(body)
     assert (done.verdict, done.reason) == (verdict, f"{first}{further}")

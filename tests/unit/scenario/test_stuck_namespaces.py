@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, datetime
-from functools import partial
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 import run_world
@@ -15,18 +14,16 @@ from remote_world import FakeLogin, foreign
 from run_world import OK, World, good
 
 from kubedrill.errors import CommandFailed
-from kubedrill.kube import namespace_removal
 from kubedrill.kube.namespace_removal import NamespaceRemover, NamespaceStuck
 from kubedrill.kube.namespaces import OWNER_LABELS
 from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 world = run_world.world  # a fixture
 LONG_AGO = "1970-01-01T00:00:00Z"
-START = 1000
-NOW = datetime.fromtimestamp(START, UTC).isoformat()
+# No deletion of this date is overdue, however long the tests take.
+RECENTLY = (datetime.now(UTC) + timedelta(days=1)).isoformat()
 METRICS = "metrics.k8s.io/v1beta1"
 FORBIDDEN = Result(1, "", "Error from server (Forbidden)")
 
@@ -40,8 +37,8 @@ def describe_failure(apis: list[str]) -> dict[str, str]:
 class Api:
     """Responds to kubectl as a cluster does whose namespace controller never ends a deletion."""
 
-    def __init__(self) -> None:
-        self.clock = Clock()
+    def __init__(self, clock: Clock) -> None:
+        self.clock = clock
         self.namespaces: dict[str, dict[str, Any]] = {}
         self.dead_apis = [METRICS]
         self.items: list[dict[str, Any]] = []
@@ -80,7 +77,7 @@ class Api:
         if line.startswith("delete namespace"):
             self.deletions += 1
             for namespace in named:
-                namespace["metadata"].setdefault("deletionTimestamp", NOW)
+                namespace["metadata"].setdefault("deletionTimestamp", RECENTLY)
             return Result(1, "", "timed out waiting for the condition") if named else OK
         if line.startswith("api-resources"):
             return Result(0, "pods\nservices\n", "")
@@ -93,19 +90,15 @@ class Api:
         return None
 
     def remove(self, name: str) -> None:
-        NamespaceRemover(self.login.kubectl, print).remove(name)
+        NamespaceRemover(self.login.kubectl, print, clock=self.clock).remove(name)
 
     def serve(self, world: World) -> None:
         world.broken = lambda call: self.respond(call.line.removeprefix("kubectl "), call.stdin)
 
 
 @pytest.fixture
-def api(monkeypatch: pytest.MonkeyPatch) -> Api:
-    api = Api()
-    wall_clock = SimpleNamespace(time=lambda: START + api.clock.time)
-    monkeypatch.setattr(namespace_removal, "until", partial(until, clock=api.clock))
-    monkeypatch.setattr(namespace_removal, "time", wall_clock)
-    return api
+def api(world: World) -> Api:
+    return Api(cast(Clock, world.cluster.clock))
 
 
 def test_an_empty_namespace_goes_despite_a_dead_metrics_api(
@@ -122,7 +115,7 @@ def test_an_empty_namespace_goes_despite_a_dead_metrics_api(
 
 def test_a_namespace_with_objects_is_awaited_and_never_finalized(api: Api) -> None:
     api.add("drill")
-    api.hold_a_pod(NOW)
+    api.hold_a_pod(RECENTLY)
     with pytest.raises(NamespaceStuck, match="Pod db has the finalizer") as caught:
         api.remove("drill")
     assert (api.finalized, api.clock.time) == ([], 60)
@@ -196,7 +189,7 @@ def test_a_clean_up_that_sticks_keeps_the_verdict(
     def leave_a_pod(lab: Any) -> None:
         good(lab)
         api.add("drill")
-        api.hold_a_pod(NOW)
+        api.hold_a_pod(RECENTLY)
 
     api.serve(world)
     assert world.run(leave_a_pod)[0].verdict == "passed"
