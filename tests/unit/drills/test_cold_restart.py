@@ -84,9 +84,13 @@ class FakeLab(DrillLab):
     def expect(self, _what: str, read: Callable[[], Any], *_: Any, **__: Any) -> Any:
         return [SimpleNamespace(uid="1")]
 
+    def apply(self, *objects: dict[str, Any]) -> None:
+        (config_map,) = [item for item in objects if item["kind"] == "ConfigMap"]
+        (self.word,) = config_map["data"].values()
+
     def kubectl(self, *_: str) -> Result:
         """The uid of the ConfigMap, and the word in it."""
-        return Result(0, "uid word", "")
+        return Result(0, f"uid {self.word}", "")
 
     def pods(self, _name: str) -> list[object]:
         """The same one all the time."""
@@ -101,10 +105,8 @@ class FakeLab(DrillLab):
 
 
 @pytest.fixture
-def drill(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    found = loading.drill("cold_restart")
-    monkeypatch.setattr(found.secrets, "token_hex", lambda _: "word")
-    return found
+def drill() -> ModuleType:
+    return loading.drill("cold_restart")
 
 
 @pytest.fixture

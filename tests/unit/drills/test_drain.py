@@ -5,16 +5,20 @@ and that all its changes are faults.
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Sequence
 from types import SimpleNamespace
 from typing import Any
 
 import loading
 import pytest
+import stored_data
 from drill_lab import DrillLab
+from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from lab_world import snapshot_nodes
 
+from kubedrill.clusters.data import node_files
 from kubedrill.faults import user_data
 from kubedrill.faults.model import Target
 from kubedrill.judge.verdict import Inconclusive
@@ -26,7 +30,11 @@ DATA = "emptyDir 'data' of pod shop/redis-0"
 
 
 class FakeLab(DrillLab):
-    """Each node that takes pods has a pod of each workload of the drill."""
+    """Each node that takes pods has a pod of each workload of the drill.
+
+    Args:
+        data_on: the nodes on which a pod of the user has files in an emptyDir.
+    """
 
     shared = False
 
@@ -37,8 +45,10 @@ class FakeLab(DrillLab):
         *,
         planes: int = 1,
         workers: int = 2,
+        data_on: Sequence[str] = (),
     ) -> None:
-        super().__init__(FakeProvider().lab(planes, workers))
+        super().__init__(FakeProvider(script=self._answer).lab(planes, workers))
+        self.data_on = data_on
         redis = {
             "metadata": {"namespace": "shop", "name": "redis-0"},
             "spec": {"tolerations": tolerations},
@@ -51,6 +61,13 @@ class FakeLab(DrillLab):
         self.monitor = SimpleNamespace(own_services=["shop/till"] if aimed else [])
         self.lines: list[str] = []
         self.notes: list[str] = []
+
+    def _answer(self, _node: FakeNode, call: Call) -> Result:
+        """List the pods with data for kubectl, and say that each directory has files."""
+        if call.argv[0] != "kubectl":
+            return Result(0, node_files.FILES, "")
+        pods = [stored_data.pod("shop/redis-0", node, {"emptyDir": {}}) for node in self.data_on]
+        return Result(0, json.dumps({"items": pods}), "")
 
     def find_watched_node(self, nodes: Sequence[str]) -> Target | None:
         return Target(self.aimed, "runs a pod of shop/till", "") if self.aimed in nodes else None
@@ -77,18 +94,6 @@ class FakeLab(DrillLab):
     def fault(self, fault: Any, role: str = "") -> contextlib.AbstractContextManager[None]:
         self.faults.append(str(fault))
         return contextlib.nullcontext()
-
-
-@pytest.fixture(autouse=True)
-def data_on(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The nodes on which a pod of the user has files in an emptyDir."""
-    nodes: list[str] = []
-
-    def find_losses(_cluster: object, node: str, _pods: object) -> tuple[list[str], list[str]]:
-        return [DATA] if node in nodes else [], []
-
-    monkeypatch.setattr(user_data, "_find_losses", find_losses)
-    return nodes
 
 
 def drained(lab: FakeLab) -> FakeLab:
@@ -141,17 +146,13 @@ def test_a_shared_cluster_may_show_no_other_node_for_the_probes() -> None:
     assert drained(lab).faults == [f"drain {ONE}"]
 
 
-def test_it_avoids_a_node_with_data(data_on: list[str]) -> None:
-    data_on.append(ONE)
-    assert drained(FakeLab()).faults[0] == f"drain {TWO}"
+def test_it_avoids_a_node_with_data() -> None:
+    assert drained(FakeLab(data_on=[ONE])).faults[0] == f"drain {TWO}"
 
 
 @pytest.mark.parametrize(("aimed", "nodes"), [(ONE, [ONE]), ("", [ONE, TWO])])
-def test_it_names_the_data_that_it_cannot_avoid(
-    data_on: list[str], aimed: str, nodes: list[str]
-) -> None:
-    data_on += nodes
-    lab = FakeLab(aimed)
+def test_it_names_the_data_that_it_cannot_avoid(aimed: str, nodes: list[str]) -> None:
+    lab = FakeLab(aimed, data_on=nodes)
     with pytest.raises(Inconclusive, match=DATA):
         drained(lab)
     assert lab.faults == []
@@ -162,11 +163,10 @@ def test_it_names_the_data_that_it_cannot_avoid(
     [(ONE, [ONE], ONE), ("", [ONE, TWO], ONE), ("", [ONE], TWO)],
 )
 def test_with_consent_it_deletes_the_data_that_it_cannot_avoid(
-    data_on: list[str], aimed: str, nodes: list[str], victim: str
+    aimed: str, nodes: list[str], victim: str
 ) -> None:
-    data_on += nodes
     with user_data.applying(user_data.DataPolicy(allows_empty_dirs=True)):
-        assert drained(FakeLab(aimed)).faults[0] == f"drain {victim}"
+        assert drained(FakeLab(aimed, data_on=nodes)).faults[0] == f"drain {victim}"
 
 
 def test_no_taint_evicts_a_pod_that_the_drain_has_left() -> None:
