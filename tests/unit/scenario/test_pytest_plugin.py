@@ -4,20 +4,25 @@ and sessions that have none.
 
 from __future__ import annotations
 
+import json
 from typing import Any
 from xml.etree import ElementTree
 
 import drill_session
 import pytest
+import stored_data
 from drill_session import HEADER, Fakes, drills, write
+from fake_node import Call, FakeNode
+from fake_provider import FakeProvider
 
 from kubedrill._compat import matrix_run
+from kubedrill.clusters.data import node_files
 from kubedrill.faults import user_data
 from kubedrill.probes import own_service
 from kubedrill.scenario import discovery, pytest_plugin, runner
 from kubedrill.scenario.pytest_plugin import DrillItem
 from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system.shell import TerminalExit
+from kubedrill.system.shell import Result, TerminalExit
 from kubedrill.terminal import program_name
 
 pytestmark = pytest.mark.signals
@@ -31,14 +36,19 @@ fakes = drill_session.fakes  # a fixture
 def test_only_an_option_lets_drills_delete_empty_dirs(
     pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatch, options: list[str]
 ) -> None:
+    def answer(_node: FakeNode, call: Call) -> Result:
+        pod = stored_data.pod("shop/redis-0", "lab-worker-1", {"emptyDir": {}})
+        is_survey = call.argv[0] == "kubectl"
+        return Result(0, json.dumps({"items": [pod]}) if is_survey else node_files.FILES, "")
+
+    cluster = FakeProvider(script=answer).lab(1, 1)
     refusals = []
 
     def run(*arguments: Any, **named: Any) -> Any:
-        refusals.append(user_data.find_refusal(arguments[1], "worker-1"))
+        refusals.append(user_data.find_refusal(cluster, "lab-worker-1"))
         return fakes.run(*arguments, **named)
 
     monkeypatch.setattr(runner, "run", run)
-    monkeypatch.setattr(user_data, "_find_losses", lambda *_: (["an emptyDir"], []))
     write(pytester, scenarios__a=drills(one="passed"))
     pytester.runpytest(*options).assert_outcomes(passed=1)
     assert (refusals == [None]) == bool(options)

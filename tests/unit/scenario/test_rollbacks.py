@@ -90,9 +90,8 @@ class Api:
 @pytest.fixture
 def api(world: World, monkeypatch: pytest.MonkeyPatch) -> Api:
     made = Api(world)
-    entry = SimpleNamespace(fault="a fault", means="")
+    entry = SimpleNamespace(id="1", fault="a fault", means="")
     monkeypatch.setattr(fault_block, "inject", lambda *_, **__: contextlib.nullcontext(entry))
-    monkeypatch.setattr(fault_block, "_record", lambda *_: [])
     monkeypatch.setattr(
         rollbacks.node_files,
         "list_filled",
