@@ -1,6 +1,7 @@
 # One night of kubedrill/matrix/matrix.toml: the main drills, and what has its turn. A manual start runs everything.
 # The plan counts the minutes of every job here; a new job needs an estimate in [night.minutes].
 # Failed drills fail it, and so do crashes and drills without a verdict; if only busy cores left none, that is a warning.
+# Each job builds its nodes as a new user does, with no cache. A build that falls back to another source or base fails it.
 # The page is published where the repository's settings name "GitHub Actions" as the source of Pages.
 name: nightly
 
@@ -29,7 +30,6 @@ jobs:
       contents: read
     outputs:
       jobs: ${{ steps.plan.outputs.jobs }}
-      builds: ${{ steps.plan.outputs.builds }}
       slices: ${{ steps.plan.outputs.slices }}
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
@@ -46,7 +46,7 @@ jobs:
         run: |
           .venv/bin/invoke matrix --night "$NIGHT" --json >"$RUNNER_TEMP/matrix.json"
           jq -r '.jobs |= map(select(.provider != "vagrant"))
-            | "jobs=\({include: .jobs})", "builds=\({include: .builds})", "slices=\(.slices)"' "$RUNNER_TEMP/matrix.json" >>"$GITHUB_OUTPUT"
+            | "jobs=\({include: .jobs})", "slices=\(.slices)"' "$RUNNER_TEMP/matrix.json" >>"$GITHUB_OUTPUT"
           { echo '```'; .venv/bin/invoke matrix --night "$NIGHT"; echo '```'; } >>"$GITHUB_STEP_SUMMARY"
       # Jobs take theirs from it: planned anew, with another history, they would not be these.
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
@@ -55,50 +55,11 @@ jobs:
           path: ${{ runner.temp }}/matrix.json
           overwrite: true
 
-  build:
-    name: build for Kubernetes ${{ matrix.kubernetes }}
-    needs: plan
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    permissions:
-      contents: read
-    strategy:
-      fail-fast: false
-      matrix: ${{ fromJSON(needs.plan.outputs.builds) }}
-    steps:
-      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
-        with:
-          persist-credentials: false
-      - uses: ./.github/actions/install
-      - name: Take what was built before
-        id: cache
-        uses: actions/cache/restore@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
-        with:
-          path: /opt/kubedrill/cache/kubedrill
-          key: builds-${{ runner.os }}-${{ matrix.kubernetes }}-${{ matrix.cache }}
-          restore-keys: builds-${{ runner.os }}-${{ matrix.kubernetes }}-
-      - name: Build
-        if: steps.cache.outputs.cache-hit != 'true'
-        env:
-          KUBERNETES: ${{ matrix.kubernetes }}
-        run: |
-          .venv/bin/invoke setup
-          .venv/bin/invoke build --kubernetes "$KUBERNETES" --source modules
-          # What came from the cache and is of no use any more must not go there again.
-          .venv/bin/invoke prune
-      - name: Keep what was built
-        if: steps.cache.outputs.cache-hit != 'true'
-        uses: actions/cache/save@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
-        with:
-          path: /opt/kubedrill/cache/kubedrill
-          key: builds-${{ runner.os }}-${{ matrix.kubernetes }}-${{ matrix.cache }}
-
   drill:
     name: ${{ matrix.name }}
-    needs: [plan, build]
-    # A version that cannot be built fails its own jobs, not those of the others.
-    if: ${{ !cancelled() && needs.plan.result == 'success' }}
-    runs-on: ubuntu-24.04
+    needs: plan
+    # ubuntu-26.04 has Docker 29. Each version keeps its runner, so that its figures can be compared over time.
+    runs-on: ${{ matrix.newest && 'ubuntu-26.04' || 'ubuntu-24.04' }}
     # Jobs are sized to 60 minutes; one that hangs is ended, one that is merely slow is not.
     timeout-minutes: 90
     permissions:
@@ -111,33 +72,11 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/install
-      - name: Take what was built
-        uses: actions/cache/restore@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
-        with:
-          path: /opt/kubedrill/cache/kubedrill
-          key: builds-${{ runner.os }}-${{ matrix.kubernetes }}-${{ matrix.cache }}
-          fail-on-cache-miss: true
-      - name: Take what an upgrade goes to
-        if: matrix.also != ''
-        uses: actions/cache/restore@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
-        with:
-          path: /opt/kubedrill/cache/kubedrill
-          key: builds-${{ runner.os }}-${{ matrix.also }}-${{ matrix.also_cache }}
-          fail-on-cache-miss: true
       - name: Take the plan
         uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           name: plan
           path: ${{ runner.temp }}/plan
-      - name: Make images of it
-        env:
-          KUBERNETES: ${{ matrix.kubernetes }}
-          ALSO: ${{ matrix.also }}
-        run: |
-          .venv/bin/invoke setup
-          for minor in $KUBERNETES $ALSO; do
-            .venv/bin/invoke build --kubernetes "$minor" --source modules
-          done
       - name: Run drills
         env:
           JOB: ${{ matrix.name }}
@@ -159,7 +98,7 @@ jobs:
           # A job that is run again finds that of its first attempt.
           overwrite: true
           retention-days: 30
-      - name: Upload the logs, which also tell of clusters that did not come up
+      - name: Upload the logs, which also tell of failed builds, and of clusters that did not come up
         if: failure() || cancelled()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
@@ -355,7 +294,7 @@ jobs:
           name: github-pages-${{ github.run_attempt }}
           path: /opt/kubedrill/state/kubedrill/runs
       # Last, since the page of a bad night is published, too. Of 3, the jobs have warned.
-      - name: Fail if a drill failed or did not run
+      - name: Fail if a drill failed or did not run, or a build fell back
         env:
           STATUS: ${{ steps.join.outputs.status }}
         run: |

@@ -61,7 +61,7 @@ class Minutes(_StrictTable):
     Args:
         job: the time limit of one job.
         margin: the safety factor by which estimates are multiplied.
-        setup: the time to prepare a job's host.
+        setup: the time to prepare a job's host, and to build its nodes.
         drill: the time of a drill that `drills` does not list.
         up: the time to create a cluster, by its number of control planes.
         hollow: the extra time for a cluster with hollow nodes.
@@ -88,14 +88,12 @@ class WorkflowMinutes(_StrictTable):
     """Estimated minutes of what the nightly workflow runs besides drills.
 
     Args:
-        build: compiling one Kubernetes version.
         box: preparing the job that runs in VMs, including its Vagrant box.
         slice: the longest slice of the slow tests.
         cilium: the job that tests with the network plugin Cilium.
         page: the jobs that make the plan, and publish the results.
     """
 
-    build: float = Field(default=0, ge=0, strict=False)
     box: float = Field(default=0, ge=0, strict=False)
     slice: float = Field(default=0, ge=0, strict=False)
     cilium: float = Field(default=0, ge=0, strict=False)

@@ -131,18 +131,15 @@ class Rotation:
         jobs = []
         for turn in turns:
             jobs += planning.divide(self._table, turn.cell, turn.drills, measured)
-        return jobs
+        return [replace(job, needs_default_build=True) for job in jobs]
 
     def _build_night(self, jobs: Sequence[Job], slices: Sequence[int]) -> Night:
         """Return a night with these jobs and slices, counting the workflow's fixed work, too."""
         table = self._table
         minutes = table.night.minutes
-        versions = {*table.axes["kubernetes"], *table.builds.values()}
         minutes_by_purpose = {
             "drills": sum(math.ceil(job.minutes) for job in jobs),
             "slow tests": len(slices) * self._with_margin(table.minutes.setup + minutes.slice),
-            # Count every build: the plan cannot know which caches will be evicted by then.
-            "builds": len(versions) * self._with_margin(table.minutes.setup + minutes.build),
             "the box": self._with_margin(minutes.box),
             "Cilium": self._with_margin(minutes.cilium),
             "plan and page": self._with_margin(minutes.page),

@@ -59,6 +59,7 @@ class Job:
         groups: run one after another, each on its own cluster.
         entry: the name of the job's entry in the user's file; '' in kubedrill's own matrix.
         upgrade_to: the Kubernetes version to which that entry upgrades its cluster, if any.
+        needs_default_build: whether the job fails if its nodes come from a later source or base.
     """
 
     name: str
@@ -67,6 +68,7 @@ class Job:
     minutes: float
     entry: str = ""
     upgrade_to: str = ""
+    needs_default_build: bool = False
 
     @property
     def drills(self) -> tuple[str, ...]:
@@ -182,6 +184,7 @@ def _parse_job(data: Any) -> Job:
         cell={"provider": str(data["provider"])},
         groups=tuple(_parse_group(group) for group in data["groups"]),
         minutes=float(data["minutes"]),
+        needs_default_build=bool(data.get("needs_default_build")),
     )
 
 

@@ -111,6 +111,7 @@ class NightPart:
     Args:
         state: 'running' stays if the process is killed.
         night_id: the same in all parts of one night, such as CI's number of the run; '' if unknown.
+        problems: why the night is no pass even if all cells pass.
     """
 
     plan: NightPlan
@@ -119,6 +120,7 @@ class NightPart:
     state: Literal["running", "interrupted", "finished"]
     results: tuple[CellResult, ...]
     night_id: str = ""
+    problems: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

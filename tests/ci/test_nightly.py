@@ -182,6 +182,12 @@ class TestAsUsersDo:
         assert using([checkout], "checkout")
         assert command["run"] == first
 
+    def test_a_night_names_no_source_and_restores_no_build(self) -> None:
+        """Either would hide that the official sites or Ubuntu's image no longer work."""
+        for name, job in NIGHTLY.items():
+            assert not using(job["steps"], "cache/restore"), name
+            assert not [step for step in job["steps"] if "--source" in step.get("run", "")], name
+
     def test_jobs_of_a_matrix_name_their_version(self) -> None:
         """Without one, each of them would get the default version."""
         for file, name, step in each():
@@ -205,7 +211,6 @@ class TestBudget:
         """A new job needs an estimate: see `Rota._build_night`."""
         assert set(NIGHTLY) == {
             "plan",
-            "build",
             "drill",
             "slow",
             "cilium",
@@ -231,35 +236,11 @@ class TestBudget:
 
 
 class TestCaches:
-    def test_drills_take_what_was_built(self) -> None:
-        """By the very key under which it was kept: any other is missed,
-        and each job builds for an hour or fails.
-        """
-        (kept,) = using(NIGHTLY["build"]["steps"], "cache/save")
-        taken = named(NIGHTLY["drill"]["steps"], "Take what was built")["with"]
-        assert taken == {**kept["with"], "fail-on-cache-miss": True}
-
-    def test_an_upgrade_takes_the_other_version_by_its_key(self) -> None:
-        (kept,) = using(NIGHTLY["build"]["steps"], "cache/save")
-        key = (
-            kept["with"]["key"]
-            .replace("matrix.kubernetes", "matrix.also")
-            .replace("matrix.cache", "matrix.also_cache")
-        )
-        step = named(NIGHTLY["drill"]["steps"], "Take what an upgrade goes to")
-        assert step["with"] == {
-            "path": kept["with"]["path"],
-            "key": key,
-            "fail-on-cache-miss": True,
-        }
-        assert step["if"] == "matrix.also != ''"
-
-    @pytest.mark.parametrize(("file", "job"), [("nightly.yml", "build"), ("ci.yml", "clusters")])
-    def test_what_is_kept_is_found_the_next_time(self, file: str, job: str) -> None:
+    def test_what_is_kept_is_found_the_next_time(self) -> None:
         """Under another key each run would build anew;
         what is close enough is found by its beginning.
         """
-        steps = WORKFLOWS[file]["jobs"][job]["steps"]
+        steps = WORKFLOWS["ci.yml"]["jobs"]["clusters"]["steps"]
         (kept,), (taken,) = using(steps, "cache/save"), using(steps, "cache/restore")
         further = taken["with"]["restore-keys"]
         assert taken["with"] == {**kept["with"], "restore-keys": further}

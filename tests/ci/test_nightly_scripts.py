@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kubedrill.config import versions
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 
@@ -46,7 +47,7 @@ def test_each_job_of_the_plan_runs_once(tmp_path: Path, night: str) -> None:
         outputs[name] = json.loads(value)
     assert set(outputs) == set(JOBS["plan"]["outputs"])
     assert outputs["slices"] == planned["slices"]
-    assert outputs["builds"]["include"] == planned["builds"]
+    assert all(job["needs_default_build"] for job in planned["jobs"])
     assert (planned["hours"] <= 8) is (night != "all")
     assert "runner hours in all" in (tmp_path / "summary").read_text()
 
@@ -61,6 +62,16 @@ def test_each_job_of_the_plan_runs_once(tmp_path: Path, night: str) -> None:
     assert "vagrant" not in {job["provider"] for job in in_containers}
     started = in_vms + [job["name"] for job in in_containers]
     assert sorted(started) == sorted(job["name"] for job in planned["jobs"])
+
+
+def test_the_main_drills_of_the_newest_kubernetes_run_on_ubuntu_26_04(tmp_path: Path) -> None:
+    assert JOBS["drill"]["runs-on"] == "${{ matrix.newest && 'ubuntu-26.04' || 'ubuntu-24.04' }}"
+    assert run_step("plan", "Plan", tmp_path, REAL, NIGHT="5").status == 0
+    outputs = dict(line.split("=", 1) for line in (tmp_path / "output").read_text().splitlines())
+    jobs = json.loads(outputs["jobs"])["include"]
+    newest_jobs = [job for job in jobs if job["newest"]]
+    assert {job["kubernetes"] for job in newest_jobs} == {versions.newest_minor()}
+    assert any("ha-failover" in job["drills"].split() for job in newest_jobs)
 
 
 @pytest.mark.parametrize(("first", "second", "status"), [(0, 3, 0), (1, 0, 1), (1, 3, 1)])

@@ -156,14 +156,14 @@ class TestMatrix:
             runs = re.findall(r"bin/invoke (?:up|scenario|test(?! --unit)|matrix --run)", scripts)
             assert not runs or "strategy" in job or name in ("readme", "tests", "vms"), name
 
-    def test_builds_are_cached_by_their_content_address(self, file: Path) -> None:
-        saved = [
-            step["with"]["key"]
-            for step in steps(file)
-            if step.get("uses", "").startswith("actions/cache/save@")
-        ]
-        builds = "builds-${{ runner.os }}-${{ matrix.kubernetes }}-${{ matrix.cache }}"
-        assert [key for key in saved if "history" not in key] == [builds]
+
+def test_builds_are_cached_by_their_content_address() -> None:
+    saved = [
+        step["with"]["key"]
+        for step in steps(WORKFLOWS[0])
+        if step.get("uses", "").startswith("actions/cache/save@")
+    ]
+    assert saved == ["builds-${{ runner.os }}-${{ matrix.kubernetes }}-${{ matrix.cache }}"]
 
 
 def test_each_change_runs_on_every_kubernetes() -> None:

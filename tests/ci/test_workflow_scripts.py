@@ -186,7 +186,8 @@ class TestPage:
 
     def judge(self, folder: Path) -> int:
         status = (folder / "output").read_text().strip().removeprefix("status=")
-        return self.step(folder, "Fail if a drill failed or did not run", STATUS=status).status
+        name = "Fail if a drill failed or did not run, or a build fell back"
+        return self.step(folder, name, STATUS=status).status
 
     def test_without_any_part_no_site_replaces_the_last_one(self, tmp_path: Path) -> None:
         assert self.step(tmp_path, "Join them").status != 0

@@ -129,7 +129,7 @@ def _show_night(console: Console, night_flag: str, *, shard: str, job: str, as_j
     console.line()
     rows = [(purpose, str(minutes)) for purpose, minutes in night.minutes.items()]
     console.table(("for", "minutes"), rows)
-    console.line(f"{night.hours:.1f} runner hours in all, if no build is cached")
+    console.line(f"{night.hours:.1f} runner hours in all")
 
 
 def _print_jobs(console: Console, jobs: Sequence[Job]) -> None:
@@ -142,7 +142,7 @@ def _print_jobs(console: Console, jobs: Sequence[Job]) -> None:
 def _describe_cycle(rotation: Rotation) -> str:
     longest = max(rotation.night(number).hours for number in range(rotation.nights))
     return (
-        f"With builds and slow tests: {rotation.everything().hours:.1f} runner hours at once, "
+        f"With slow tests: {rotation.everything().hours:.1f} runner hours at once, "
         f"or {rotation.nights} nights of up to {longest:.1f}"
     )
 
@@ -172,8 +172,8 @@ def run(
         out: the night's directory; None for a new one with `own`, and else for none.
 
     Returns:
-        The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is
-            inconclusive).
+        The exit status: 0, 1 (a drill failed, or a night's build fell back), 2 (interrupted) or 3
+            (none failed, one is inconclusive).
     """
     # These are slow to import, and `show` needs none of them.
     from kubedrill.cli.commands import matrix_jobs, matrix_night
@@ -258,6 +258,8 @@ def _job_as_data(job: Job, second_minor: str, cache_keys: Mapping[str, str]) -> 
         **cluster_settings,
         "drills": " ".join(job.drills),
         "minutes": job.minutes,
+        "newest": cluster_settings["kubernetes"] == versions.newest_minor(),
+        "needs_default_build": job.needs_default_build,
         "cache": cache_keys[cluster_settings["kubernetes"]],
         "also": second_minor,
         "also_cache": cache_keys.get(second_minor, ""),

@@ -13,8 +13,9 @@ from kubedrill.cli.drill_runs import launch
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import KubedrillError
+from kubedrill.matrix import default_build
 from kubedrill.matrix.plan import Group, Job
-from kubedrill.results import nights, outcomes
+from kubedrill.results import nights, outcomes, run_files
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery, settings
 from kubedrill.scenario.request import DrillRequest
@@ -53,7 +54,11 @@ def run_jobs(
     judged = [nights.judge_strictly(outcome) for outcome in ledger.outcomes]
     if not part:
         _print_table(console, judged)
+        for problem in ledger.problems:
+            console.line(problem)
     verdict = outcomes.INTERRUPTED if ledger.is_interrupted else outcomes.combine(judged)
+    if ledger.problems and verdict in (outcomes.PASSED, outcomes.INCONCLUSIVE):
+        verdict = outcomes.ERROR
     if part and (part.shard or part.job):
         console.line(f"the jobs of this part alone, which give its exit status: {verdict}")
     return outcomes.EXIT_STATUS[verdict]
@@ -107,10 +112,31 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
             continue
         request = replace(group.request or _build_request(group), entry=job.entry)
         launch.run_drills(request, ledger, indexes, console)
+        if job.needs_default_build:
+            _note_fallbacks(job, ledger, indexes, is_vm=KINDS[provider].is_vm)
         if ledger.is_interrupted:
             raise KeyboardInterrupt
         # A drill that still has no outcome was not found, as in a plan of another version.
         ledger.end_unfinished(indexes, outcomes.ERROR, "this kubedrill has no such drill")
+
+
+def _note_fallbacks(job: Job, ledger: Ledger, indexes: range, *, is_vm: bool) -> None:
+    """Add a problem to the ledger for each other build than the default one that these drills had.
+
+    Each report is read, since a first cluster that does not come up changes the next one's build.
+    """
+    for index in indexes:
+        report = ledger.outcomes[index].report
+        if report is None:
+            continue
+        try:
+            node_parts = run_files.load(report.parent).software.parts
+        except OSError:  # a lost report must not end the other jobs
+            node_parts = ()
+        fallback = default_build.describe_fallback(node_parts, is_vm=is_vm)
+        problem = f"job {job.name} did not get the default build: its nodes had {fallback}"
+        if fallback and problem not in ledger.problems:
+            ledger.problems.append(problem)
 
 
 def _build_request(group: Group) -> DrillRequest:

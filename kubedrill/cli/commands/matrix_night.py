@@ -167,7 +167,8 @@ class _Recorder:
     def save(self, *, has_ended: bool = False) -> NightSummary:
         """Save the part, and return the new summary of the night. The caller holds the lock."""
         results = tuple(self._find_result(cell) for cell in self._cells)
-        part = replace(self._part, updated=datetime.now(UTC), results=results)
+        problems = tuple(self._ledger.problems)
+        part = replace(self._part, updated=datetime.now(UTC), results=results, problems=problems)
         if has_ended:
             part = replace(part, state="interrupted" if self._ledger.is_interrupted else "finished")
         nights.save_part(part, self._directory)

@@ -98,6 +98,8 @@ def _describe_error(ledger: Ledger, ending: BaseException | None) -> dict[str, A
         return _build_error(ending.what, ending.evidence, ending.todo)
     if isinstance(ending, Exception):
         return _build_error(f"{type(ending).__name__}: {ending}")
+    if ledger.problems:
+        return _build_error(ledger.problems[0], ledger.problems[1:])
     for outcome in ledger.outcomes:
         if outcome.is_error:
             message = f"{outcome.drill}: {outcome.reason}"

@@ -26,6 +26,7 @@ class Ledger:
     Attributes:
         is_interrupted: whether a signal has ended the command, perhaps between two drills.
         comparison: the JSON file with the results of `--repeat` or `--compare`.
+        problems: why the command fails even if all its drills pass.
         on_change: is called after each update of an outcome.
     """
 
@@ -33,6 +34,7 @@ class Ledger:
         self.outcomes: list[DrillOutcome] = []
         self.is_interrupted = False
         self.comparison: Path | None = None
+        self.problems: list[str] = []
         self.on_change: Callable[[], None] = lambda: None
         self._junit_file: Path | None = None
 

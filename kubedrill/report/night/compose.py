@@ -39,6 +39,7 @@ def summarize(
     for name, part in sorted(parts.items()):
         if part.state in _UNFINISHED_STATES:
             problems.append(f"{nights.PARTS}/{name} {_UNFINISHED_STATES[part.state]}")
+        problems += part.problems
 
     plan = next(iter(parts.values())).plan
     began = min(part.started for part in parts.values())

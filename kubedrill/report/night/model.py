@@ -60,7 +60,7 @@ class NightSummary:
 
     Args:
         verdict: of the whole night, as a key of `outcomes.EXIT_STATUS`.
-        problems: why parts do not count, or have not ended.
+        problems: why parts do not count, have not ended, or ran on the wrong build.
         findings: what has changed, what else did not pass, and what did not run.
         appendix: follows the tables.
     """

@@ -6,6 +6,7 @@ import functools
 import json
 import math
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 from invoke import Context
@@ -51,17 +52,12 @@ def slower(times: float) -> DurationLookup:
 def count_minutes(night: Night) -> float:
     """Count what the workflow starts, without the night's own sums."""
     minutes, setup = TABLE.night.minutes, TABLE.minutes.setup
-    builds = matrix.plan_as_data(night.jobs, (), "", TABLE.builds)["builds"]
-    others = len(builds) * (setup + minutes.build) + len(night.slices) * (setup + minutes.slice)
+    others = len(night.slices) * (setup + minutes.slice)
     others += minutes.box + minutes.page
     return others * TABLE.minutes.margin + sum(math.ceil(job.minutes) for job in night.jobs)
 
 
 class TestOurs:
-    @pytest.fixture(autouse=True)
-    def no_hashing(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(matrix, "compute_cache_key", lambda minor, _compiler: minor)
-
     @pytest.mark.parametrize("times", [0.3, 1, 1.1, 2])
     def test_each_night_fits_and_has_the_mission_and_a_vm(self, times: float) -> None:
         for number in range(2 * ours().nights):
@@ -86,7 +82,8 @@ class TestOurs:
 
     def test_everything_is_the_whole_matrix(self) -> None:
         everything = ours().everything()
-        assert everything.jobs == plan.build_plan(TABLE, DRILLS).jobs
+        jobs = plan.build_plan(TABLE, DRILLS).jobs
+        assert everything.jobs == tuple(replace(job, needs_default_build=True) for job in jobs)
         assert everything.slices == tuple(range(TABLE.night.slices))
         assert sorted(contents(ours().everything(slower(9)))) == sorted(contents(everything))
 
@@ -132,15 +129,15 @@ def small(night: str) -> Rotation:
 
 class TestRules:
     def test_a_night_may_be_full_to_the_minute(self) -> None:
-        rules = "slices = 2\nminutes = { build = 1, box = 2, page = 7, slice = 10 }\n"
+        rules = "slices = 2\nminutes = { box = 8, page = 7, slice = 10 }\n"
         rota = small(rules + "hours = 1")
         assert (rota.nights, rota.night(0).hours) == (1, 1)
         assert small(rules + "hours = 0.99").nights == 2
 
     def test_a_turn_that_never_fits(self) -> None:
         with pytest.raises(InvalidSpec) as refused:
-            small("hours = 1\nslices = 1\nminutes = { slice = 51 }")
-        assert "a turn takes 56: slice 0 of the slow tests" in refused.value.evidence
+            small("hours = 1\nslices = 1\nminutes = { slice = 56 }")
+        assert "a turn takes 61: slice 0 of the slow tests" in refused.value.evidence
 
     def test_without_turns_all_nights_are_the_same(self) -> None:
         rota = small('always = [{ where = {}, drills = ["hello"] }]')

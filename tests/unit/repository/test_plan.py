@@ -58,9 +58,8 @@ def assert_that_nights_count_each_slice(turns: Sequence[Turn], slow: set[str]) -
     drills = discovery.drills(ROOT / "scenarios")
     night = config.load(drills=[drill.name for drill in drills]).night
     assert night.slices == plan.SLICES
-    default_build = 3 * 60
     for number in range(plan.SLICES):
-        seconds = default_build
+        seconds = 0
         for turn in plan.make_plan(turns, number, []).turns:
             seconds += sum(took for test, took in turn.tests.items() if test in slow)
         assert seconds <= 60 * night.minutes.slice, "raise night.minutes.slice in matrix.toml"
