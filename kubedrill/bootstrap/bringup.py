@@ -29,6 +29,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import client, network
 from kubedrill.kube.client import Kube
+from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY_MARKER_FILE, has_file
 from kubedrill.system import parallel
@@ -126,9 +127,10 @@ class BringUp:
     suspect: Callable[[], KubedrillError | None] = lambda: None
     plane_files: Sequence[File] = ()
     install_plugin: Callable[[Sequence[Node], str], None] | None = None
+    environment: Environment = REAL
+    secrets: kubeadm_config.Secrets = field(default_factory=kubeadm_config.new_secrets)
 
     def __post_init__(self) -> None:
-        self._secrets = kubeadm_config.new_secrets()
         self._context = BringUpContext(
             self.spec,
             self.addresses,
@@ -136,7 +138,8 @@ class BringUp:
             self.images.machine,
             self.console,
             self.existing,
-            self._secrets,
+            self.secrets,
+            environment=self.environment,
         )
         self._joins = Joins(self._context)
         self._first_control_plane = FirstControlPlane(
@@ -160,7 +163,7 @@ class BringUp:
             StepFailed: a step failed. The error names the node and the command, and has the end of
                 the output.
         """
-        self.console.redact(self._secrets.token, self._secrets.certificate_key)
+        self.console.redact(self.secrets.token, self.secrets.certificate_key)
         self._context.reset = list(self.reset)
         for name in self.reset:
             self.console.say(f"{name} was reset by `kubeadm reset`: joining it again")
@@ -286,7 +289,7 @@ class BringUp:
         # With an authentication-config, the API server may refuse the anonymous request with which
         # `kubeadm join` begins. The discovery file then needs the token.
         needs_login = "authentication-config" in self.spec.extra_args.get("apiserver", {})
-        token = self._secrets.token if needs_login else ""
+        token = self.secrets.token if needs_login else ""
         endpoint = self.addresses.endpoint(self.spec)
         return kubeadm_config.discovery_file(ca, endpoint, token)
 
@@ -405,12 +408,17 @@ class BringUp:
         """
         admin_conf = state.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
         state.kubeconfig = state.publish(admin_conf)
-        state.api = Kube(state.kubeconfig, timeout=self._context.stretch_timeout(seconds=5))
+        state.api = self._context.open_api(state.kubeconfig)
         if self.existing:
             nodes = [boot.result() for boot in state.nodes.values()]
             joined_nodes = [node for node in nodes if self._context.has_joined(node)]
             deleted_nodes.register_again(
-                self.spec, joined_nodes, state.api, self.console, self._context.slowdown()
+                self.spec,
+                joined_nodes,
+                state.api,
+                self.console,
+                self._context.slowdown(),
+                self.environment.clock,
             )
 
     def _install_plugin(self, state: _State) -> None:
@@ -524,7 +532,7 @@ class BringUp:
         spec = self.spec
         facts = self._context.read_node_facts()
         flannel = self.images.flannel_image
-        node.write(bare_nodes.list_files(spec, self.addresses, facts, self._secrets, flannel, key))
+        node.write(bare_nodes.list_files(spec, self.addresses, facts, self.secrets, flannel, key))
         node.run(bare_nodes.build_tag_images_command(spec.version()))
         node.run(bare_nodes.build_register_packages_command(spec.version()), show=False)
         host_name = HostName(self._context, node, is_docker_remote=bool(self.proxy))

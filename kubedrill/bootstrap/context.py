@@ -14,6 +14,8 @@ from kubedrill.bootstrap.kubeadm import run_kubeadm
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, KubedrillError, StepFailed
 from kubedrill.kube import network
+from kubedrill.kube.client import Kube
+from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.system import live_line
@@ -49,6 +51,7 @@ class BringUpContext:
     secrets: kubeadm_config.Secrets
     failed: threading.Event = field(default_factory=threading.Event)
     reset: Collection[str] = ()
+    environment: Environment = REAL
 
     @old_parameters(done="files_on_success", kept="unwritten_logs")
     def run_kubeadm(
@@ -126,7 +129,11 @@ class BringUpContext:
             # Show the latest state, without secrets, in the terminal's progress line.
             seen=lambda state: live_line.show_observed_state(self.console.redacted(state)),
             because=because,
+            clock=self.environment.clock,
         )
+
+    def open_api(self, kubeconfig: str) -> Kube:
+        return self.environment.api_client(kubeconfig, timeout=self.stretch_timeout(seconds=5))
 
     def stretch_timeout(self, seconds: float) -> float:
         """Return a time limit in seconds for these nodes, given the limit for real hardware."""

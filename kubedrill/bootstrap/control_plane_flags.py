@@ -9,6 +9,7 @@ managers act at the same time. And all etcd members must agree on heartbeat and 
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
@@ -26,7 +27,7 @@ from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import await_api_server
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, Clock, until
 
 
 class _SwitchedComponent(NamedTuple):
@@ -126,7 +127,7 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
     return old_manifest.with_flags(arguments, without=defaults).text
 
 
-def apply(node: Node, configuration: str, slow: float) -> None:
+def apply(node: Node, configuration: str, slow: float, clock: Clock = time) -> None:
     """Restart the only control plane's components with new flags, and wait until they run.
 
     The flags come from `configuration`. A component is skipped if it has these flags already, or
@@ -147,12 +148,16 @@ def apply(node: Node, configuration: str, slow: float) -> None:
             new_manifests[component.name] = text
     etcd_manifest = new_manifests.pop("etcd", "")
     if etcd_manifest:
-        _restart_etcd(node, etcd_manifest, within, speed.stretch_timeout(_SERVE_SECONDS, slow))
+        _restart_etcd(
+            node, etcd_manifest, within, speed.stretch_timeout(_SERVE_SECONDS, slow), clock
+        )
     if new_manifests:
-        _restart_controllers(node, new_manifests, within)
+        _restart_controllers(node, new_manifests, within, clock)
 
 
-def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: float) -> None:
+def _restart_etcd(
+    node: Node, manifest: str, run_seconds: float, serve_seconds: float, clock: Clock
+) -> None:
     """Restart etcd with another manifest, and wait until the API server has found it.
 
     The API is unavailable for a minute: the kubelet tries to delete the old mirror pod before it
@@ -161,11 +166,13 @@ def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: 
     node.write([File(_STAGED_ETCD_MANIFEST, manifest, 0o600)])
     # Move it into place, because the kubelet must not read half a file.
     node.run(["mv", _STAGED_ETCD_MANIFEST, f"{MANIFESTS}/etcd.yaml"])
-    _await_new_flags(node, "etcd", run_seconds)
+    _await_new_flags(node, "etcd", run_seconds, clock)
     await_api_server(node, serve_seconds)
 
 
-def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float) -> None:
+def _restart_controllers(
+    node: Node, manifests: Mapping[str, str], within: float, clock: Clock
+) -> None:
     """Stop the controller manager and scheduler, delete their Leases, and start them anew.
 
     This is faster than editing the manifests in place, which matters because joining nodes wait for
@@ -199,12 +206,13 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
                 within=within,
                 every=0.3,
                 what=f"the end of {', '.join(pods)}",
+                clock=clock,
             )
             node.run([*kubectl, "delete", "lease", "--ignore-not-found", *manifests], timeout=60)
     finally:
         node.run(init_phases.START_CONTROLLERS)
     for component in manifests:
-        _await_new_flags(node, component, within)
+        _await_new_flags(node, component, within, clock)
 
 
 def read_slowdown(node: Node) -> float:
@@ -216,7 +224,7 @@ def read_slowdown(node: Node) -> float:
     return slow_nodes.slowdown_from_timeout(timeouts[0]) if timeouts else 1.0
 
 
-def _await_new_flags(node: Node, component: str, within: float) -> None:
+def _await_new_flags(node: Node, component: str, within: float, clock: Clock) -> None:
     """Wait until the process of a static pod has exactly the flags of its manifest."""
     until(
         lambda: static_manifest.runs_as_written(node, component),
@@ -224,6 +232,7 @@ def _await_new_flags(node: Node, component: str, within: float) -> None:
         within=within,
         every=0.5,
         what=f"{component} of {node.name} with the flags of its manifest",
+        clock=clock,
     )
 
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.providers.base import File, Node
 from kubedrill.system.shell import Result, format_command_line
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 from kubedrill.terminal.console import Reporter
 
 # Lists the running kubeadm processes. pgrep's exit status 1 (no match) counts as success.
@@ -62,7 +63,13 @@ def run_kubeadm(
 
 @old_parameters(whose="cluster_name")
 def await_no_kubeadm(
-    node: Node, console: Reporter, *, cluster_name: str, within: float, then: str
+    node: Node,
+    console: Reporter,
+    *,
+    cluster_name: str,
+    within: float,
+    then: str,
+    clock: Clock = time,
 ) -> None:
     """Wait until a kubeadm process that an interrupted run left in a node has ended.
 
@@ -93,6 +100,7 @@ def await_no_kubeadm(
                 within=within,
                 every=1,
                 what=f"its end in {node.name}",
+                clock=clock,
             )
     except TimedOut as error:
         raise KubedrillError(

@@ -16,6 +16,7 @@ from kubedrill.clusters.data import volatile
 from kubedrill.clusters.health import status
 from kubedrill.config.spec import MAX_NAME
 from kubedrill.errors import USE_CONTAINERS_HINT, InvalidSpec, KubedrillError, NotFound
+from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers.base import Checkpoint, CheckpointStore, Provider
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.system import dry_run
@@ -112,7 +113,13 @@ def _list_names(store: CheckpointStore, cluster_name: str) -> list[str]:
 
 @old_parameters(whose="cluster_name")
 def restore(
-    provider: Provider, cluster_name: str, name: str, console: Reporter, *, forget: bool = True
+    provider: Provider,
+    cluster_name: str,
+    name: str,
+    console: Reporter,
+    *,
+    forget: bool = True,
+    environment: Environment = REAL,
 ) -> Cluster:
     """Restore a cluster to a checkpoint, whatever the cluster's state, and start it.
 
@@ -143,7 +150,7 @@ def restore(
     # Faults that were injected after the checkpoint do not exist in the restored cluster.
     if forget:
         fault_journals.forget(cluster_name)
-    restored = clusters.attach(provider, cluster_name)
+    restored = clusters.attach(provider, cluster_name, environment)
     for mount in volatile.describe_host_mounts(restored.spec):
         console.say(f"not restored, and left as it is: {mount}")
     kubeconfig_error = _try_to_update_kubeconfig(restored)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.clusters.health import logs
+from kubedrill.clusters.node_builds import NodeBuilds
 from kubedrill.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
 from kubedrill.config.spec import ClusterSpec, valid_name
 from kubedrill.errors import KubedrillError, NotFound
@@ -48,6 +49,7 @@ class Platform:
     provider: Provider
     missing: frozenset[str]
     environment: Environment = REAL
+    builds: NodeBuilds = field(default_factory=NodeBuilds, compare=False)
 
     def attach(self, name: str) -> Cluster:
         """Return the handle of an existing cluster, in this platform's environment."""

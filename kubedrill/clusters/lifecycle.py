@@ -31,7 +31,7 @@ from kubedrill.providers.base import KUBERNETES_ROLES, Node, Role, State, names
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import dry_run, live_line, parallel
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, Clock, until
 from kubedrill.terminal.console import Steps
 
 if TYPE_CHECKING:
@@ -129,7 +129,7 @@ def start(cluster: Cluster, console: Steps) -> bool:
         node.start()
         # The last member needs no wait, because no other member starts after it.
         if node.name in stopped_members[:-1]:
-            _await_etcd(node, cluster.limit(_ETCD_SECONDS))
+            _await_etcd(node, cluster.limit(_ETCD_SECONDS), cluster.clock)
 
     def one_member_at_a_time(nodes: Sequence[Node]) -> list[Sequence[Node]]:
         groups: list[Sequence[Node]] = [[node] for node in nodes if node.name in stopped_members]
@@ -222,7 +222,7 @@ def start_and_wait(
     def register_deleted_nodes(api: Kube) -> None:
         if not fault_journals.has_lab(cluster.spec.name):
             deleted_nodes.register_again(
-                cluster.spec, cluster.nodes, api, console, cluster.slowdown
+                cluster.spec, cluster.nodes, api, console, cluster.slowdown, cluster.clock
             )
 
     wait_until_healthy(
@@ -317,11 +317,11 @@ def wait_until_healthy(
     if (booted or resumed) and not cluster.shares_kernel:
         # The nodes have their own clock, which writes the timestamps. Convert `since` to it.
         since += node_clock.measure_seconds_ahead(control_planes[0])
-    api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
+    api = cluster.open_api(2)
     node_names = names(filter_by_role(cluster.nodes, *KUBERNETES_ROLES))
     has_flannel = cluster.spec.has_flannel
     missing_pods = _prepare_pod_diagnosis(cluster, api, node_names)
-    began_at = time.monotonic()
+    began_at = cluster.clock.monotonic()
     _await_api(cluster, api, console, within, suspect)
     once_responding(api)
     with console.step(checks.goal(flannel=has_flannel)):
@@ -331,11 +331,12 @@ def wait_until_healthy(
                 snapshot, node_names, booted, since, resumed, flannel=has_flannel
             ),
             every=0.3,
-            within=max(1.0, within - (time.monotonic() - began_at)),
+            within=max(1.0, within - (cluster.clock.monotonic() - began_at)),
             what="a healthy cluster",
             seen=live_line.show_observed_state,
             transient=(client.ApiUnavailable,),
             because=lambda: suspect() or missing_pods.why(),
+            clock=cluster.clock,
         )
 
 
@@ -367,6 +368,7 @@ def _await_api(
             seen=live_line.show_observed_state,
             transient=(client.ApiUnavailable,),
             because=lambda: find_known_fault() or outage.find_cause(cluster),
+            clock=cluster.clock,
         )
 
 
@@ -478,7 +480,7 @@ def _change_role_by_role(
     return has_changed
 
 
-def _await_etcd(node: Node, within: float) -> None:
+def _await_etcd(node: Node, within: float, clock: Clock) -> None:
     """Wait until a node's etcd member serves its peers, but do not raise if time runs out.
 
     The check requests /metrics, because kubeadm's etcd opens its metrics port last.
@@ -492,6 +494,7 @@ def _await_etcd(node: Node, within: float) -> None:
             within=within,
             every=0.2,
             what=f"etcd on {node.name}",
+            clock=clock,
         )
 
 

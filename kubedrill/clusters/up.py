@@ -25,7 +25,7 @@ from kubedrill.bootstrap.repair.existing import (
 )
 from kubedrill.bootstrap.steps import user_settings
 from kubedrill.clusters import fault_journals, publishing, surroundings, unproven_builds, up_plan
-from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach
+from kubedrill.clusters.cluster import Cluster, Platform, addresses
 from kubedrill.clusters.health import host_sysctls
 from kubedrill.clusters.up_phases import (
     existing_cluster,
@@ -148,7 +148,7 @@ def up_while_locked(
     data_guard = functools.partial(
         existing_cluster.require_no_data, platform.provider, spec, console, delete_data
     )
-    existing_nodes = examine(platform.provider, spec, data_guard)
+    existing_nodes = examine(platform.provider, spec, data_guard, platform.environment.clock)
     return _UpRun(
         platform,
         spec,
@@ -397,7 +397,7 @@ class _UpRun:
         surroundings.report_open_ports(platform.provider, platform.docker, self.spec, self.console)
 
     def _attach(self) -> Cluster:
-        return attach(self.platform.provider, self.spec.name)
+        return self.platform.attach(self.spec.name)
 
 
 @old_parameters(place="platform", made="images")
@@ -419,6 +419,7 @@ def bring_up(
         proxy=cluster.proxy,
         console=console,
         existing=existing,
+        environment=platform.environment,
     )
 
 

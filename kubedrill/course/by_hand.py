@@ -16,7 +16,7 @@ from kubedrill.bootstrap.repair import losses
 from kubedrill.bootstrap.steps import host_name
 from kubedrill.clusters import publishing
 from kubedrill.clusters.add_ons import applications
-from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach
+from kubedrill.clusters.cluster import Cluster, Platform, addresses
 from kubedrill.course import shop
 from kubedrill.course.catalogue import LabCheck
 from kubedrill.course.questions import run_check
@@ -179,7 +179,7 @@ def adopt_cluster(platform: Platform, cluster: Cluster, console: Reporter) -> Cl
     record.save(platform.provider, cluster_record, cluster_record.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)
     applications.install_essentials(cluster, platform.docker, cluster.nodes, console)
-    return attach(platform.provider, spec.name)
+    return platform.attach(spec.name)
 
 
 def _install_kubeadm_config(cluster: Cluster, control_planes: Sequence[Node]) -> None:

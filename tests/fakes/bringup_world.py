@@ -10,22 +10,22 @@ from ipaddress import IPv4Network
 from typing import Any
 
 import pytest
-from fake_kubernetes import KEYS, FakeKubernetes
+from fake_host import QuickClock
+from fake_kubernetes import KEYS, FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from programs import phases
 
-from kubedrill.bootstrap import bringup, context, kubeadm_config
+from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
-from kubedrill.bootstrap.steps import first_control_plane
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import client
+from kubedrill.kube.environment import Environment
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 MACHINE = kubeadm_config.NodeFacts(cgroup=2, etcd_tag=None, dns_tag=None)
@@ -39,8 +39,14 @@ SOON = 10
 
 @dataclass
 class Run:
-    """A cluster of fakes, and what it takes to bring it up."""
+    """A cluster of fakes, and what it takes to bring it up.
 
+    Args:
+        seconds_per_look: the time that passes whenever the API is asked for the cluster's state,
+            or for something that has not come. It lets a wait run out.
+    """
+
+    seconds_per_look: float = 0
     kubernetes: FakeKubernetes = field(default_factory=FakeKubernetes)
     published: list[str] = field(default_factory=list)
     api_timeouts: list[float] = field(default_factory=list)
@@ -52,9 +58,16 @@ class Run:
         self.roles.set()
         self.controllers.set()
         self.tokens.set()
+        self.clock = QuickClock()
         self.console = Console(show_commands=True)
         self.provider = FakeProvider(script=self.kubernetes.script, observer=self.console.command)
         self.provider.create_network("lab", NetworkSpec(str(SUBNET), {}))
+
+    def _connect(self, text: str, timeout: float) -> Any:
+        self.api_timeouts.append(timeout)
+        is_published = text == "a kubeconfig"
+        assert is_published or f"https://127.0.0.1:{API_PORT}" in text
+        return Api(self, is_published)
 
     def up(self, spec: ClusterSpec) -> None:
         """Bring it up, as far as it is not."""
@@ -68,7 +81,15 @@ class Run:
         self.provider.each_for_itself.clear()
         try:
             BringUp(
-                spec, Addresses(SUBNET), self.provider, MADE, API_PORT, self.console, existing
+                spec,
+                Addresses(SUBNET),
+                self.provider,
+                MADE,
+                API_PORT,
+                self.console,
+                existing,
+                environment=Environment(self._connect, self.clock),
+                secrets=KEYS,
             ).run(publish)
         finally:
             assert self.provider.keepers == 0
@@ -108,75 +129,45 @@ class Run:
         return self.provider.node(name)
 
 
+class Api(FakeApi):
+    """An API that notes what it is asked, and whose controllers and roles may be late."""
+
+    def __init__(self, run: Run, is_published: bool) -> None:
+        super().__init__(run.kubernetes, run.provider)
+        self._run = run
+        self._is_published = is_published
+
+    def kubelet_health(self, node: str) -> str:
+        return "ok"
+
+    def make_priority_class(self, wanted: Mapping[str, Any]) -> None:
+        self.kubernetes.readyz()
+        self.provider.note("made", wanted["metadata"]["name"])
+
+    def has_config_map(self, namespace: str, name: str) -> bool:
+        """Whether the controller manager has come so far."""
+        self.provider.note("asked", namespace, name)
+        return self._has_come(self._run.tokens if name == "cluster-info" else self._run.controllers)
+
+    def has_cluster_role(self, name: str) -> bool:
+        """Whether the API server has made its roles so far."""
+        self.provider.note("asked", name)
+        return self._has_come(self._run.roles)
+
+    def cluster(self) -> client.ClusterSnapshot:
+        assert self._is_published, "what `publish` returned is used"
+        self._run.clock.skip(self._run.seconds_per_look)
+        return super().cluster()
+
+    def _has_come(self, event: threading.Event) -> bool:
+        if not event.is_set():
+            self._run.clock.skip(self._run.seconds_per_look)
+        return event.is_set()
+
+
 @pytest.fixture
-def run(monkeypatch: pytest.MonkeyPatch) -> Run:
-    """A run in which waiting is quick, and the secrets and the API are the fake's."""
-    made = Run()
-
-    class FakeKube:
-        """The API of the fake cluster."""
-
-        def __init__(self, text: str, timeout: float = 5) -> None:
-            made.api_timeouts.append(timeout)
-            self.published = text == "a kubeconfig"
-            assert self.published or f"https://127.0.0.1:{API_PORT}" in text
-
-        def readyz(self, *without: str) -> str:
-            return made.kubernetes.readyz(*without)
-
-        def items(self, path: str, **query: str) -> list[dict[str, Any]]:
-            return []
-
-        def kubelet_health(self, node: str) -> str:
-            return "ok"
-
-        def has_namespace(self, name: str) -> bool:
-            return made.kubernetes.readyz(name) == "ok"
-
-        def make_priority_class(self, wanted: Mapping[str, Any]) -> None:
-            made.kubernetes.readyz()
-            made.provider.note("made", wanted["metadata"]["name"])
-
-        def has_config_map(self, namespace: str, name: str) -> bool:
-            """Whether the controller manager has come so far."""
-            made.provider.note("asked", namespace, name)
-            return (made.tokens if name == "cluster-info" else made.controllers).is_set()
-
-        def config_map(self, namespace: str, name: str) -> dict[str, Any]:
-            return made.kubernetes.config_map(namespace, name)
-
-        def replace_config_map(self, changed: Mapping[str, Any]) -> None:
-            made.kubernetes.corefile = changed["data"]["Corefile"]
-
-        def has_cluster_role(self, name: str) -> bool:
-            """Whether the API server has made its roles so far."""
-            made.provider.note("asked", name)
-            return made.roles.is_set()
-
-        def coredns(self) -> client.WorkloadSnapshot | None:
-            return self.cluster().coredns
-
-        def nodes(self) -> tuple[client.NodeSnapshot, ...]:
-            return tuple(self.cluster().nodes)
-
-        def events(self, _namespace: str) -> tuple[()]:
-            return ()
-
-        def pods(self, _namespace: str, _selector: str = "") -> tuple[()]:
-            return ()
-
-        def cluster(self) -> client.ClusterSnapshot:
-            assert self.published, "what `publish` returned is used"
-            return made.kubernetes.snapshot(made.provider)
-
-    def quick(*arguments: Any, **settings: Any) -> Any:
-        return until(*arguments, **{**settings, "every": 0.005})
-
-    for module in (bringup, first_control_plane):
-        monkeypatch.setattr(module, "Kube", FakeKube)
-    monkeypatch.setattr(context, "until", quick)
-    monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
-    return made
+def run() -> Run:
+    return Run()
 
 
 def spec_of(control_planes: int = 1, workers: int = 2, **others: Any) -> ClusterSpec:

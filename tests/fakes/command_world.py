@@ -16,6 +16,7 @@ from typing import Any, NoReturn
 
 import pytest
 import scaling_world
+from fake_host import STORE, attach_in
 from fake_kubernetes import OK, FakeApi
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine
@@ -28,8 +29,7 @@ from kubedrill.cli.commands import host
 from kubedrill.cli.drill_runs import child
 from kubedrill.clusters import cluster
 from kubedrill.clusters.data import volatile
-from kubedrill.clusters.health import certificates, status
-from kubedrill.clusters.upgrades import upgrade
+from kubedrill.clusters.health import certificates
 from kubedrill.course import practice
 from kubedrill.dashboard.feed import Feed
 from kubedrill.faults.model import Power
@@ -278,7 +278,7 @@ class CommandMachine:
 
     def _fake_host(self) -> None:
         patch = self._patch
-        built = Built("kubedrill/node:x", replace(scaling_world.STORE, kubernetes=f"v{NEXT}.0"))
+        built = Built("kubedrill/node:x", replace(STORE, kubernetes=f"v{NEXT}.0"))
         bundle = Bundle(built.store.kubernetes, {}, {})
 
         def find_bundle(*_: object, version_only: bool = False, **__: object) -> Any:
@@ -291,6 +291,9 @@ class CommandMachine:
 
         for module in (cluster, site):
             patch.setattr(module, "local_platform", lambda _: self._world.place)
+        attach_in(self._world.place.environment, patch)
+        patch.setattr(build, "ensure", lambda *_, **__: self._world.builds.built)
+        patch.setattr(build, "is_built", lambda *_, **__: True)
         patch.setattr(FakeEngine, "has_image", lambda *_: False)
         patch.setattr(build, "upgrade_bundle", find_bundle)
         patch.setattr(build, "compiler_or_none", lambda: None)
@@ -298,11 +301,10 @@ class CommandMachine:
         patch.setattr(kubectl, "link_into_virtualenv", lambda: None)
         patch.setattr(manager, "survey", lambda _: {})
         patch.setattr(bench_machine, "describe", lambda *_: {})
-        for module in (practice, status, upgrade, volatile):
-            patch.setattr(module, "Kube", api)
+        patch.setattr(practice, "Kube", api)
 
         patch.setattr(shell, "run_tied_child", _run_child_here)
-        patch.setattr(foreign, "attach", lambda *_: cluster.attach(self.provider, "lab"))
+        patch.setattr(foreign, "attach", lambda *_: self._world.there)
 
         # A host on which root can install the one package that is missing.
         found = replace(setup.inspect_machine(lambda: True), root=True, packages=("curl",))

@@ -4,6 +4,7 @@ enough to bring a cluster up.
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -51,12 +52,14 @@ class FakeKubernetes:
 
     Args:
         answers: asked first, and its Result taken where it gives one: what a test makes go wrong.
+        before_request: {method of FakeApi: a function that is called first, and may raise}.
         static_pods: how many run once init has begun.
         plugin: whether there is a network plugin. Without one no node is Ready, and flannel is
             never applied.
     """
 
     answers: Callable[[FakeNode, Call], Result | None] = lambda _node, _call: None
+    before_request: dict[str, Callable[[], None]] = field(default_factory=dict)
     static_pods: int = 2
     plugin: bool = True
     corefile: str = ".:53 {\n    forward . /etc/resolv.conf\n}\n"
@@ -228,7 +231,11 @@ class FakeApi:
     kubernetes: FakeKubernetes
     provider: FakeProvider
 
+    def _receive(self, request: str) -> None:
+        self.kubernetes.before_request.get(request, lambda: None)()
+
     def readyz(self, *without: str) -> str:
+        self._receive("readyz")
         return self.kubernetes.readyz(*without)
 
     def has_namespace(self, name: str) -> bool:
@@ -238,6 +245,7 @@ class FakeApi:
         """It takes it."""
 
     def make_class(self, made: Mapping[str, Any]) -> None:
+        self._receive("make_class")
         self.kubernetes.classes.append(made["metadata"]["name"])
 
     def has_config_map(self, namespace: str, name: str) -> bool:
@@ -247,12 +255,13 @@ class FakeApi:
         return self.kubernetes.config_map(namespace, name)
 
     def replace_config_map(self, changed: Mapping[str, Any]) -> None:
+        self._receive("replace_config_map")
         self.kubernetes.corefile = changed["data"]["Corefile"]
 
     def has_cluster_role(self, name: str) -> bool:
         return True
 
-    def items(self, path: str, **_: str) -> list[stored_data.Item]:
+    def items(self, path: str, **_: object) -> list[stored_data.Item]:
         return [one for one in self.kubernetes.objects if path.endswith(f"/{one['kind'].lower()}s")]
 
     def coredns(self) -> WorkloadSnapshot | None:
@@ -261,6 +270,13 @@ class FakeApi:
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         return tuple(self.cluster().nodes)
 
+    def heartbeats(self) -> dict[str, float]:
+        """Each kubelet that runs has just reported."""
+        return {node.name: math.inf for node in self.nodes() if node.ready}
+
+    def leaders(self) -> dict[str, float]:
+        return dict.fromkeys(("kube-controller-manager", "kube-scheduler"), math.inf)
+
     def events(self, _namespace: str) -> tuple[()]:
         return ()
 
@@ -268,4 +284,5 @@ class FakeApi:
         return ()
 
     def cluster(self) -> ClusterSnapshot:
+        self._receive("cluster")
         return self.kubernetes.snapshot(self.provider)

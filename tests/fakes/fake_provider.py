@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from fake_host import FakeHost
 from fake_node import FakeNode, Script, Stored, succeeds
 
 from kubedrill.clusters.cluster import Cluster
@@ -314,9 +315,11 @@ class FakeEngine(Docker):
 
     def __init__(self, provider: FakeProvider) -> None:
         self._provider = provider
+        self.host = FakeHost()
+        self.told: Mapping[str, Any] = {}
 
     def info(self) -> Mapping[str, Any]:
-        return {}
+        return self.told
 
     def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         return []

@@ -8,28 +8,20 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from fake_kubernetes import KEYS, OK, FakeApi, FakeKubernetes
+from fake_host import FakeBuilds, QuickClock, use_fake_host
+from fake_kubernetes import OK, FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.bootstrap import bringup, context, kubeadm_config
-from kubedrill.bootstrap.steps import first_control_plane
-from kubedrill.clusters import cluster, lifecycle, surroundings, up
+from kubedrill.clusters import up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.data import lost_volumes
-from kubedrill.clusters.health import outage
-from kubedrill.clusters.membership import endpoint, removal, scaling
+from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import load_mapping
-from kubedrill.host import facts
-from kubedrill.images import build
-from kubedrill.images.build import Built
-from kubedrill.images.nodes.store import Store
 from kubedrill.kube.components import loadbalancer
+from kubedrill.kube.environment import Environment
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
-STORE = Store("a-store", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())
 CHANGES = (("systemctl", "reload-or-restart"), ("systemctl", "restart"), ("kubectl", "drain"))
 CONFIGURATION = """\
 apiVersion: kubeadm.k8s.io/v1beta4
@@ -46,10 +38,23 @@ class World:
         self.kubernetes = FakeKubernetes(answers=self.answer)
         self.provider = FakeProvider(script=self.kubernetes.script)
         self.provider.static_pods = ("etcd",)  # no flags of controllers must change
-        self.place = Platform(FakeEngine(self.provider), self.provider, frozenset())
+        self.api = FakeApi(self.kubernetes, self.provider)
+        self.builds = FakeBuilds()
+        self.clock = QuickClock()
+        environment = Environment(self.connect, self.clock)
+        docker = FakeEngine(self.provider)
+        self.place = Platform(docker, self.provider, frozenset(), environment, self.builds)
         self.fails = ""
         self.process, self.reloading = 54, 0
         self.majority = True
+
+    def connect(self, text: str, timeout: float) -> Any:
+        assert re.search(r"https://(127|172)\.", text)
+        ports = {port for node in self.provider.nodes("lab") for port in node.spec.publish.values()}
+        published = re.search(r"127.0.0.1:(\d+)", text)
+        if published and int(published[1]) not in ports:
+            return FakeApi(FakeKubernetes(), self.provider)  # nothing listens there
+        return self.api
 
     def answer(self, node: FakeNode, call: Call) -> Result | None:
         """What the fake cluster does not know: kubectl and kubeadm of an entrance that moves."""
@@ -61,6 +66,7 @@ class World:
             self.majority = True
             return OK
         if not self.majority and ("etcdctl" in call.line or call.argv[0] == "kubectl"):
+            self.clock.skip(30)
             return Result(1, "", "context deadline exceeded")
         if call.argv == ("kubectl", "get", "--raw", "/readyz"):
             return Result(0, "ok", "")
@@ -93,7 +99,7 @@ class World:
     @property
     def there(self) -> Cluster:
         """The cluster as it is recorded."""
-        return cluster.attach(self.provider, "lab")
+        return self.place.attach("lab")
 
     def up(self, **settings: Any) -> None:
         up.up(self.place, load_mapping(settings, source="a test"), Console())
@@ -134,29 +140,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
 
 def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     """Another such machine, which takes the place of an earlier one."""
-    made = World()
-
-    def api(text: str, timeout: float = 0) -> FakeApi:
-        assert re.search(r"https://(127|172)\.", text)
-        return FakeApi(made.kubernetes, made.provider)
-
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
-    monkeypatch.setattr(surroundings.capacity, "preflight", lambda *_, **__: None)
-    monkeypatch.setattr(build, "ensure", lambda *_, **__: Built("kubedrill/node:x", STORE))
-    monkeypatch.setattr(build, "is_built", lambda *_, **__: True)
-    monkeypatch.setattr(facts, "host_networks", list)
-    monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["192.0.2.53"])
-    for module in (bringup, first_control_plane):
-        monkeypatch.setattr(module, "Kube", api)
-    for module in (lifecycle, lost_volumes, outage):
-        monkeypatch.setattr(module, "Kube", api)
-    monkeypatch.setattr(
-        lifecycle, "read_health", lambda api: lifecycle.HealthSnapshot(api.cluster(), {}, (), {})
-    )
-    for module in (context, lifecycle, endpoint, removal):
-        monkeypatch.setattr(
-            module, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
-        )
-    monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
-    return made
+    use_fake_host(monkeypatch)
+    return World()

@@ -10,11 +10,11 @@ import pytest
 import stored_data
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
+from lab_world import Clock
 
-from kubedrill.clusters import cluster, lifecycle
+from kubedrill.clusters import lifecycle
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.membership import drain
 from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import versions
@@ -25,6 +25,7 @@ from kubedrill.images.formats.oci import Image
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.nodes.store import Store
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.kube.environment import Environment
 from kubedrill.providers import record
 from kubedrill.providers.base import File, NetworkSpec, NodeSpec, Role
 from kubedrill.providers.docker.docker_client import Docker
@@ -67,9 +68,10 @@ class Etcd:
     def __init__(self, names: list[str]) -> None:
         self.kubelets = dict.fromkeys(names, BEFORE)
         self.containers = dict.fromkeys(names, "0a")
-        # How often a member's kubelet is still looked at before it ends the old container; then
-        # twice there is none.
+        # How often a member's kubelet is still looked at before it ends the old container.
         self.lingers, self.stays = 0, False
+        # How often there is no container after that.
+        self.absences = 2
         self.down: set[str] = set()
         self._looks: dict[str, int] = {}
 
@@ -85,7 +87,7 @@ class Etcd:
         for one in list(self._looks):
             self._looks[one] += 1
             self.containers[one] = "0a" if self._looks[one] <= self.lingers else ""
-            if self._looks[one] > self.lingers + 2:
+            if self._looks[one] > self.lingers + self.absences:
                 del self._looks[one]
                 self.containers[one] = "0b"
         serving = [
@@ -208,7 +210,10 @@ class World:
             programs[name].write_text(f"{name} {AFTER}")
         images = {name: Image(name, {"/program": programs["kubeadm"]}) for name in (PROXY, SERVER)}
         self.cargo = Bundle(AFTER, programs, images)
-        self.place = Platform(cast(Docker, Asked(self.refuses)), self.provider, frozenset())
+        self.clock = Clock()
+        environment = Environment(lambda *_, **__: Api(self), self.clock)
+        docker = cast(Docker, Asked(self.refuses))
+        self.place = Platform(docker, self.provider, frozenset(), environment)
         self.objects: list[stored_data.Item] = []
         self.provider.events.clear()
 
@@ -332,7 +337,7 @@ class World:
     @property
     def there(self) -> Cluster:
         """The cluster as it is recorded."""
-        return cluster.attach(self.provider, "lab")
+        return self.place.attach("lab")
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         return tuple(
@@ -398,10 +403,8 @@ def static(name: str, node: str, known: str, *, ready: bool = True) -> PodSnapsh
 class Api:
     """Its API."""
 
-    world: World
-
-    def __init__(self, _text: str, timeout: float = 0) -> None:
-        self._timeout = timeout
+    def __init__(self, world: World) -> None:
+        self.world = world
 
     def items(self, _path: str) -> list[object]:
         return []
@@ -432,9 +435,7 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[World]:
     """Makes worlds: the newest is what the API answers for."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    for module in (upgrade, status, outage):
-        monkeypatch.setattr(module, "Kube", Api)
-    for module in ("clusters.upgrade_kubelet", "etcd_upgrade", "run_kubeadm", "providers.nodes"):
+    for module in ("clusters.upgrade_kubelet", "providers.nodes"):
         monkeypatch.setattr(
             f"kubedrill.{module}.until",
             lambda *args, **named: until(*args, **{**named, "every": 0.005}),
@@ -452,7 +453,6 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[World]:
             etcd: Literal["stacked", "external"] = "stacked",
         ) -> None:
             super().__init__(tmp_path, planes, workers, etcd)
-            Api.world = self
             monkeypatch.setattr(
                 build,
                 "upgrade_bundle",

@@ -4,18 +4,18 @@ and an API that tells what the test lets it remember.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, cast
 
 import pytest
+from fake_host import QuickClock
 from fake_kubernetes import ADMIN
 from fake_node import FakeNode, Stored
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters import cluster, lifecycle
+from kubedrill.clusters import cluster
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.data import volatile
-from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.lifecycle import HealthSnapshot
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import (
@@ -25,8 +25,8 @@ from kubedrill.kube.client import (
     PodSnapshot,
     WorkloadSnapshot,
 )
+from kubedrill.kube.environment import Environment
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
-from kubedrill.system.wait import until
 
 SPEC = ClusterSpec(control_planes=3, workers=2)
 NODES: list[tuple[Role, str, int]] = [
@@ -55,6 +55,10 @@ class World:
                 node.disk["/etc/kubernetes/admin.conf"] = Stored(ADMIN.encode(), 0o600)
         self.seen: HealthSnapshot | None = whole_as_of(float("inf"))
         self.objects: dict[str, list[dict[str, Any]]] = {}
+        self.api = Api(self)
+        self.clock = QuickClock()
+        environment = Environment(self.api.connect, self.clock)
+        self.platform = Platform(FakeEngine(self.provider), self.provider, frozenset(), environment)
         self.provider.events.clear()
 
     @property
@@ -63,7 +67,7 @@ class World:
 
     @property
     def cluster(self) -> Cluster:
-        return cluster.attach(self.provider, "lab")
+        return self.platform.attach("lab")
 
     def states(self) -> set[str]:
         return {node.state() for node in self.nodes}
@@ -104,43 +108,49 @@ def whole_as_of(moment: float) -> HealthSnapshot:
     )
 
 
+class Api:
+    """The API of a world's cluster."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self.timeouts: list[float] = []
+
+    def connect(self, text: str, timeout: float) -> Any:
+        assert "127.0.0.1" in text
+        self.timeouts.append(timeout)
+        return self
+
+    def readyz(self) -> str:
+        self._world.told()
+        return "ok"
+
+    def cluster(self) -> ClusterSnapshot:
+        return self._world.told().cluster
+
+    def nodes(self) -> Sequence[NodeSnapshot]:
+        return self.cluster().nodes
+
+    def heartbeats(self) -> Mapping[str, float]:
+        return self._world.told().heartbeats
+
+    def leaders(self) -> Mapping[str, float]:
+        return self._world.told().leaders
+
+    def events(self, _namespace: str) -> tuple[()]:
+        return ()
+
+    def pods(self, namespace: str) -> tuple[PodSnapshot, ...]:
+        return tuple(pod for pod in self._world.told().pods if pod.namespace == namespace)
+
+    def items(self, path: str, patience: float = 1) -> list[dict[str, Any]]:
+        self._world.told()
+        return self._world.objects.get(path, [])
+
+
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> World:
     """A machine whose tasks find the fake provider."""
     made = World()
-
-    class Api:
-        """The API of the fake cluster."""
-
-        def __init__(self, text: str, timeout: float = 0) -> None:
-            assert "127.0.0.1" in text
-
-        def readyz(self) -> str:
-            made.told()
-            return "ok"
-
-        def nodes(self) -> tuple[NodeSnapshot, ...]:
-            return made.told().cluster.nodes
-
-        def events(self, _namespace: str) -> tuple[()]:
-            return ()
-
-        def pods(self, _namespace: str) -> tuple[PodSnapshot, ...]:
-            return made.told().pods
-
-        def items(self, path: str, patience: float = 1) -> list[dict[str, Any]]:
-            made.told()
-            return made.objects.get(path, [])
-
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    for module in (lifecycle, outage, status, volatile):
-        monkeypatch.setattr(module, "Kube", Api)
-    monkeypatch.setattr(lifecycle, "read_health", lambda _: made.told())
-    monkeypatch.setattr(
-        lifecycle, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
-    )
-    monkeypatch.setattr(
-        "kubedrill.clusters.cluster.local_platform",
-        lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),
-    )
+    monkeypatch.setattr(cluster, "local_platform", lambda _: made.platform)
     return made

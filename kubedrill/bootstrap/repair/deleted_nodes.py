@@ -7,6 +7,7 @@ taints again.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Sequence
 
 from kubedrill.bootstrap import kubeadm_config
@@ -18,7 +19,7 @@ from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.metadata import has_file
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, Clock, until
 from kubedrill.terminal.console import Steps
 
 # Removes flannel's files about the old pod subnet. No pod can then start until flannel has written
@@ -46,6 +47,7 @@ def register_again(
     api: Kube,
     console: Steps,
     slow: float,
+    clock: Clock = time,
 ) -> None:
     """Register nodes whose Node objects were deleted, and restore control plane labels.
 
@@ -53,7 +55,7 @@ def register_again(
         nodes: the machines that have joined the cluster.
     """
     within = speed.stretch_timeout(_TIMEOUT_SECONDS, slow)
-    node_objects = _await_nodes(api, names=[], within=within)  # only waits for the API
+    node_objects = _await_nodes(api, [], within, clock)  # only waits for the API
     deleted_nodes = _find_deleted(nodes, node_objects)
     control_planes = [node for node in nodes if node.role == "control-plane"]
     # A control plane may have registered again by itself, at a reboot. Its new Node object also
@@ -73,7 +75,7 @@ def register_again(
     for node in deleted_nodes:
         with console.step(f"{node.name} had no Node object: restarted its kubelet and its pods"):
             _restart_kubelet_and_pods(spec, leader, node, within)
-            _await_nodes(api, [node.name], within)
+            _await_nodes(api, [node.name], within, clock)
             if versions.number(spec.version()) < versions.number(_FIRST_VERSION_WITHOUT_ANNOTATION):
                 kubectl("annotate", "--overwrite", "node", node.name, _SOCKET_ANNOTATION)
     for node in unmarked_nodes:
@@ -111,10 +113,14 @@ def _mark_as_control_plane(spec: ClusterSpec, name: str, kubectl: Callable[..., 
     kubectl("label", "--overwrite", "node", name, *_CONTROL_PLANE_LABELS)
 
 
-def _await_nodes(api: Kube, names: Sequence[str], within: float) -> Sequence[NodeSnapshot]:
+def _await_nodes(
+    api: Kube, names: Sequence[str], within: float, clock: Clock
+) -> Sequence[NodeSnapshot]:
     def check(nodes: Sequence[NodeSnapshot]) -> CheckResult:
         missing_names = set(names) - {node.name for node in nodes}
         return not missing_names, f"not registered: {', '.join(sorted(missing_names))}"
 
     what = "the API's list of nodes"
-    return until(api.nodes, check, within=within, what=what, transient=(ApiUnavailable,))
+    return until(
+        api.nodes, check, within=within, what=what, transient=(ApiUnavailable,), clock=clock
+    )

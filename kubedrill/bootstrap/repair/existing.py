@@ -5,6 +5,7 @@ Remains are removed, and `up` starts from scratch. Of a cluster, the joined node
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
@@ -19,6 +20,7 @@ from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.metadata import JOINED_MARKER_FILE, has_file
 from kubedrill.providers.record import Task, require_finished
 from kubedrill.system import dry_run
+from kubedrill.system.wait import Clock
 from kubedrill.terminal.console import Reporter
 
 # Called with nodes that are about to be removed with their disks. It raises to prevent that.
@@ -76,7 +78,9 @@ def find_existing(
     return existing.is_new, existing.joined
 
 
-def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNodes:
+def examine(
+    provider: Provider, spec: ClusterSpec, guard: Guard, clock: Clock = time
+) -> ExistingNodes:
     """Return what exists of a cluster. Raise as `find_existing` does, and remove nothing."""
     network = provider.network(spec.name)
     if network is None:
@@ -99,7 +103,7 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
     was_cluster = bool(reset) or losses.was_cluster(provider, spec, nodes, joined_nodes)
     has_half_joined_member = any(node.role in ("control-plane", "etcd") for node in unjoined_nodes)
     if was_cluster:
-        losses.require_quorum(provider, spec, joined_nodes, reset)
+        losses.require_quorum(provider, spec, joined_nodes, reset, clock)
     elif lacks_first_control_plane or has_half_joined_member:
         # Start from scratch. A control plane that joined halfway may hold half of etcd's votes, and
         # the cluster has no data to lose yet.

@@ -18,6 +18,7 @@ from kubedrill._renamed import OldName
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import Node
+from kubedrill.system.wait import Clock
 
 # Seconds after which flannel counts as stuck. It usually needs 2.
 _STUCK_SECONDS = 30
@@ -33,6 +34,7 @@ class FlannelRestarts:
 
     leader: Node
     patience: float = 1
+    clock: Clock = time
     # {node name: monotonic time from which its flannel counts as not working}
     _stuck_since: dict[str, float] = field(default_factory=dict)
 
@@ -43,7 +45,7 @@ class FlannelRestarts:
 
         Called with each new state of the nodes and of flannel's pods.
         """
-        now = time.monotonic()
+        now = self.clock.monotonic()
         allowed_seconds = _STUCK_SECONDS * self.patience
         nodes_with_unready_pod = {pod.node for pod in pods if not pod.ready}
         for node in nodes:

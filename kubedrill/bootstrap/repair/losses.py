@@ -7,6 +7,7 @@ never to delete anything that may hold the user's data.
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Collection, Mapping, Sequence
 
 from kubedrill.bootstrap import kubeadm_config
@@ -24,7 +25,7 @@ from kubedrill.providers.base import (
 )
 from kubedrill.providers.metadata import READY_MARKER_FILE, WAS_READY, has_file
 from kubedrill.system import dry_run
-from kubedrill.system.wait import until
+from kubedrill.system.wait import Clock, until
 from kubedrill.terminal.console import Reporter
 
 # Seconds for members of etcd to elect a leader after their start.
@@ -81,7 +82,11 @@ def list_checkpoints(provider: Provider, name: str) -> list[str]:
 
 
 def require_quorum(
-    provider: Provider, spec: ClusterSpec, joined: Mapping[str, Node], reset: Collection[str] = ()
+    provider: Provider,
+    spec: ClusterSpec,
+    joined: Mapping[str, Node],
+    reset: Collection[str] = (),
+    clock: Clock = time,
 ) -> None:
     """Raise if a cluster cannot replace the nodes that it lost, and join those that were reset.
 
@@ -108,7 +113,7 @@ def require_quorum(
         size_before_add_node = len(member_keys) - 1
         smallest_size = max(1, size_before_add_node - len(reset_members))
         could_be_quorum = len(joined_members) > smallest_size // 2
-        if could_be_quorum and _have_quorum([joined[name] for name in joined_members]):
+        if could_be_quorum and _have_quorum([joined[name] for name in joined_members], clock):
             return
     raise _explain_fatal_loss(provider, spec, joined, reset)
 
@@ -233,7 +238,7 @@ def _suggest_restore(provider: Provider, name: str) -> list[str]:
     return [f"restore a checkpoint: invoke restore {newest_checkpoint} --name {name}"]
 
 
-def _have_quorum(members: Sequence[Node]) -> bool:
+def _have_quorum(members: Sequence[Node], clock: Clock) -> bool:
     """Ask etcd whether these members form a quorum. Stopped or paused nodes are started first."""
     for node in members:
         state = node.state()
@@ -251,6 +256,7 @@ def _have_quorum(members: Sequence[Node]) -> bool:
             within=_QUORUM_SECONDS,
             every=1,
             what="etcd's quorum",
+            clock=clock,
         )
     except TimedOut:
         return False

@@ -174,8 +174,7 @@ class FirstControlPlane:
         name = self.context.spec.name
         server = f"https://{self.api_host}:{self.api_port}"
         standalone = kubeconfig.create_standalone(name, text, server, self.proxy)
-        timeout = self.context.stretch_timeout(seconds=5)
-        return Kube(standalone, timeout=timeout), kubeconfig.read_ca_certificate(name, text)
+        return self.context.open_api(standalone), kubeconfig.read_ca_certificate(name, text)
 
     def await_ready_api(
         self, leader: Node, api: Kube, *ignored_checks: str, every: float = 0.1
@@ -468,6 +467,7 @@ class FirstControlPlane:
             retry.retry_until_answered(
                 lambda: leader.run(command, stdin=manifest),
                 patience=speed.stretch_factor(self.context.slowdown()),
+                clock=self.context.environment.clock,
             )
 
     # Aliases under the names that earlier releases used.

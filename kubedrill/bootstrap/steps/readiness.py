@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
 
 from kubedrill.bootstrap.context import BringUpContext
@@ -52,15 +51,16 @@ def await_ready_cluster(
     has_flannel = spec.has_flannel
     check_all = checks.cluster_ready(nodes, flannel=has_flannel)
     explain_failure = _combine_explanations(context, api, nodes, find_known_cause)
-    flannel = FlannelRestarts(leader, speed.stretch_factor(context.slowdown()))
+    clock = context.environment.clock
+    flannel = FlannelRestarts(leader, speed.stretch_factor(context.slowdown()), clock)
     quick_check_seconds = context.stretch_timeout(_QUICK_CHECK_SECONDS) if has_flannel else 0
-    quick_checks_end = time.monotonic() + quick_check_seconds
+    quick_checks_end = clock.monotonic() + quick_check_seconds
 
     def check_cluster() -> CheckResult:
         # At first, check only what becomes ready last: CoreDNS, and the nodes' pod network. That
         # takes one request each, whereas the full check takes three more while CPU is scarce.
         # Later, always run the full check, because something else may be missing.
-        if time.monotonic() < quick_checks_end:
+        if clock.monotonic() < quick_checks_end:
             is_ready, reason = _check_dns_and_nodes(api, nodes)
             if not is_ready:
                 return False, reason

@@ -93,7 +93,7 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
     platform = cluster.local_platform(console)
     if journal.is_empty():
         # Raise if the cluster does not exist: a mistyped name must not look like a healthy cluster.
-        healthy_cluster = cluster.attach(platform.provider, name)
+        healthy_cluster = platform.attach(name)
         console.say(f"nothing to undo in {name}")
         caretaker.warn_of_running_probe_pods(healthy_cluster, console)
         return
@@ -104,7 +104,7 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
             fault_journals.forget(name)
             console.say(f"{name} no longer exists: nothing to undo")
             return
-        broken_cluster = cluster.attach(platform.provider, name)
+        broken_cluster = platform.attach(name)
         _require_control_plane(broken_cluster, journal)
         _stop_dry_run(name, journal)
         cluster_undo = whole_cluster.cluster_undo(name, console)
@@ -113,7 +113,7 @@ def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
         # If the faults belonged to a lab, the lab is over.
         fault_journals.lab_file(name).unlink(missing_ok=True)
         # Attach again, since the undo may have restored a checkpoint, which replaces the nodes.
-        caretaker.warn_of_running_probe_pods(cluster.attach(platform.provider, name), console)
+        caretaker.warn_of_running_probe_pods(platform.attach(name), console)
 
 
 def _stop_dry_run(name: str, journal: Journal) -> None:

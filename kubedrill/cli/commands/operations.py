@@ -117,7 +117,9 @@ def restore(console: Console, checkpoint: str, name: str) -> None:
         with locks.lock_cluster(name):
             checkpoints.restore_network(provider, name, checkpoint)
     with lock_cluster(console, name) as (platform, _):
-        restored = checkpoints.restore(platform.provider, name, checkpoint, console)
+        restored = checkpoints.restore(
+            platform.provider, name, checkpoint, console, environment=platform.environment
+        )
     nodes = several(len(restored.nodes), "node")
     console.say(f"{name} is restored to checkpoint {checkpoint}: {nodes}, API at {restored.server}")
 
@@ -280,7 +282,7 @@ def require_healed(name: str) -> None:
 def _list_checkpoints(console: Console, name: str) -> None:
     platform = cluster.local_platform(console)
     platform.provider.check()
-    cluster.attach(platform.provider, name)  # raises if the cluster does not exist
+    platform.attach(name)  # raises if the cluster does not exist
     rows = []
     for saved in checkpoints.listed(platform.provider, name):
         created = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(saved.taken))
@@ -303,12 +305,12 @@ def lock_cluster(console: Console, name: str) -> Iterator[tuple[Platform, Cluste
     """
     platform = cluster.local_platform(console)
     platform.provider.check()
-    cluster.attach(platform.provider, name)  # raises if the cluster does not exist
+    platform.attach(name)  # raises if the cluster does not exist
     with locks.lock_cluster(name):
         Journal.of(name).read_unless_busy()  # raises if a running process has injected faults
         # Read the cluster again: another process may have changed it just before the lock was
         # taken.
-        yield platform, cluster.attach(platform.provider, name)
+        yield platform, platform.attach(name)
 
 
 # Aliases under which earlier releases exported these functions.

@@ -35,7 +35,7 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     has_error = False
     for cluster_name in cluster_names:
         try:
-            named_cluster = cluster.attach(platform.provider, cluster_name)
+            named_cluster = platform.attach(cluster_name)
             reports.append(_read_status(named_cluster))
         except KubedrillError as error:
             # When listing all clusters, print the error and go on with the next cluster.

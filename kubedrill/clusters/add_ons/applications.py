@@ -22,7 +22,7 @@ from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import essentials, metallb, store
-from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.client import ApiUnavailable
 from kubedrill.kube.components import storage
 from kubedrill.kube.components.metallb import NAMESPACE, metallb_manifest, pool_manifest
 from kubedrill.kube.components.policies import policies_manifest
@@ -209,7 +209,7 @@ def await_running(cluster: Cluster, console: Reporter) -> None:
 
 
 def _await_pods(cluster: Cluster, console: Reporter) -> None:
-    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    api = cluster.open_api(5)
     node_names = names(filter_by_role(cluster.nodes, *KUBERNETES_ROLES))
 
     def has_ready_pod(add_on: str) -> bool:
@@ -241,6 +241,7 @@ def _await_pods(cluster: Cluster, console: Reporter) -> None:
             what="volumes and network policies",
             transient=(ApiUnavailable,),
             because=missing_pods.why,
+            clock=cluster.clock,
         )
 
 
@@ -290,7 +291,7 @@ def _create_storage_classes(cluster: Cluster, manifest: str) -> None:
     A PersistentVolumeClaim that is created before its StorageClass is delayed by up to 15 s, until
     the controller manager checks all claims again.
     """
-    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    api = cluster.open_api(5)
     # A failure is harmless: the systemd unit applies the same StorageClasses later.
     with contextlib.suppress(ApiUnavailable):
         for document in yaml.load_all(manifest, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):

@@ -216,7 +216,7 @@ def annotate_volumes(
 
 def report_lost_claims(cluster: Cluster, console: Reporter) -> None:
     """Name the claims whose data is gone, and how to recover."""
-    api = Kube(cluster.admin_conf(), timeout=cluster.limit(30))
+    api = cluster.open_api(30)
     for claim in lost_claims(cluster, api):
         for line in claim.lines():
             console.say(line)

@@ -12,7 +12,6 @@ from kubedrill.application import volumes as pod_volumes
 from kubedrill.config import node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.kube.client import Kube
 from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.nodes import filter_by_role
 from kubedrill.system import parallel
@@ -129,7 +128,7 @@ def _read_pods_and_volumes(
 ) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mapping[str, Any]]] | None:
     """Return all pods and PersistentVolumes; None if the API does not respond."""
     try:
-        api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
+        api = cluster.open_api(2)
         return api.items("/api/v1/pods", patience=3), api.items("/api/v1/persistentvolumes")
     except KubedrillError:
         return None

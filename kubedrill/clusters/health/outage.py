@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kubedrill.bootstrap.repair import crash_loops, reset_nodes
 from kubedrill.clusters.health import certificates
 from kubedrill.errors import Hopeless, KubedrillError
-from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.client import ApiUnavailable
 from kubedrill.kube.components import etcd
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node
@@ -46,7 +46,7 @@ _MEMBER_STARTS = "its kubelet is starting"
 def is_api_ready(cluster: Cluster) -> bool:
     """Return whether the API is ready now."""
     try:
-        return Kube(cluster.admin_conf(), timeout=cluster.limit(_RESPONSE_SECONDS)).readyz() == "ok"
+        return cluster.open_api(_RESPONSE_SECONDS).readyz() == "ok"
     except ApiUnavailable:
         return False
 

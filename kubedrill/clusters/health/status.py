@@ -229,7 +229,7 @@ def _read_api(
         return _ApiReport(state=reason, has_advice=True)
     report = _ApiReport()
     try:
-        api = Kube(cluster.admin_conf(), timeout=cluster.limit(_RESPONSE_SECONDS))
+        api = cluster.open_api(_RESPONSE_SECONDS)
         report.nodes = {node.name: node for node in api.nodes()}
         if cluster.spec.hollow:
             report.hollow_ready = sum(api.hollow().values())
@@ -323,7 +323,7 @@ def _build_node_status(
 
 def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
     """Return the Services of type LoadBalancer that get no address because MetalLB is missing."""
-    api = api or Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    api = api or cluster.open_api(5)
     waiting = [
         f"{service['metadata']['namespace']}/{service['metadata']['name']}"
         for service in api.items("/api/v1/services")

@@ -103,7 +103,9 @@ class NodeRemoval:
         self._remove_unused_balancer(first_control_plane, before_balancer_removal)
         self._save_record()  # last, because a repeated removal needs the old record
 
-        smaller_cluster = clusters.attach(self._provider, self._new_spec.name)
+        smaller_cluster = clusters.attach(
+            self._provider, self._new_spec.name, self._cluster.environment
+        )
         lifecycle.wait_until_healthy(smaller_cluster, self._console, booted=[], since=0)
         if has_lost_volumes:
             lost_volumes.report_lost_claims(smaller_cluster, self._console)
@@ -137,7 +139,9 @@ class NodeRemoval:
         the dead member, etcd still serves, and nothing is done.
         """
         try:
-            etcd.wait_until_serving(first_control_plane, self._cluster.limit(_ELECTION_SECONDS))
+            etcd.wait_until_serving(
+                first_control_plane, self._cluster.limit(_ELECTION_SECONDS), self._cluster.clock
+            )
         except TimedOut:
             dry_run.stop_before_change(details=["first etcd would form a new cluster without it"])
             change = f"etcd forms a new cluster without {self._name}, with all its data"

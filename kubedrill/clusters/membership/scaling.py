@@ -12,7 +12,6 @@ from dataclasses import replace
 
 from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap.repair.existing import find_joined
-from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import lifecycle, publishing, surroundings, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import outage
@@ -21,7 +20,6 @@ from kubedrill.clusters.membership.removal import NodeRemoval
 from kubedrill.config import versions
 from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import InvalidSpec
-from kubedrill.images import build
 from kubedrill.kube import plugins
 from kubedrill.kube.client import Kube
 from kubedrill.providers import record
@@ -100,7 +98,7 @@ def _add_node(platform: Platform, cluster: Cluster, role: str, console: Reporter
     new_spec = _add_to_spec(old_spec, role)
     _require_capacity(platform, old_spec, new_spec)
     if role == "worker" and not old_spec.workers and not old_spec.has_flannel:
-        _require_plugin_for_workers(Kube(cluster.admin_conf(), timeout=cluster.limit(5)))
+        _require_plugin_for_workers(cluster.open_api(5))
     new_key = next(key for key in new_spec.node_keys() if key not in old_spec.node_keys())
     if dry_run.is_on():
         _stop_with_plan(platform, old_spec, new_key)
@@ -111,7 +109,7 @@ def _add_node(platform: Platform, cluster: Cluster, role: str, console: Reporter
     _store_spec(provider, new_spec, new_key)
     if new_spec.control_planes > 1:
         # Read the cluster again, because it may have just got its load balancer.
-        cluster = clusters.attach(provider, new_spec.name)
+        cluster = platform.attach(new_spec.name)
         balancer.configure(cluster, new_spec, provider)
     grown_cluster = _create_missing_nodes(platform, new_spec, console)
     if is_second_control_plane and new_spec.etcd == "stacked":
@@ -170,7 +168,7 @@ def _stop_with_plan(platform: Platform, spec: ClusterSpec, new_key: str) -> None
     details = []
     if new_key == "control-plane-2":
         details.append("it would also add a load balancer, and move the API endpoint there")
-    if not build.is_built(platform.docker, versions.exact(spec.kubernetes)):
+    if not platform.builds.is_built(platform.docker, versions.exact(spec.kubernetes)):
         details.append(f"first it would build nodes of Kubernetes {spec.version()}")
     change = f"add the node {new_key} to {spec.name}, with Kubernetes {spec.version()}"
     dry_run.stop_before_change(change, details)

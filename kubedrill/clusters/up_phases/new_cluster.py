@@ -12,7 +12,6 @@ from kubedrill.clusters.cluster import Cluster, Platform, attach
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cpu, facts
-from kubedrill.images import build
 from kubedrill.kube import network
 from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec, Provider, ProviderHooks
@@ -38,7 +37,7 @@ def fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> Clu
     surroundings.require_limits(platform.docker, spec, console)
     surroundings.ensure_inspection_image(platform.docker, spec, console)
     surroundings.report_vm_driver(spec, console)
-    is_built = build.is_built(platform.docker, spec.wanted_kubernetes())
+    is_built = platform.builds.is_built(platform.docker, spec.wanted_kubernetes())
     if not is_built:
         system_errors.require_writable(paths.cache())
         surroundings.require_privileged_containers(platform.docker, platform.missing)

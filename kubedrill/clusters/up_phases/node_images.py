@@ -61,7 +61,7 @@ def ensure_node_images(
         stored_source = ""
         version = spec.wanted_kubernetes()
     settings = unproven_builds.describe_settings(spec)
-    node_build = build.ensure(
+    node_build = platform.builds.ensure(
         platform.docker,
         version,
         platform.missing,

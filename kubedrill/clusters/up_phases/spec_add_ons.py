@@ -8,7 +8,6 @@ from kubedrill.bootstrap.steps import user_settings
 from kubedrill.clusters import surroundings
 from kubedrill.clusters.cluster import Cluster, Platform, addresses
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.kube.client import Kube
 from kubedrill.providers.base import Node
 from kubedrill.terminal.console import Reporter
 
@@ -49,7 +48,7 @@ def _add_hollow_nodes(
     from kubedrill.results import history
 
     kwok_binary = upstream.fetch_binary(cluster, hollow_nodes.COMPONENT, console.say)
-    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    api = cluster.open_api(5)
     time_taken = hollow_nodes.add(spec, cluster.nodes, api, console, kwok_binary)
     if is_new_cluster:
         host_description = surroundings.read_docker_host(platform.docker, spec).words()

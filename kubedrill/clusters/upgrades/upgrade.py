@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING
 from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import await_no_kubeadm, run_kubeadm
-from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import lifecycle
 from kubedrill.clusters.add_ons import addon_manager
 from kubedrill.clusters.cluster import Cluster, Platform
@@ -41,7 +40,7 @@ from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.nodes.store import CONTROL_PLANE
 from kubedrill.images.prebuilt import official_packages
 from kubedrill.kube import checks
-from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.client import ApiUnavailable
 from kubedrill.kube.components import etcd, loadbalancer
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.providers import record
@@ -184,7 +183,7 @@ def upgrade(
     spec = _drop_other_versions(spec, bundle.version, console)
     steps.run(bundle, done)
     _record_end(platform, interim_record, spec.with_version(bundle.version), built)
-    upgraded_cluster = clusters.attach(platform.provider, name)
+    upgraded_cluster = platform.attach(name)
     # No node was rebooted, so heartbeats of any age count.
     lifecycle.wait_until_healthy(upgraded_cluster, console, booted=[], since=0)
     return upgraded_cluster
@@ -300,8 +299,10 @@ class _UpgradeSteps:
         self._balancer = next(iter(filter_by_role(cluster.nodes, "load-balancer")), None)
         self._first_control_plane = self._control_planes[0]
         members = filter_by_role(cluster.nodes, "etcd")
-        self._etcd = EtcdNodes(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
-        self._api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+        self._etcd = EtcdNodes(
+            cluster.spec.name, members, len(cluster.spec.etcd_keys()), console, cluster.clock
+        )
+        self._api = cluster.open_api(5)
         self._drain_flags = ["--ignore-daemonsets", "--delete-emptydir-data"]
         if pod_selector:
             self._drain_flags.append(f"--pod-selector={pod_selector}")
@@ -334,6 +335,7 @@ class _UpgradeSteps:
                 cluster_name=self._cluster.spec.name,
                 within=_KUBEADM_SECONDS + _KILL_SECONDS,
                 then=f"then continue: {self._retry_command}",
+                clock=self._cluster.clock,
             )
         with contextlib.suppress(TimedOut):  # a kubelet or the only API server may be starting
             until(
@@ -344,6 +346,7 @@ class _UpgradeSteps:
                 what="all nodes",
                 transient=(ApiUnavailable,),
                 because=lambda: outage.find_cause(self._cluster),
+                clock=self._cluster.clock,
             )
 
     def _require_ready_nodes(self) -> None:

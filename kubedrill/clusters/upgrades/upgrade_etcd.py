@@ -19,7 +19,7 @@ from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.system.shell import Result
-from kubedrill.system.wait import CheckResult, until
+from kubedrill.system.wait import CheckResult, Clock, until
 from kubedrill.terminal.console import Reporter
 
 # Marker file on an etcd node: its kubelet has this version, and etcd was healthy afterwards.
@@ -52,6 +52,7 @@ class EtcdNodes:
     nodes: Sequence[Node]
     members: int
     console: Reporter
+    clock: Clock = time
 
     def require_healthy(self) -> None:
         """Raise unless all members of etcd are healthy.
@@ -105,16 +106,17 @@ class EtcdNodes:
         old_containers, _ = parse_health(self._await_healthy(node, _SERVE_SECONDS))
         install(node)
         node.run(["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"], timeout=120)
-        began_at = time.monotonic()
+        began_at = self.clock.monotonic()
         until(
             lambda: self._read_health(node),
             lambda result: check_settled(
-                result, old_containers, self.members, time.monotonic() - began_at
+                result, old_containers, self.members, self.clock.monotonic() - began_at
             ),
             within=_SERVE_SECONDS,
             every=0.5,
             what=f"etcd on {node.name}",
             transient=(CommandFailed,),
+            clock=self.clock,
         )
 
     def _await_healthy(self, node: Node, within: float) -> Result:
@@ -125,6 +127,7 @@ class EtcdNodes:
             every=0.5,
             what="all members of etcd",
             transient=(CommandFailed,),
+            clock=self.clock,
         )
 
     def _read_health(self, node: Node) -> Result:

@@ -88,7 +88,7 @@ def shrink(
     Raises:
         KubedrillError: a step failed. Another call continues from there.
     """
-    attached = cluster.attach(platform.provider, name)
+    attached = platform.attach(name)
     has_balancer = any(node.role == "load-balancer" for node in attached.nodes)
     if attached.spec.control_planes == 1 and has_balancer:
         # An interrupted run added the load balancer, but not the second control plane. The load

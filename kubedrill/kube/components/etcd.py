@@ -178,7 +178,7 @@ for id in $(echo "$members" | {select_id}); do {ETCDCTL} member remove $id; done
     )
 
 
-def wait_until_serving(node: Node, within: float) -> None:
+def wait_until_serving(node: Node, within: float, clock: Clock = time) -> None:
     """Wait until the etcd member on a node serves reads and writes, which needs a quorum.
 
     Raises:
@@ -193,7 +193,12 @@ def wait_until_serving(node: Node, within: float) -> None:
         return result.status == 0, result.output.strip()[-300:]
 
     until(
-        check_serving, lambda verdict: verdict, within=within, every=1, what=f"etcd on {node.name}"
+        check_serving,
+        lambda verdict: verdict,
+        within=within,
+        every=1,
+        what=f"etcd on {node.name}",
+        clock=clock,
     )
 
 

@@ -13,7 +13,6 @@ from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import init_phases, join_phases, kubeadm_config
 from kubedrill.bootstrap.repair import crash_loops
-from kubedrill.bootstrap.steps import first_control_plane, readiness
 from kubedrill.errors import CommandFailed, KubedrillError, StepFailed
 from kubedrill.kube import client
 from kubedrill.providers.base import NodeSpec
@@ -136,12 +135,9 @@ class TestFailure:
         assert run.ran(shlex.join(join_phases.ETCD_PHASE)) == ["lab-control-plane-2"]
         ended()
 
-    def test_an_api_that_never_answers_is_told_with_where_to_look(
-        self, run: Run, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(first_control_plane, "API_SECONDS", 0.05)
-
+    def test_an_api_that_never_answers_is_told_with_where_to_look(self, run: Run) -> None:
         def readyz(*_without: str) -> str:
+            run.clock.skip(100)
             raise client.ApiUnavailable("connection refused")
 
         run.kubernetes.readyz = readyz  # type: ignore[method-assign]
@@ -153,15 +149,14 @@ class TestFailure:
 
     @pytest.mark.parametrize(("slow", "times"), [(1.0, 3), (8.0, 3), (8.0, 15)])
     def test_an_api_server_that_ends_again_and_again_is_not_waited_for(
-        self, run: Run, monkeypatch: pytest.MonkeyPatch, slow: float, times: int
+        self, run: Run, slow: float, times: int
     ) -> None:
         """On slow nodes it may end a few times, and come all the same."""
         endless = slow == 1 or times > 3
-        monkeypatch.setattr(first_control_plane, "_CRASH_CHECK_SECONDS", 0.1)
-        monkeypatch.setattr(first_control_plane, "API_SECONDS", 30 if endless else 0.05)
         run.provider.slow = slow
 
         def readyz(*_without: str) -> str:
+            run.clock.skip(0 if endless else 12)
             raise client.ApiUnavailable("connection refused")
 
         def answer(_: FakeNode, call: Call) -> Result | None:
@@ -176,13 +171,10 @@ class TestFailure:
         assert ("ends again and again" in told) == endless
         ended()
 
-    def test_those_of_a_cluster_that_is_there_may_have_ended_often(
-        self, run: Run, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
+    def test_those_of_a_cluster_that_is_there_may_have_ended_often(self, run: Run) -> None:
         """With each restart of it, say; and where its API is late, it is late."""
-        monkeypatch.setattr(first_control_plane, "_CRASH_CHECK_SECONDS", 0.1)
         run.up(spec_of(1, 1))
-        refusals = iter(range(3))
+        refusals = iter(range(120))  # crash loops are looked for at every 100th request
 
         def readyz(*_without: str) -> str:
             if next(refusals, None) is not None:
@@ -211,11 +203,17 @@ class TestFailure:
         ],
     )
     def test_what_never_comes_is_told_with_where_to_look(
-        self, run: Run, monkeypatch: pytest.MonkeyPatch, missing: str, where: str
+        self, run: Run, missing: str, where: str
     ) -> None:
-        monkeypatch.setattr(first_control_plane, "API_SECONDS", 0.05)
-        run.kubernetes.static_pods = 0 if missing == "static pods" else 2
-        if missing != "static pods":
+        def answer(_: FakeNode, call: Call) -> None:
+            if list(call.argv) == list(init_phases.LIST_STARTED_PODS):
+                run.clock.skip(100)
+
+        run.seconds_per_look = 100
+        if missing == "static pods":
+            run.kubernetes.static_pods = 0
+            run.kubernetes.answers = answer
+        else:
             (run.roles if missing == "roles" else run.controllers).clear()
         assert f"lab-control-plane-1/pods/kube-system_{where}-*" in run.fails(spec_of(1, 0))
         ended()
@@ -283,10 +281,8 @@ class TestFailure:
         ended()
         assert run.provider.names() == at_the_end
 
-    def test_a_cluster_that_does_not_become_ready(
-        self, run: Run, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(readiness, "_READY_SECONDS", 0.05)
+    def test_a_cluster_that_does_not_become_ready(self, run: Run) -> None:
+        run.seconds_per_look = 100
 
         def answer(node: FakeNode, call: Call) -> Result | None:
             return (

@@ -5,7 +5,6 @@ from __future__ import annotations
 import shlex
 import threading
 from dataclasses import replace
-from typing import Any
 
 import bringup_world
 import pytest
@@ -14,8 +13,7 @@ from fake_kubernetes import ADMIN, KEYS
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.bootstrap import context, init_phases, kubeadm_config, node_specs
-from kubedrill.bootstrap.steps import readiness
+from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ClusterSnapshot
 from kubedrill.kube.network import Addresses
@@ -79,25 +77,26 @@ class TestNodes:
         made = node_specs.node_spec(spec, "control-plane-1", addresses, MADE, None)
         assert (made.publish, made.memory, made.cpus) == ({}, 4000, 0)
 
-    def test_slow_nodes_get_settings_and_limits_that_follow(
-        self, run: Run, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
+    @pytest.mark.parametrize(("slow", "limit"), [(1, 60), (17, 360)])
+    def test_slow_nodes_get_more_time_to_boot(self, run: Run, slow: int, limit: int) -> None:
+        """Their boot has the shortest limit of all waits."""
+
+        def never_boots(_: FakeNode, call: Call) -> Result:
+            run.clock.skip(50)
+            return Result(1, "", "still booting")
+
+        run.provider.slow = slow
+        run.kubernetes.answers = never_boots
+        assert f"not within {limit} s" in run.fails(spec_of(1, 0))
+
+    def test_slow_nodes_get_settings_and_limits_that_follow(self, run: Run) -> None:
         run.provider.slow = 17
-        waits: list[float] = []
-        quick = context.until
-
-        def noted(*arguments: Any, **settings: Any) -> Any:
-            waits.append(settings["within"])
-            return quick(*arguments, **settings)
-
-        monkeypatch.setattr(context, "until", noted)
         run.up(spec_of(1, 1))
         leader = run.node("lab-control-plane-1")
         assert "leader-elect" in leader.text(kubeadm_config.INIT_CONFIG)
         assert "timeouts" in leader.text(kubeadm_config.INIT_CONFIG)
         assert f"{kubeadm_config.PATCHES}/kube-apiserver+strategic.yaml" in leader.disk
         assert "timeouts" in run.node("lab-worker-1").text(kubeadm_config.JOIN_CONFIG)
-        assert min(waits) >= 6 * 60
         assert set(run.api_timeouts) == {5 * 17}
         begin, whole = [call for call in leader.calls if call.argv[:2] == ("kubeadm", "init")]
         assert [begin.timeout, whole.timeout] == [3600, 3600]
@@ -282,11 +281,8 @@ def test_without_workers_coredns_waits_for_all_control_planes(run: Run) -> None:
         assert run.at("ran", node, "kubeadm join") < installed_at
 
 
-def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(
-    run: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(readiness, "_QUICK_CHECK_SECONDS", 0)
-    monkeypatch.setattr(readiness, "_READY_SECONDS", 0.05)
+def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(run: Run) -> None:
+    run.seconds_per_look = 100
 
     def answer(node: FakeNode, call: Call) -> Result | None:
         if "addon all" in call.line:

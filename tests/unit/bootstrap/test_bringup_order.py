@@ -16,7 +16,6 @@ from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import init_phases, join_phases, kubeadm_config
 from kubedrill.bootstrap.init_phases import START_ETCD_AND_API
-from kubedrill.kube import retry
 from kubedrill.kube.components import etcd
 from kubedrill.providers.base import NodeSpec
 from kubedrill.providers.metadata import JOINED_MARKER_FILE
@@ -381,10 +380,7 @@ class TestOrder:
         last = init_phases.last_phases(has_further_control_planes=control_planes > 1)
         assert applied < run.at("ran", "lab-control-plane-1", shlex.join(last))
 
-    def test_flannel_is_applied_again_if_etcd_was_too_busy(
-        self, run: Run, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(retry, "_PAUSE_SECONDS", 0)
+    def test_flannel_is_applied_again_if_etcd_was_too_busy(self, run: Run) -> None:
         busy = [
             Result(
                 1,

@@ -13,6 +13,7 @@ import scaling_world
 import yaml
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
+from lab_world import Clock
 from rendering import ADDRESSES, KEYS
 from scaling_world import World
 
@@ -252,16 +253,12 @@ def test_controllers_come_back_once_the_kubelet_has_forgotten_them_and_nobody_le
     )
 
 
-def test_controllers_come_back_also_where_their_end_was_not_seen(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(control_plane_flags, "_RUN_SECONDS", 0.01)
-
+def test_controllers_come_back_also_where_their_end_was_not_seen() -> None:
     def stays(node: FakeNode, call: Call) -> Result:
         return Result(0, "pod/kube-scheduler\n", "") if "pods" in call.argv else answer(node, call)
 
     node = plane(stays)
-    control_plane_flags.apply(node, configuration(2, 1.0), 1.0)
+    control_plane_flags.apply(node, configuration(2, 1.0), 1.0, Clock())
     assert happened(node, "delete lease") == []
     assert {f"{MANIFESTS}/{name}.yaml" for name in CONTROLLERS} < set(node.disk)
 
@@ -283,14 +280,12 @@ def test_manifests_that_a_killed_run_took_away_are_put_back(tmp_path: Path) -> N
     ]
 
 
-def test_one_that_does_not_take_its_flags_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(control_plane_flags, "_RUN_SECONDS", 0.01)
-
+def test_one_that_does_not_take_its_flags_is_named() -> None:
     def stuck(node: FakeNode, call: Call) -> Result:
         return Result(1, "", "") if "?kube-scheduler(" in call.line else answer(node, call)
 
     with pytest.raises(TimedOut, match="kube-scheduler of lab-control-plane-1"):
-        control_plane_flags.apply(plane(stuck), configuration(2, 1.0), 1.0)
+        control_plane_flags.apply(plane(stuck), configuration(2, 1.0), 1.0, Clock())
 
 
 def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_own_once_that_is_gone(  # noqa: E501

@@ -7,17 +7,17 @@ from ipaddress import IPv4Network
 
 import pytest
 import yaml
-from fake_kubernetes import KEYS, FakeKubernetes
+from fake_host import QuickClock
+from fake_kubernetes import FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill import inspect
-from kubedrill.bootstrap import bringup, context, external_etcd, init_phases, kubeadm_config
+from kubedrill.bootstrap import external_etcd, init_phases, kubeadm_config
 from kubedrill.bootstrap import external_etcd as etcd_config
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.bootstrap.repair import existing as there
-from kubedrill.bootstrap.steps import first_control_plane
 from kubedrill.clusters import lifecycle
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
@@ -25,9 +25,9 @@ from kubedrill.faults import perform, targets
 from kubedrill.faults.control_plane.etcd import LoseQuorum, rejoin, restore
 from kubedrill.faults.model import ANY_MEMBER, CONTROL_PLANES, Command
 from kubedrill.inspect.known import KINDS, kinds
-from kubedrill.kube import client as kube
 from kubedrill.kube.components import etcd
 from kubedrill.kube.components.etcd import ETCDCTL
+from kubedrill.kube.environment import Environment
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.metadata import JOINED_MARKER_FILE
@@ -120,7 +120,18 @@ class World:
         """Bring it up, as far as it is not."""
         existing = {node.name: node for node in self.provider.nodes("lab")}
         self.provider.events.clear()
-        up = BringUp(spec, ADDRESSES, self.provider, MADE, 16443, Console(), existing)
+        api = FakeApi(self.kubernetes, self.provider)
+        environment = Environment(lambda *_, **__: api, QuickClock())
+        up = BringUp(
+            spec,
+            ADDRESSES,
+            self.provider,
+            MADE,
+            16443,
+            Console(),
+            existing,
+            environment=environment,
+        )
         up.run(lambda _: "a kubeconfig")
 
     def order(self, *parts: str) -> list[str]:
@@ -130,53 +141,8 @@ class World:
 
 
 @pytest.fixture
-def world(monkeypatch: pytest.MonkeyPatch) -> World:
-    """Waiting is quick."""
-    made = World()
-
-    class Api:
-        """The API."""
-
-        def __init__(self, _text: str, timeout: float = 5) -> None:
-            self.readyz = made.kubernetes.readyz
-
-        def has_config_map(self, *_: str) -> bool:
-            """It has."""
-            return True
-
-        def has_namespace(self, *_: str) -> bool:
-            """It has."""
-            return True
-
-        def make_priority_class(self, *_: object) -> None:
-            """It takes it."""
-
-        def config_map(self, *_: str) -> dict[str, object]:
-            """It has none."""
-            return {}
-
-        def has_cluster_role(self, *_: str) -> bool:
-            """It has."""
-            return True
-
-        def coredns(self) -> kube.WorkloadSnapshot | None:
-            """CoreDNS, if it is there."""
-            return self.cluster().coredns
-
-        def nodes(self) -> tuple[kube.NodeSnapshot, ...]:
-            return tuple(self.cluster().nodes)
-
-        def cluster(self) -> kube.ClusterSnapshot:
-            """What is there."""
-            return made.kubernetes.snapshot(made.provider)
-
-    for module in (bringup, first_control_plane):
-        monkeypatch.setattr(module, "Kube", Api)
-    monkeypatch.setattr(
-        context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
-    )
-    monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
-    return made
+def world() -> World:
+    return World()
 
 
 class TestBringUp:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 
-import pytest
+from lab_world import Clock
 
 from kubedrill.bootstrap.repair.flannel_restarts import FlannelRestarts
 
@@ -27,31 +26,32 @@ def nodes(**routed: bool | None) -> list[SimpleNamespace]:
     ]
 
 
-def test_only_where_it_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
-    now = 100.0
-    monkeypatch.setattr(time, "monotonic", lambda: now)
+def test_only_where_it_is_stuck() -> None:
+    clock = Clock()
+    clock.time = 100.0
     leader = Leader()
-    restarts = FlannelRestarts(leader)  # type: ignore[arg-type]
+    restarts = FlannelRestarts(leader, clock=clock)  # type: ignore[arg-type]
     restarts.restart_where_stuck(nodes(a=False, b=True, c=False, d=None))  # type: ignore[arg-type]
-    now = 125.0
+    clock.time = 125.0
     restarts.restart_where_stuck(nodes(a=False, b=True, c=True, d=False))  # type: ignore[arg-type]
     assert leader.ran == []
-    now = 131.0
+    clock.time = 131.0
     restarts.restart_where_stuck(nodes(a=False, b=True, c=False, d=False))  # type: ignore[arg-type]
     assert leader.ran == ["a"]
-    now = 140.0
+    clock.time = 140.0
     restarts.restart_where_stuck(nodes(a=False, b=True, c=False, d=False))  # type: ignore[arg-type]
     assert leader.ran == ["a"]
-    now = 160.0
+    clock.time = 160.0
     restarts.restart_where_stuck(nodes(a=False, b=True, c=True, d=False))  # type: ignore[arg-type]
     assert leader.ran == ["a", "d"]
 
 
-def test_a_pod_that_stays_unready_on_a_node_with_a_network(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pod_that_stays_unready_on_a_node_with_a_network() -> None:
+    clock = Clock()
     leader = Leader()
-    restarts = FlannelRestarts(leader)  # type: ignore[arg-type]
+    restarts = FlannelRestarts(leader, clock=clock)  # type: ignore[arg-type]
     pods = [SimpleNamespace(node=name, ready=name == "b") for name in "abc"]
     for now, restarted in ((100, []), (129, []), (131, ["a"]), (190, ["a"]), (192, ["a", "a"])):
-        monkeypatch.setattr(time, "monotonic", lambda now=now: now)
+        clock.time = now
         restarts.restart_where_stuck(nodes(a=True, b=True, c=None), pods)  # type: ignore[arg-type]
         assert leader.ran == restarted

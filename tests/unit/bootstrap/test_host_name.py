@@ -9,7 +9,6 @@ import bringup_world
 import pytest
 from bringup_world import Run, spec_of
 
-from kubedrill.bootstrap import bringup
 from kubedrill.bootstrap.steps import host_name
 from kubedrill.bootstrap.steps.host_name import HOST_DNS_NAME
 from kubedrill.kube.client import ApiUnavailable
@@ -52,14 +51,12 @@ def test_an_older_cluster_gets_it_once_and_keeps_the_users_edits(run: Run) -> No
         assert run.kubernetes.corefile == BLOCK + EDITED
 
 
-def test_a_refused_change_does_not_fail_up(
-    run: Run, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_refused_change_does_not_fail_up(run: Run, capsys: pytest.CaptureFixture[str]) -> None:
     def refuse(*_: object) -> None:
+        run.clock.skip(10)
         raise ApiUnavailable("denied by a policy")
 
-    monkeypatch.setattr(bringup.Kube, "replace_config_map", refuse)
-    monkeypatch.setattr(host_name, "_UPDATE_SECONDS", 0.05)
+    run.kubernetes.before_request["replace_config_map"] = refuse
     run.up(spec_of())
     said = "".join(capsys.readouterr())
     assert f"could not add {HOST_DNS_NAME} to CoreDNS" in said

@@ -8,14 +8,13 @@ from dataclasses import replace
 import cluster_world
 import pytest
 from cluster_world import World
-from fake_kubernetes import FakeApi
 from fake_node import Stored
 from faulty_world import DEAD
 
 from kubedrill.cli.commands import drills, dropping, operations
 from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import cluster, fault_journals, lifecycle
-from kubedrill.clusters.health import outage, status
+from kubedrill.clusters.health import outage
 from kubedrill.errors import Busy, Hopeless, NotFound, TimedOut
 from kubedrill.faults import perform
 from kubedrill.faults.errors import BrokenJournal, HealFailed
@@ -32,9 +31,6 @@ Capture = pytest.CaptureFixture[str]
 def _cluster(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     world.up()
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
-    api = FakeApi(world.kubernetes, world.provider)
-    for module in (status, lifecycle):
-        monkeypatch.setattr(module, "Kube", lambda *_, **__: api)
 
 
 def leave(fault: str, owner: Owner = DEAD) -> str:
@@ -105,7 +101,7 @@ class TestNamed:
         world.kubernetes.api.clear()
         monkeypatch.setattr(outage, "KUBELET_START_SECONDS", 0)
         left = fault_journals.announce_leftover_faults("lab", print)
-        there = cluster.attach(world.provider, "lab")
+        there = world.lab.attach("lab")
         with pytest.raises(TimedOut, match="still has faults of a drill"):
             lifecycle.start_and_wait(there, Console(), within=0.05, leftover_error=left)
         assert fault_journals.blame_after(left, 60)() is None, "the cluster may only be starting"

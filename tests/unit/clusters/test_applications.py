@@ -7,7 +7,6 @@ from unittest.mock import MagicMock
 import pytest
 from cluster_world import World
 from cluster_world import world as world
-from fake_kubernetes import FakeApi
 from fake_node import Call, FakeNode
 
 from kubedrill.clusters.add_ons import applications
@@ -66,20 +65,16 @@ def test_a_claim_right_after_up_finds_the_default_class(world: World) -> None:
     assert seen == [[storage.STORAGE_CLASS, "local-path"]]
 
 
-def test_an_api_that_refuses_a_class_keeps_no_cluster_from_its_volumes(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_api_that_refuses_a_class_keeps_no_cluster_from_its_volumes(world: World) -> None:
     def refuse(*_: object) -> None:
         raise ApiUnavailable("busy")
 
-    monkeypatch.setattr(FakeApi, "make_class", refuse)
+    world.kubernetes.before_request["make_class"] = refuse
     world.up()
     assert applied(world) == ["StorageClass", "network-policies"]
 
 
-def test_up_that_was_killed_does_not_take_its_own_classes_for_the_users(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_up_that_was_killed_does_not_take_its_own_classes_for_the_users(world: World) -> None:
     def die(*_: object) -> None:
         raise SystemExit
 
@@ -91,7 +86,7 @@ def test_up_that_was_killed_does_not_take_its_own_classes_for_the_users(
         )
 
     world.kubernetes.answers = answer
-    monkeypatch.setattr(FakeApi, "make_class", die)
+    world.kubernetes.before_request["make_class"] = die
     with pytest.raises(SystemExit):
         world.up(keep=True)
     world.up()

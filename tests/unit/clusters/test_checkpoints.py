@@ -8,6 +8,7 @@ from typing import cast
 import pytest
 import whole_world
 from drill_child import FakeChild
+from fake_host import attach_in
 from fake_node import Stored
 from whole_world import World, whole_as_of
 
@@ -166,8 +167,9 @@ class TestDrillsFromACheckpoint:
     )
 
     @pytest.fixture(autouse=True)
-    def clean(self, world: World) -> None:
+    def clean(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
         """A checkpoint, and a cluster of pods besides."""
+        attach_in(world.platform.environment, monkeypatch)
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         world.provider.create_network(
             "pods", NetworkSpec("172.28.9.0/24", {"spec": OF_PODS.to_json(), "api-port": "1"})

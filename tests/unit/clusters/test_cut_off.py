@@ -9,7 +9,6 @@ import pytest
 from cluster_world import World
 from fake_node import Call, FakeNode
 
-from kubedrill.bootstrap.steps import node_boot
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec
@@ -23,10 +22,7 @@ class TestFailure:
     @pytest.mark.parametrize(
         "command", ["kubeadm init", "kubedrill-at-once", "kubeadm join", "systemctl"]
     )
-    def test_nodes_are_removed_and_logs_kept(
-        self, world: World, command: str, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(node_boot, "_BOOT_SECONDS", 0.05)
+    def test_nodes_are_removed_and_logs_kept(self, world: World, command: str) -> None:
         world.breaks(command)
         with pytest.raises(KubedrillError, match=r"it broke|not within"):
             world.up()

@@ -36,21 +36,11 @@ WORKERS, PLANES, BALANCER = (
 )
 
 
-def test_slow_nodes_get_more_time_to_answer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    asked: list[float] = []
-
-    def api(_: str, *, timeout: float) -> SimpleNamespace:
-        def readyz() -> str:
-            asked.append(timeout)
-            return "not yet"
-
-        return SimpleNamespace(readyz=readyz)
-
-    monkeypatch.setattr(lifecycle, "Kube", api)
-    monkeypatch.setattr(lifecycle.outage, "find_cause", lambda _: None)
+def test_slow_nodes_get_more_time_to_answer(world: World) -> None:
+    world.seen = None
     with pytest.raises(TimedOut, match=r"within 0\.2 s"):
         lifecycle.wait_until_healthy(replace(world.cluster, slow=4), Console(), [], 0, within=0.05)
-    assert set(asked) == {8}
+    assert set(world.api.timeouts) == {8}
 
 
 class TestOrder:
@@ -63,14 +53,16 @@ class TestOrder:
         assert [set(up[:1]), set(up[1:4]), set(up[4:])] == [BALANCER, PLANES, WORKERS]
 
     def test_members_of_etcd_start_one_after_another_each_once_the_one_before_serves(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
+        self, world: World
     ) -> None:
         """One that has started and does not serve yet costs those that ask it 7 s."""
-        monkeypatch.setattr(lifecycle, "_ETCD_SECONDS", 0.05)
         silent = {"lab-control-plane-2"}
 
         def answer(node: FakeNode, call: Call) -> Result | None:
-            return Result(7, "", "") if "2381" in call.line and node.name in silent else None
+            if "2381" not in call.line or node.name not in silent:
+                return None
+            world.clock.skip(10)
+            return Result(7, "", "")
 
         world.provider.script = answer
         lifecycle.stop(world.cluster, Console())

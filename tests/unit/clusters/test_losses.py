@@ -133,11 +133,10 @@ class TestNoMajority:
         with pytest.raises(NotFound, match="network of lab is gone"):
             cluster.attach(world.provider, "lab")
 
-    def test_the_second_of_two(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_the_second_of_two(self, world: World) -> None:
         """Alone the first one is no majority;
         only etcd can tell that from a second one that never joined.
         """
-        monkeypatch.setattr(losses, "_QUORUM_SECONDS", 0.05)
         world.up()
         two = ClusterSpec.from_json(
             ClusterSpec().model_copy(update={"control_planes": 2}).to_json()
@@ -145,7 +144,7 @@ class TestNoMajority:
         world.breaks("sh -c crictl exec")
         node = {"lab-control-plane-1": world.provider.node("lab-control-plane-1")}
         with pytest.raises(KubedrillError, match="invoke remove-node control-plane-2 --name lab"):
-            losses.require_quorum(world.provider, two, node)
+            losses.require_quorum(world.provider, two, node, clock=world.clock)
         world.mended()
         losses.require_quorum(world.provider, two, node)
 

@@ -17,7 +17,6 @@ from kubedrill.cli.commands import operations
 from kubedrill.clusters import up
 from kubedrill.clusters.data import lost_volumes
 from kubedrill.clusters.data.node_data import DataInTheWay
-from kubedrill.clusters.health import outage
 from kubedrill.clusters.membership import scaling
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import user_data
@@ -158,15 +157,13 @@ class TestRemoveNode:
             world.remove(LAST)
         assert LAST in world.provider.names()
 
-    def test_a_dead_second_control_plane_stops_it_before_etcd_changes(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
+    def test_a_dead_second_control_plane_stops_it_before_etcd_changes(self, world: World) -> None:
         world.up(workers=1)
         world.add(control_plane=True)
         store(world, [], FILE, node="lab-control-plane-2")
         world.provider.node("lab-control-plane-2").kill()
         world.majority = False
-        monkeypatch.setattr(outage, "is_api_ready", lambda _: False)
+        world.kubernetes.api.clear()
         with pytest.raises(DataInTheWay, match="/var/local-path/pv-1"):
             world.remove("control-plane-2")
         assert not world.majority

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-import cluster_world
 import official_sites
 import pytest
 import upgrade_world
 from build_world import SUITE
 from cluster_world import World
 from cluster_world import world as world
+from fake_host import STORE
 from upgrade_world import NEW, made
 from upgrade_world import make as make
 
@@ -38,7 +38,7 @@ WITHOUT_GO = tuple(part for part in OFFICIAL if part.origin != parts.COMPILED)
 
 
 def built(listed: parts.Parts, source: str = "conda-forge") -> build.Built:
-    return build.Built("an-image", replace(cluster_world.STORE, parts=listed), source)
+    return build.Built("an-image", replace(STORE, parts=listed), source)
 
 
 @pytest.fixture
@@ -49,43 +49,31 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         yield
 
 
-def test_the_list_is_stored_and_tells_trends_apart(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(build, "ensure", lambda *_, **__: built(CONDA))
+def test_the_list_is_stored_and_tells_trends_apart(world: World) -> None:
+    world.builds.built = built(CONDA)
     assert world.up().parts == CONDA
     (line,) = history.read()
     assert line.cluster == f"1+2 docker iptables parts={parts.fingerprint(CONDA)}"
 
 
-def test_a_record_without_a_list_opens_and_gets_none(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_record_without_a_list_opens_and_gets_none(world: World) -> None:
     world.up()
-    monkeypatch.setattr(build, "ensure", lambda *_, **__: built(CONDA))
+    world.builds.built = built(CONDA)
     assert world.up().parts == ()
     assert record.PARTS not in record.stored(world.provider, "lab")
 
 
-def test_an_existing_cluster_prefers_its_source(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    preferred: list[str] = []
-
-    def ensure(*_: object, prefer: str, **__: object) -> build.Built:
-        preferred.append(prefer)
-        return built(CONDA)
-
-    monkeypatch.setattr(build, "ensure", ensure)
+def test_an_existing_cluster_prefers_its_source(world: World) -> None:
+    world.builds.built = built(CONDA)
     world.up()
     world.up()
-    assert preferred == ["", "conda-forge"]
+    assert world.builds.requests == ["", "conda-forge"]
 
 
 def test_components_shows_the_list(
     world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(build, "ensure", lambda *_, **__: built(CONDA))
+    world.builds.built = built(CONDA)
     world.up()
     monkeypatch.setattr(inspect.cluster, "local_platform", lambda _: world.lab)
     monkeypatch.setattr(inspect.inspect, "components_of", lambda *_: [])
@@ -96,10 +84,8 @@ def test_components_shows_the_list(
     assert "etcd 3.5.30 debian sha256:" in " ".join(capsys.readouterr().out.split())
 
 
-def test_only_parts_that_are_there_get_a_manifest(
-    world: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(build, "ensure", lambda *_, **__: built(WITHOUT_GO, "packages"))
+def test_only_parts_that_are_there_get_a_manifest(world: World) -> None:
+    world.builds.built = built(WITHOUT_GO, "packages")
     world.up()
     world.up()
     applied = "\n".join(world.kubernetes.applied)

@@ -4,16 +4,19 @@ and files that cannot be changed.
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
+from typing import Any
 
 import cluster_world
 import pytest
 from cluster_world import World
-from fake_kubernetes import ADMIN
+from fake_kubernetes import ADMIN, FakeApi
 from kubeconfigs import SERVER, names, read
+from whole_world import whole_as_of
 
 from kubedrill.cli.commands import down as down_command
-from kubedrill.clusters import checkpoints, down, lifecycle, publishing
+from kubedrill.clusters import checkpoints, down, publishing
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.kube.access import kubeconfig, kubeconfig_lock
 
@@ -96,7 +99,7 @@ class TestUp:
         with pytest.raises(Busy, match="locked"):
             world.up()
         assert world.provider.events == []
-        assert world.preflights == 0
+        assert world.builds.requests == []
         lock.unlink()
         assert len(world.up().nodes) == 3
 
@@ -152,11 +155,18 @@ class TestDown:
             down_command._remove_clusters(world.console, world.lab)
 
 
+class RestartedApi(FakeApi):
+    """An API whose system pods have just started."""
+
+    def pods(self, namespace: str, _selector: str = "") -> Any:
+        return tuple(pod for pod in whole_as_of(math.inf).pods if pod.namespace == namespace)
+
+
 class TestRestore:
     @pytest.fixture
-    def config(self, world: World, monkeypatch: pytest.MonkeyPatch) -> Path:
+    def config(self, world: World) -> Path:
         """A kubeconfig with an old address of a cluster that has a checkpoint."""
-        monkeypatch.setattr(lifecycle, "wait_until_healthy", lambda *_, **__: None)
+        world.api = RestartedApi(world.kubernetes, world.provider)
         for node in world.up().nodes:
             node.stop()
         world.provider.save("lab", "clean")
@@ -167,27 +177,33 @@ class TestRestore:
         config.write_text(
             config.read_text().replace("current-context: kubedrill-lab", "current-context: work")
         )
-        there = checkpoints.restore(world.provider, "lab", "clean", world.console)
+        there = checkpoints.restore(
+            world.provider, "lab", "clean", world.console, environment=world.environment
+        )
         assert kubeconfig.read_server_url(config, "lab") == there.server
         assert read(config.read_text())["current-context"] == "work"
 
     @pytest.mark.usefixtures("config")
     def test_an_interrupted_start_says_how_to_finish(
-        self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+        self, world: World, capsys: pytest.CaptureFixture[str]
     ) -> None:
-        def interrupt(*_: object, **__: object) -> None:
+        def interrupt() -> None:
             raise KeyboardInterrupt
 
-        monkeypatch.setattr(lifecycle, "wait_until_healthy", interrupt)
+        world.kubernetes.before_request["readyz"] = interrupt
         with pytest.raises(KeyboardInterrupt):
-            checkpoints.restore(world.provider, "lab", "clean", world.console)
+            checkpoints.restore(
+                world.provider, "lab", "clean", world.console, environment=world.environment
+            )
         assert "to finish: invoke start\n" in capsys.readouterr().out
 
     def test_a_locked_kubeconfig_stops_no_cluster(
         self, world: World, config: Path, lock: Path, capsys: pytest.CaptureFixture[str]
     ) -> None:
         lock.touch()
-        checkpoints.restore(world.provider, "lab", "clean", world.console)
+        checkpoints.restore(
+            world.provider, "lab", "clean", world.console, environment=world.environment
+        )
         assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
         assert "lab is up, but your kubeconfig could not be updated" in capsys.readouterr().out
         assert kubeconfig.read_server_url(config, "lab") == "https://127.0.0.1:1"

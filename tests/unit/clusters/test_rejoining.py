@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import cluster_world
 import pytest
 from cluster_world import World
-from fake_kubernetes import FakeApi
 from fake_node import Call, FakeNode, Stored
+from lab_world import Clock
 
 from kubedrill.bootstrap.repair import deleted_nodes, reset_nodes
 from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import cluster, fault_journals, lifecycle
-from kubedrill.clusters.health import node_checks, status
+from kubedrill.clusters.health import node_checks
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, KubedrillError, NoAnswer, TimedOut
 from kubedrill.providers.metadata import JOINED_MARKER_FILE, READY_MARKER_FILE
@@ -169,16 +168,15 @@ class TestDeleted:
     def test_an_api_that_is_down_has_deleted_no_node(
         self,
         world: World,
-        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         there = world.up()
         world.mended()
         world.kubernetes.api.clear()
-        monkeypatch.setattr(FakeApi, "nodes", lambda api: api.readyz())
-        monkeypatch.setattr(deleted_nodes, "_TIMEOUT_SECONDS", 0.05)
-        api: Any = FakeApi(world.kubernetes, world.provider)
+        world.kubernetes.before_request["cluster"] = world.kubernetes.readyz
         with pytest.raises(TimedOut):
-            deleted_nodes.register_again(there.spec, there.nodes, api, Console(), 1)
+            deleted_nodes.register_again(
+                there.spec, there.nodes, there.open_api(5), Console(), 1, Clock()
+            )
         assert world.happened("run") == []
 
 
@@ -187,8 +185,6 @@ class TestStatus:
     def _cluster(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
         world.up(THREE)
         monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
-        api = FakeApi(world.kubernetes, world.provider)
-        monkeypatch.setattr(status, "Kube", lambda *_, **__: api)
 
     def says(self, world: World, name: str, word: str) -> None:
         def answer(node: FakeNode, call: Call) -> Result | None:

@@ -14,7 +14,7 @@ from scaling_world import CONFIGURATION, World
 
 from kubedrill.bootstrap import join_phases
 from kubedrill.clusters import up
-from kubedrill.clusters.membership import endpoint, removal
+from kubedrill.clusters.membership import endpoint
 from kubedrill.config.node_kinds import NodeKind
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
@@ -222,11 +222,8 @@ class TestControlPlanes:
         ]
 
     @pytest.mark.parametrize("lost", ["remove", "kill"])
-    def test_a_dead_second_one_of_two_can_go(
-        self, world: World, monkeypatch: pytest.MonkeyPatch, lost: str
-    ) -> None:
+    def test_a_dead_second_one_of_two_can_go(self, world: World, lost: str) -> None:
         """Without it etcd has no majority, so the member that is left forms a new cluster first."""
-        monkeypatch.setattr(removal, "_ELECTION_SECONDS", 0.02)
         world.up(workers=1)
         world.add(control_plane=True)
         world.provider.events.clear()

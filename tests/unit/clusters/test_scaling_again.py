@@ -7,20 +7,17 @@ from dataclasses import replace
 
 import pytest
 import scaling_world
-from fake_kubernetes import FakeApi
+from fake_host import STORE
 from scaling_world import World
 
 from kubedrill.bootstrap import bringup
 from kubedrill.cli.commands import clusters as commands
-from kubedrill.clusters import cluster, lifecycle
+from kubedrill.clusters import cluster
 from kubedrill.clusters.container_images import registry
-from kubedrill.clusters.health import outage
 from kubedrill.clusters.membership import scaling
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.kube.access import kubeconfig
-from kubedrill.kube.client import ApiUnavailable
 from kubedrill.providers.base import File
 from kubedrill.terminal.console import Console
 
@@ -71,16 +68,16 @@ class TestAdd:
         assert kubeconfig.read_server_url(path, "lab") == there.server
 
     def test_a_newer_kubedrill_gives_it_the_images_that_the_cluster_runs(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
+        self, world: World
     ) -> None:
         world.up(workers=1)
         newer = replace(
-            scaling_world.STORE,
+            STORE,
             volume="newer-store",
             kubernetes="v1.37.3",
             flannel_image="flannel:y",
         )
-        monkeypatch.setattr(build, "ensure", lambda *_, **__: Built("kubedrill/node:y", newer))
+        world.builds.built = Built("kubedrill/node:y", newer)
         world.add()
         assert world.provider.node("lab-worker-2").spec.stores == {"v1.37.2": "a-store"}
 
@@ -90,19 +87,7 @@ class TestRemove:
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         world.up(workers=1)
-        port = world.add(control_plane=True).api_port
-
-        def api(text: str, timeout: float = 0) -> FakeApi:
-            made = FakeApi(world.kubernetes, world.provider)
-            if f":{port}" in text and "lab-load-balancer" not in world.provider.names():
-                monkeypatch.setattr(made, "readyz", refused)
-            return made
-
-        def refused() -> None:
-            raise ApiUnavailable("connection refused")
-
-        for module in (outage, lifecycle):
-            monkeypatch.setattr(module, "Kube", api)
+        world.add(control_plane=True)
         with monkeypatch.context() as patch:
             patch.setattr(scaling.publishing, "republish", interrupted)
             with pytest.raises(KeyboardInterrupt):

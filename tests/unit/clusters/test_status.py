@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from fake_kubernetes import ADMIN
 from fake_node import Stored
-from fake_provider import FakeProvider
+from fake_provider import FakeEngine, FakeProvider
 
 from kubedrill.cli.commands import status as status_command
-from kubedrill.clusters import cluster
-from kubedrill.clusters.add_ons import applications
+from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health import status
 from kubedrill.clusters.health.status import without_address
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
+from kubedrill.kube.environment import Environment
 from kubedrill.kube.plugins import Plugin, PluginWorkload
 from kubedrill.loading.spec_loader import load
 from kubedrill.providers.base import NetworkSpec, NodeSpec
@@ -42,6 +41,12 @@ class World:
             ADMIN.encode(), 0o600
         )
         self.ready = {f"hollow-{number}": True for number in range(1, hollow + 1)}
+        self.platform = Platform(
+            FakeEngine(self.provider), self.provider, frozenset(), Environment(self.api)
+        )
+        self.node = NodeSnapshot(
+            "lab-control-plane-1", True, "", True, False, (), "172.28.0.11", "v1.37.2"
+        )
         self.answers = True
         self.asked: list[str] = []
         self.services: list[Any] = []
@@ -54,11 +59,7 @@ class World:
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         """Those that are computers."""
         self.asked.append("nodes")
-        return (
-            NodeSnapshot(
-                "lab-control-plane-1", True, "", True, False, (), "172.28.0.11", "v1.37.2"
-            ),
-        )
+        return (self.node,)
 
     def plugin(self) -> Plugin | None:
         """The user's network plugin."""
@@ -85,16 +86,14 @@ class World:
 
     def status(self) -> status.ClusterStatus:
         """How it is said to be."""
-        return status.cluster_status(cluster.attach(self.provider, "lab"))
+        return status.cluster_status(self.platform.attach("lab"))
 
 
 def world_of(monkeypatch: pytest.MonkeyPatch, hollow: int, **settings: str) -> World:
     made = World(hollow, **settings)
-    monkeypatch.setattr(status, "Kube", made.api)
-    monkeypatch.setattr(applications, "Kube", made.api)
     monkeypatch.setattr(
         "kubedrill.clusters.cluster.local_platform",
-        lambda _: SimpleNamespace(provider=made.provider),
+        lambda _: made.platform,
     )
     return made
 
@@ -136,8 +135,8 @@ def test_an_api_that_answers_no_more(world: World) -> None:
     assert found.api.startswith("the API does not respond")
 
 
-def test_a_cluster_without_them_is_not_asked(monkeypatch: pytest.MonkeyPatch) -> None:
-    world = world_of(monkeypatch, 0)
+def test_a_cluster_without_them_is_not_asked() -> None:
+    world = World(0)
     found = world.status()
     assert found.healthy
     assert found.summary == "responds"
@@ -148,8 +147,7 @@ def test_a_cordoned_node_is_named_with_the_way_back(
     monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
     world = world_of(monkeypatch, 0)
-    nodes = tuple(replace(node, unschedulable=True) for node in world.nodes())
-    monkeypatch.setattr(world, "nodes", lambda: nodes)
+    world.node = replace(world.node, unschedulable=True)
     assert status_command.status(Console(), "lab", as_json=False) == 0
     assert (
         "takes no new pods; to change that: kubectl uncordon lab-control-plane-1\n"
@@ -179,22 +177,22 @@ def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(
 ) -> None:
     world, usual = world_of(monkeypatch, 0, network="none", podSubnet="10.9.0.0/16"), World(0)
     assert (world.status().healthy, world.status().waits) == (True, "")
-    why = ["container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"]
-    node = replace(world.nodes()[0], ready=False)
-    monkeypatch.setattr(World, "nodes", lambda _: (replace(node, why=why[0]),))
+    why = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"
+    node = replace(world.node, ready=False, why=why)
+    world.node = usual.node = node
     assert status_command.status(Console(), "lab", as_json=False) == 0
     assert (
         "until you install a network plugin; set its subnet for pods to 10.9.0.0/16\n"
         in capsys.readouterr().out
     )
     assert (usual.status().healthy, usual.status().waits) == (False, ""), "flannel should be there"
-    why[0] = "PLEG is not healthy"
+    world.node = replace(node, why="PLEG is not healthy")
     assert (world.status().healthy, world.status().waits) == (False, "")
     assert world.status().summary == f"{node.name} is NotReady"
 
 
-def test_services_that_wait_for_an_address_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    world = world_of(monkeypatch, 0)
+def test_services_that_wait_for_an_address_are_named() -> None:
+    world = World(0)
     addresses: dict[str, Any] = {
         "web": {},
         "api": {"loadBalancer": {"ingress": [{"ip": "172.28.0.200"}]}},
@@ -207,7 +205,7 @@ def test_services_that_wait_for_an_address_are_named(monkeypatch: pytest.MonkeyP
         }
         for name, found in addresses.items()
     ]
-    assert without_address(cluster.attach(world.provider, "lab")) == ["shop/web"]
+    assert without_address(world.platform.attach("lab")) == ["shop/web"]
 
 
 def test_a_stopped_cluster_gets_one_advice(world: World, capsys: Capture) -> None:
@@ -228,10 +226,8 @@ def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> 
     assert capsys.readouterr().out.endswith("repair it: invoke up --name shop\n")
 
 
-def test_a_cluster_is_healthy_only_if_the_pods_of_its_plugin_are(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    world = world_of(monkeypatch, 0, network={"chart": "oci://charts.test/cilium"})
+def test_a_cluster_is_healthy_only_if_the_pods_of_its_plugin_are() -> None:
+    world = World(0, network={"chart": "oci://charts.test/cilium"})
     assert (world.status().healthy, world.status().summary) == (
         False,
         "the network plugin is missing",

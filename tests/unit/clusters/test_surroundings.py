@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from ipaddress import IPv4Network
 from typing import Any
 
 import pytest
+from fake_host import FakeHost, use_fake_host
 from fake_provider import FakeEngine, FakeProvider
 
 from kubedrill.cli.commands import operations
@@ -14,7 +14,6 @@ from kubedrill.clusters import cluster, lifecycle, surroundings
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import DaemonUnavailable, MissingPrerequisite
-from kubedrill.host import facts
 from kubedrill.host.docker import docker_check
 from kubedrill.images.nodes import node_image, rootfs
 from kubedrill.providers.base import NetworkSpec
@@ -29,10 +28,6 @@ class Machine(FakeEngine):
 
     def __init__(self) -> None:
         super().__init__(FakeProvider())
-        self.told: Mapping[str, Any] = {}
-
-    def info(self) -> Mapping[str, Any]:
-        return self.told
 
     def images(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         return []
@@ -49,8 +44,7 @@ class Machine(FakeEngine):
 def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
     monkeypatch.setattr(trial, "why_privileges_refused", lambda *_: "")
     monkeypatch.setattr(docker_check, "locate", lambda *_: docker_check.DockerLocation())
-    monkeypatch.setattr(facts, "host_networks", list)
-    monkeypatch.setattr(facts, "upstream_nameservers", list)
+    use_fake_host(monkeypatch)
     return Machine()
 
 
@@ -74,19 +68,19 @@ def test_an_engine_that_refuses_or_is_elsewhere(
     assert "--network host" in rows["API"][2]
 
 
-def test_networks_of_a_company(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(facts, "host_networks", lambda: [IPv4Network("10.244.0.0/16")])
+def test_networks_of_a_company(machine: Machine) -> None:
+    machine.host = FakeHost(routes=("10.244.0.0/16",))
     verdict, found, follows = machine.rows()["addresses"]
     assert verdict == "ok"
     assert "10.244" not in found
     assert "10.244.0.0/16 is in use here" in follows
 
 
-def test_addresses_that_cannot_work(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_that_cannot_work(machine: Machine) -> None:
     machine.told = {"DefaultAddressPools": [{"Base": "10.200.0.0/26", "Size": 28}]}
     assert machine.rows()["addresses"][0] == "fail"
     machine.told = {}
-    monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["10.250.0.53"])
+    machine.host = FakeHost(resolvers=("10.250.0.53",))
     assert (
         machine.rows(load_mapping({"podSubnet": "10.250.0.0/16"}, source="a"))["addresses"][0]
         == "fail"

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from ipaddress import IPv4Network
 
 import cluster_world
 import pytest
 from cluster_world import World
+from fake_host import STORE, FakeHost
 
 from kubedrill.bootstrap import bringup, kubeadm_config, node_specs
 from kubedrill.clusters import cluster, lifecycle
 from kubedrill.clusters.add_ons import hollow_nodes
-from kubedrill.clusters.up_phases import node_images, spec_add_ons
+from kubedrill.clusters.up_phases import node_images
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import cpu, facts
 from kubedrill.host.cpu import CpuTime
+from kubedrill.host.vms import vm_drivers
 from kubedrill.images import build
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.results import history
@@ -37,7 +38,6 @@ class TestUp:
             "control-plane-3",
             "worker-1",
         ]
-        assert world.preflights == 1
         network = world.provider.network("lab")
         assert network is not None
         assert network.subnet == "172.28.0.0/24"
@@ -71,7 +71,6 @@ class TestUp:
     def test_hollow_nodes_are_a_figure_of_their_own(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(spec_add_ons, "Kube", lambda *_, **__: None)
         monkeypatch.setattr(hollow_nodes, "add", lambda *_: cpu.TimeAndLoad(20.44, 0.9, 0.01))
         world.up(ClusterSpec(hollow=20))
         world.up(ClusterSpec(hollow=20))
@@ -80,14 +79,8 @@ class TestUp:
         assert (added.name, added.cluster) == ("hollow nodes", "1+2 docker iptables hollow=20")
         assert (added.figures, added.stolen) == ({"took": 20.4}, 0.01)
 
-    def test_what_no_spec_says_is_in_the_kind_of_cluster(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(
-            build,
-            "ensure",
-            lambda *_, **__: build.Built("an-image", cluster_world.STORE, "packages"),
-        )
+    def test_what_no_spec_says_is_in_the_kind_of_cluster(self, world: World) -> None:
+        world.builds.built = build.Built("an-image", STORE, "packages")
         world.provider.slow = 17
         found = world.up()
         assert found.measurement_tags == ("emulated", "packages")
@@ -106,6 +99,8 @@ class TestUp:
             (),
         )
         monkeypatch.setattr(node_specs, "images_for_vms", lambda *_: made)
+        monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: False)
+        monkeypatch.setattr(vm_drivers, "kvm", lambda: facts.Kvm(False, "no vmx", "enable it"))
         world.provider.slow = 17
         found = world.up(ClusterSpec(provider="vagrant", workers=1))
         assert (found.server, found.slow) == ("https://172.28.0.11:6443", 17)
@@ -138,10 +133,8 @@ class TestUp:
         made = node_images.ensure_node_images(lab, ClusterSpec(), world.console)
         assert made.machine.can_lower_oom_score is ("SYS_RESOURCE" not in missing)
 
-    def test_its_subnet_overlaps_nothing(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(facts, "host_networks", lambda: [IPv4Network("172.28.0.0/24")])
+    def test_its_subnet_overlaps_nothing(self, world: World) -> None:
+        world.docker.host = FakeHost(routes=("172.28.0.0/24",))
         world.provider.create_network("other", NetworkSpec("172.28.1.0/24", {}))
         world.up(ClusterSpec(pod_subnet="172.28.4.0/22", service_subnet="172.29.0.0/20"))
         network = world.provider.network("lab")
@@ -149,14 +142,11 @@ class TestUp:
         assert network.subnet == "172.28.2.0/24"
 
     def test_pods_and_services_keep_away_from_this_computers_networks(
-        self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+        self, world: World, capsys: pytest.CaptureFixture[str]
     ) -> None:
-        monkeypatch.setattr(
-            facts,
-            "host_networks",
-            lambda: [IPv4Network("10.0.0.0/8"), IPv4Network("172.16.0.0/12")],
+        world.docker.host = FakeHost(
+            routes=("10.0.0.0/8", "172.16.0.0/12"), resolvers=("10.244.0.53",)
         )
-        monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["10.244.0.53"])
         found = world.up()
         assert found.spec.pod_subnet.startswith("198.19.")
         assert not any(node.address.startswith(("10.", "172.")) for node in found.nodes)
@@ -167,20 +157,15 @@ class TestUp:
         assert world.up().spec == found.spec
         assert world.happened("create", "remove", "network") == []
 
-    def test_nodes_get_addresses_of_the_engines_pools(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        pools = {"DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}]}
-        monkeypatch.setattr(world.lab.docker, "info", lambda: pools)
+    def test_nodes_get_addresses_of_the_engines_pools(self, world: World) -> None:
+        world.docker.told = {"DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}]}
         assert {node.address.rpartition(".")[0] for node in world.up().nodes} == {"10.200.0"}
 
-    def test_an_engine_that_cannot_run_nodes_is_refused_before_the_work(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(world.lab.docker, "info", lambda: {"SecurityOptions": ["name=userns"]})
-        monkeypatch.setattr(build, "ensure", lambda *_, **__: pytest.fail("built in vain"))
+    def test_an_engine_that_cannot_run_nodes_is_refused_before_the_work(self, world: World) -> None:
+        world.docker.told = {"SecurityOptions": ["name=userns"]}
         with pytest.raises(MissingPrerequisite, match="cannot run nodes"):
             world.up()
+        assert world.builds.requests == []
         assert world.provider.events == []
 
     def test_a_full_disk_is_told_before_the_work(
@@ -189,9 +174,9 @@ class TestUp:
         monkeypatch.setattr(
             system_errors, "why_unwritable", lambda folder: f"{folder}: No space left on device"
         )
-        monkeypatch.setattr(build, "ensure", lambda *_, **__: pytest.fail("built in vain"))
         with pytest.raises(MissingPrerequisite, match="cannot write"):
             world.up()
+        assert world.builds.requests == []
         assert world.provider.events == []
 
     def test_without_the_kubeconfig(self, world: World) -> None:
@@ -214,7 +199,14 @@ class TestUp:
             [node.name for node in first.nodes],
         )
         assert world.happened("create", "remove", "write", "network") == []
-        assert world.preflights == 1, "a cluster that is there needs no room"
+
+    def test_only_a_new_cluster_needs_room(self, world: World) -> None:
+        world.up()
+        world.docker.host = FakeHost(available_mib=0)
+        world.up()
+        with pytest.raises(KubedrillError, match="memory"):
+            world.up(ClusterSpec(name="other"))
+        assert world.provider.clusters() == ["lab"]
 
     @pytest.mark.parametrize("off", ["stop", "kill", "pause"])
     def test_one_that_was_stopped_is_brought_back(

@@ -9,7 +9,6 @@ from cluster_world import World, world
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.images import build
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system import dry_run
 
@@ -46,8 +45,8 @@ def test_a_repair_names_the_nodes_that_it_touches(world: World) -> None:
     assert not world.provider.aside
 
 
-def test_a_build_comes_first(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(build, "ensure", lambda *_, **__: dry_run.stop_before_change("build"))
+def test_a_build_comes_first(world: World) -> None:
+    world.builds.is_cached = False
     assert plan(world, ClusterSpec(kubernetes="1.36"), merge=False) == [
         "create the cluster lab: 1 control plane and 2 workers (containers), Kubernetes 1.36",
         "first it would build",
@@ -56,9 +55,8 @@ def test_a_build_comes_first(world: World, monkeypatch: pytest.MonkeyPatch) -> N
 
 def test_a_host_without_a_free_subnet_is_refused(
     world: World,
-    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(world.provider, "used_subnets", lambda: ["0.0.0.0/0"])
+    world.provider.create_network("other", NetworkSpec("0.0.0.0/0", {}))
     with dry_run.enabled(), pytest.raises(KubedrillError, match="free"):
         world.up()
 

@@ -97,11 +97,7 @@ class TestCutOff:
         )
         assert "lab-control-plane-2: kubeadm still runs" not in said
 
-    def test_one_that_does_not_end_is_told_and_nothing_changed(
-        self, make: type[World], monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(upgrade, "_KUBEADM_SECONDS", 0.02)
-        monkeypatch.setattr(upgrade, "_KILL_SECONDS", 0.02)
+    def test_one_that_does_not_end_is_told_and_nothing_changed(self, make: type[World]) -> None:
         world = made(make, 1, 1)
         world.run_cut_off()
         world.left = {"lab-worker-1": 10**6}

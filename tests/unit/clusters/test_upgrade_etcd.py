@@ -46,19 +46,13 @@ class TestOrder:
         assert set(world.etcd.kubelets.values()) == {AFTER}
         assert set(world.etcd.containers.values()) == {"0b"}
 
-    def test_members_that_their_kubelet_leaves_as_they_are(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_KUBELET_SYNC_SECONDS", 0.02)
+    def test_members_that_their_kubelet_leaves_as_they_are(self, world: World) -> None:
         world.etcd.stays = True
         world.run()
         assert set(world.etcd.kubelets.values()) == {AFTER}
 
-    def test_one_that_does_not_come_back_ends_it(
-        self, world: World, monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_SERVE_SECONDS", 0.05)
-        world.etcd.lingers = 10**6
+    def test_one_that_does_not_come_back_ends_it(self, world: World) -> None:
+        world.etcd.absences = 10**6
         with pytest.raises(KubedrillError, match="etcd on lab-etcd-1"):
             world.run()
         assert list(world.etcd.kubelets.values()) == [AFTER, BEFORE, BEFORE]
@@ -78,7 +72,6 @@ class TestOrder:
             monkeypatch.setattr(
                 "kubedrill.clusters.cluster.local_platform", lambda _, one=one: one.place
             )
-            upgrade_world.Api.world = one
             monkeypatch.setattr(
                 "kubedrill.images.build.upgrade_bundle",
                 lambda *_, one=one, **__: (BUILT, one.cargo),
@@ -89,10 +82,7 @@ class TestOrder:
 
 class TestRefused:
     @pytest.mark.parametrize("how", ["down", "gone"])
-    def test_without_all_members_nothing_is_changed(
-        self, world: World, monkeypatch: pytest.MonkeyPatch, how: str
-    ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_HEALTHY_SECONDS", 0.05)
+    def test_without_all_members_nothing_is_changed(self, world: World, how: str) -> None:
         if how == "down":
             world.etcd.down = {MEMBERS[1]}
         else:
@@ -109,10 +99,7 @@ class TestRefused:
 
 class TestCutOff:
     @pytest.mark.slow
-    def test_anywhere_it_is_taken_up_again(
-        self, make: type[World], monkeypatch: pytest.MonkeyPatch
-    ) -> None:
-        monkeypatch.setattr(upgrade_etcd, "_KUBELET_SYNC_SECONDS", 0.01)
+    def test_anywhere_it_is_taken_up_again(self, make: type[World]) -> None:
         whole = made(make, 1, 0, "external")
         whole.run()
         cut = 0

@@ -12,9 +12,9 @@ from types import ModuleType, SimpleNamespace
 import loading
 import pytest
 from drill_lab import DrillLab
-from fake_provider import FakeProvider
+from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
@@ -174,7 +174,7 @@ def make(monkeypatch: pytest.MonkeyPatch) -> Make:
         monkeypatch.setattr(scaling, "remove", made.remove)
         monkeypatch.setattr(
             "kubedrill.clusters.cluster.local_platform",
-            lambda _: SimpleNamespace(provider=made.provider),
+            lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),
         )
         monkeypatch.setattr("kubedrill.clusters.cluster.attach", made.there)
         monkeypatch.setattr(

@@ -8,11 +8,12 @@ from typing import Any, cast
 import faulty_world
 import pytest
 from fake_node import Call, FakeNode
+from fake_provider import FakeEngine
 from faulty_world import BOTH, DEAD, NO, OK, World, broken_while
 
 from kubedrill.cli.commands import drills, status
 from kubedrill.clusters import down
-from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec, NotFound
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
 from kubedrill.faults.injection import heal, inject
@@ -161,7 +162,7 @@ class TestCommand:
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
         monkeypatch.setattr(
             "kubedrill.clusters.cluster.local_platform",
-            lambda _: cast(Any, type("Lab", (), {"provider": world.provider})),
+            lambda _: Platform(FakeEngine(world.provider), world.provider, frozenset()),
         )
         monkeypatch.setattr("kubedrill.clusters.cluster.attach", lambda *_: world.cluster)
         world.journal = Journal.of("lab")

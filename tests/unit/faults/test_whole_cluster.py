@@ -6,18 +6,17 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import stored_data
 from fake_node import succeeds
-from fake_provider import FakeProvider
+from fake_provider import FakeEngine, FakeProvider
 from faulty_world import DEAD
 
 from kubedrill.cli.commands import drills, operations
 from kubedrill.clusters import checkpoints, cluster, lifecycle
-from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.membership import scaling
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, TimedOut
@@ -113,7 +112,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(lifecycle, "start_and_wait", made.started)
     monkeypatch.setattr(
         "kubedrill.clusters.cluster.local_platform",
-        lambda _: SimpleNamespace(provider=made.provider),
+        lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),
     )
     return made
 
