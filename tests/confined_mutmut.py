@@ -1,4 +1,4 @@
-"""Run mutmut's command line, but let it signal only its own children.
+"""Run mutmut's command line with mutation_runner.py, and let it signal only its own children.
 
 mutmut never cancels the timeout of a finished mutant. When that time has come, it sends SIGXCPU to
 whichever process has got the same ID meanwhile.
@@ -24,4 +24,6 @@ if __name__ == "__main__":
     import_module("mutmut.workers.timeout").os = SimpleNamespace(
         getpid=os.getpid, kill=signal_child
     )
-    import_module("mutmut.__main__").cli()
+    mutmut = import_module("mutmut.__main__")
+    mutmut.get_mutant_runner = import_module("tests.mutation_runner").SessionRunner
+    mutmut.cli()

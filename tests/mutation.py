@@ -6,6 +6,7 @@ import argparse
 import configparser
 import contextlib
 import hashlib
+import math
 import os
 import shutil
 import sys
@@ -116,7 +117,7 @@ def configure_mutmut(area: Area, work: Path) -> None:
     config["mutmut"] = {
         "source_paths": "\n".join(map(str, area.modules)),
         "pytest_add_cli_args_test_selection": "\n".join(map(str, area.tests)),
-        # pytest starts once for each mutant, and these options shorten a start.
+        # These options shorten a run of pytest.
         "pytest_add_cli_args": "--assert=plain\n-pno:cacheprovider\n-pno:unraisableexception",
         # The third mutant of a string, "XXkeyXX", shows as well whether a test notices the string.
         "disable_mutation_types": "string.lower\nstring.upper",
@@ -146,7 +147,7 @@ def forget_survivors(module: Path) -> None:
     results.save()
 
 
-def run_mutmut(area: Area, work: Path, processes: int) -> None:
+def run_mutmut(area: Area, work: Path, processes: int, budget: float) -> None:
     """Test the mutants of an area. mutmut itself fails unless the tests import the mutated copy."""
     copy_checkout(work / "mutants")
     configure_mutmut(area, work)
@@ -154,6 +155,7 @@ def run_mutmut(area: Area, work: Path, processes: int) -> None:
         forget_survivors(module)
     env = {
         "PYTHONPATH": str(work / "mutants"),
+        "MUTATION_BUDGET": str(budget),
         # A mutant may ignore the fake that its test passes. Keep it from real clusters and builds.
         "XDG_CACHE_HOME": str(work / "cache"),
         "XDG_STATE_HOME": str(work / "state"),
@@ -191,6 +193,13 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--survivors", action="store_true", help="show each survivor as a diff")
     parser.add_argument("--fresh", action="store_true", help="forget the kills of earlier runs")
     parser.add_argument("--processes", type=int, default=os.cpu_count(), help="default: all cores")
+    parser.add_argument(
+        "--budget",
+        type=float,
+        default=math.inf,
+        metavar="SECONDS",
+        help="a mutant that no test has killed in this time survives (default: no limit)",
+    )
     return parser.parse_args()
 
 
@@ -206,7 +215,7 @@ def main() -> int:
     # mutmut finds its files in the current directory.
     with contextlib.chdir(work):
         for area in areas:
-            run_mutmut(area, work, arguments.processes)
+            run_mutmut(area, work, arguments.processes, arguments.budget)
             for module in area.modules:
                 results = load_results(module)
                 survivors = find_survivors(results)
