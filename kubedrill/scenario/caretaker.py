@@ -18,7 +18,6 @@ from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.kube.access.kubeconfig import PREFIX
-from kubedrill.kube.client import Kube
 from kubedrill.kube.namespace_removal import NamespaceRemover, NamespaceStuck, is_terminating
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.kube.objects import Object
@@ -229,7 +228,7 @@ def warn_of_running_probe_pods(cluster: Cluster, console: Console) -> None:
     selector = ",".join(f"{key}={value}" for key, value in manifest.OWNER.items())
     # A cluster that does not respond has no running probe pods to report.
     with contextlib.suppress(KubedrillError):
-        api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
+        api = cluster.open_api(2)
         if not api.items(path, labelSelector=selector):
             return
         kubectl = f"kubectl --context {PREFIX}{cluster.spec.name} --namespace {manifest.NAMESPACE}"
