@@ -18,6 +18,7 @@ from pathlib import Path
 
 _HOME = Path("/var/lib/kubedrill-runbook")
 _PROC = Path("/proc")
+_RESOLV_CONF = Path("/etc/resolv.conf")
 _NAME_SERVER = ("127.0.0.11", 53)
 # The runbook's processes are in the unit of sshd, unless `systemd-run` or `su` has moved them.
 _RUNBOOK_UNITS = re.compile(r"/(ssh\.service|run-[^/]+|session-[^/]+)$")
@@ -59,6 +60,11 @@ def shorten(name: str, resolv_conf: str) -> str:
         for domain in domains.lower().split():
             name = name.removesuffix(f".{domain}")
     return re.sub(r"[^a-z0-9_.-]", "_", name) or "."
+
+
+def become_name_server(resolv_conf: str) -> str:
+    """Return the text with the lookout as name server. Docker has that address, Podman another."""
+    return re.sub(r"(?m)^nameserver\s.*", f"nameserver {_NAME_SERVER[0]}", resolv_conf)
 
 
 def open_packet_log() -> socket.socket:
@@ -140,7 +146,7 @@ class Lookout:
         name, question_end = read_question(query)
         # The client waits for the response, so its socket is still there.
         owner = find_owner("udp", client[1], is_jump_host=self._is_jump_host)
-        self._log(f"name {shorten(name, Path('/etc/resolv.conf').read_text())} {owner}")
+        self._log(f"name {shorten(name, _RESOLV_CONF.read_text())} {owner}")
         server.sendto(build_refusal(query, question_end), client)
 
     def log_attempt(self, packet_log: socket.socket) -> None:
@@ -161,6 +167,7 @@ def main(*, is_jump_host: bool) -> None:
     lookout = Lookout(is_jump_host=is_jump_host)
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     server.bind(_NAME_SERVER)
+    _RESOLV_CONF.write_text(become_name_server(_RESOLV_CONF.read_text()))
     handlers = {server: lookout.refuse_query, open_packet_log(): lookout.log_attempt}
     if os.fork() != 0:
         return

@@ -75,3 +75,10 @@ def test_a_query_is_refused() -> None:
 @pytest.mark.parametrize("name", ["a.example", "a.example.corp.lan", "_https._tcp.a.example"])
 def test_a_host_has_one_name(name: str) -> None:
     assert lookout.shorten(name, "nameserver 127.0.0.11\nsearch lan2 corp.lan\n") == "a.example"
+
+
+@pytest.mark.parametrize("name_server", ["127.0.0.11", "10.89.0.1"], ids=["Docker", "Podman"])
+def test_lookups_go_to_the_lookout(name_server: str) -> None:
+    resolv_conf = "search dns.example\nnameserver {}\n# ExtServers: [10.0.0.2]\n"
+    changed = lookout.become_name_server(resolv_conf.format(name_server))
+    assert changed == resolv_conf.format("127.0.0.11")
