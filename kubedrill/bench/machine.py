@@ -12,6 +12,7 @@ from typing import Any
 import kubedrill
 from kubedrill._renamed import old_parameters
 from kubedrill.host import facts
+from kubedrill.host.docker import engine
 from kubedrill.system import version
 
 
@@ -36,7 +37,9 @@ def describe(
         "system": f"{distribution.id} {distribution.codename}".strip(),
         "linux": platform.release(),
         "cgroup": f"v{facts.cgroup_version()}",
-        "engine": f"Docker {docker.get('ServerVersion', '?')}, {docker.get('Driver', '?')}",
+        "engine": (
+            f"{engine.name()} {docker.get('ServerVersion', '?')}, {docker.get('Driver', '?')}"
+        ),
         "python": platform.python_version(),
         "load": f"{os.getloadavg()[0]:.1f}",
         "kubernetes": kubernetes,

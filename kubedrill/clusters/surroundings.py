@@ -16,7 +16,7 @@ from kubedrill.config.node_kinds import VMS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import capacity
-from kubedrill.host.docker import docker_check
+from kubedrill.host.docker import docker_check, engine
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.host.finding import DoctorFinding
 from kubedrill.host.vms import vm_drivers
@@ -30,9 +30,7 @@ from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.terminal.console import Reporter
 
-_ALLOW_PRIVILEGED = (
-    "allow that in Docker's policy, or use another Docker daemon: export DOCKER_HOST=ADDRESS"
-)
+_ALLOW_PRIVILEGED = "allow them in its policy, or use another host: export DOCKER_HOST=ADDRESS"
 
 
 @old_parameters(engine="docker")
@@ -50,7 +48,9 @@ def require_privileged_containers(docker: Docker, missing: frozenset[str]) -> No
     """
     if refusal := trial.why_privileges_refused(docker, missing):
         raise MissingPrerequisite(
-            "Docker refuses privileged containers", evidence=[refusal], todo=[_ALLOW_PRIVILEGED]
+            f"{engine.name()} refuses privileged containers",
+            evidence=[refusal],
+            todo=[_ALLOW_PRIVILEGED],
         )
 
 
@@ -169,9 +169,11 @@ def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None
         info = docker.info()
         if ignored := requested.unenforced(info):
             raise MissingPrerequisite(
-                f"Docker cannot limit {' and '.join(ignored)} on its host; nothing was created",
+                f"{engine.name()} cannot limit {' and '.join(ignored)} on its host; "
+                "nothing was created",
                 evidence=[
-                    "the kernel lacks that cgroup controller: see the warnings of `docker info`"
+                    "the kernel lacks that cgroup controller: "
+                    f"see the warnings of `{engine.program()} info`"
                 ],
                 todo=[f"leave it out for {key}", "or boot the host with cgroup_enable=memory"],
             )
@@ -275,9 +277,11 @@ def _is_remote(location: docker_check.DockerLocation) -> bool:
 
 def _containers_row(refusal: str | None) -> DoctorFinding:
     if refusal:
-        problem = f"Docker refuses privileged containers: {refusal}"
+        problem = f"{engine.name()} refuses privileged containers: {refusal}"
         return DoctorFinding("containers", problem, "fail", _ALLOW_PRIVILEGED)
-    return DoctorFinding("containers", "Docker starts them with the privileges of a node", "ok")
+    return DoctorFinding(
+        "containers", f"{engine.name()} starts them with the privileges of a node", "ok"
+    )
 
 
 def _api_row(location: docker_check.DockerLocation) -> DoctorFinding:

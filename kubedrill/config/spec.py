@@ -186,7 +186,7 @@ def _find_impossible_settings(
             reason = "only a single worker, such as worker-2, may have its own"
             problems.append((key, f"{key}: kubernetes: {reason}"))
         if settings.ports and ip_family == "ipv6":
-            reason = "Docker forwards them over IPv4; use ipFamily: dual"
+            reason = "they are forwarded over IPv4; use ipFamily: dual"
             problems.append((key, f"{key}: ports: {reason}"))
     return problems
 

@@ -24,7 +24,7 @@ from kubedrill.host.capacity import (
     inotify_for_cluster,
     is_too_low,
 )
-from kubedrill.host.docker import base_images, docker_check, docker_socket
+from kubedrill.host.docker import base_images, docker_check, docker_socket, engine
 from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.host.finding import DoctorFinding as DoctorFinding
@@ -127,7 +127,7 @@ def examine(
     """
     # If Docker runs on another host that the caller could not inspect, there is nothing to judge.
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
-        return [_unavailable_docker_row("no Docker daemon responds")]
+        return [_unavailable_docker_row(f"{engine.name()} does not respond")]
     facts = collect_facts(engine_info, network=network, unreachable=unreachable, nodes=nodes)
     return judge(spec or ClusterSpec(), facts, built=built)
 
@@ -230,13 +230,15 @@ def _cgroup_row(facts: Facts) -> DoctorFinding:
 def _capabilities_row(missing: Sequence[str] | None) -> DoctorFinding:
     name = "capabilities"
     if missing is None:
-        return DoctorFinding(name, "Docker's capabilities cannot be read", "ok")
+        return DoctorFinding(name, f"{engine.name()}'s capabilities cannot be read", "ok")
     if not missing:
-        return DoctorFinding(name, "Docker has all, and can run privileged containers", "ok")
-    summary = f"Docker lacks {', '.join(missing)}"
+        return DoctorFinding(
+            name, f"{engine.name()} has all, and can run privileged containers", "ok"
+        )
+    summary = f"{engine.name()} lacks {', '.join(missing)}"
     needed = sorted(NODE_CAPABILITIES & set(missing))
     if needed:
-        advice = f"systemd in a node needs {', '.join(needed)}: run Docker with them"
+        advice = f"systemd in a node needs {', '.join(needed)}: run {engine.name()} with them"
         return DoctorFinding(name, summary, "fail", advice)
     return DoctorFinding(name, summary, "ok", "nodes are unprivileged containers without these")
 
@@ -250,15 +252,14 @@ def _unavailable_docker_row(headline: str) -> DoctorFinding:
 
 def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if info is None:
-        return _unavailable_docker_row("Docker does not respond")
+        return _unavailable_docker_row(f"{engine.name()} does not respond")
     version = info.get("ServerVersion", "?")
-    is_podman = "BuildahVersion" in info
-    if is_podman:
-        advice = "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
-        return DoctorFinding("engine", f"Podman {version}", "warn", advice)
-
     driver = info.get("Driver", "?")
-    summary = f"Docker {version} on {info.get('OperatingSystem', '?')}, {driver}"
+    summary = f"{engine.name()} {version} on {info.get('OperatingSystem', '?')}, {driver}"
+    if docker_check.is_rootless(info):
+        hints = ["nodes need one that runs as root"]
+        hints += docker_check.suggest_engine_of_root(info)
+        return DoctorFinding("engine", f"{summary}, rootless", "fail", "; ".join(hints))
     if driver == "vfs":
         consequence = "vfs copies each image into each node: this is slow and uses much disk"
         return DoctorFinding("engine", summary, "warn", consequence)
@@ -266,9 +267,6 @@ def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if reason:
         advice = "; ".join(docker_check.UNSUITABLE_DAEMON_HINTS)
         return DoctorFinding("engine", f"{summary}: {reason}", "fail", advice)
-    if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
-        advice = "nodes need a Docker daemon that runs as root"
-        return DoctorFinding("engine", f"{summary}, rootless", "fail", advice)
     return DoctorFinding("engine", f"{summary}, {info.get('Architecture', '?')}", "ok")
 
 

@@ -131,7 +131,7 @@ def features_in_copy(proc: Path) -> tuple[Feature, ...]:
     """
     config = _read_config(proc / "config.gz")
     if config is not None:
-        config = _Config("/proc/config.gz of Docker's host", config.text)
+        config = _Config("/proc/config.gz of the nodes' host", config.text)
     module_lists = _Modules(_loaded_modules(proc), builtin=None, on_disk=None)
     return tuple(_find_feature(name, proc, config, module_lists, trial=None) for name in FEATURES)
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
+from kubedrill.host.docker import engine
 
 # As in /proc/stat, times are counted in ticks: hundredths of a second.
 _TICKS_PER_SECOND = 100
@@ -26,13 +27,16 @@ class _CounterFormat(NamedTuple):
 
 _CGROUP_V1 = _CounterFormat(word_index=0, units_per_tick=1e7)  # the file holds nanoseconds
 _CGROUP_V2 = _CounterFormat(word_index=1, units_per_tick=1e4)  # "usage_usec N"
-# Glob patterns of the containers' CPU counters, for Docker's cgroupfs and systemd drivers.
-_COUNTER_FILES = {
-    "cpuacct/docker/cpuacct.usage": _CGROUP_V1,
-    "cpuacct/system.slice/docker-*.scope/cpuacct.usage": _CGROUP_V1,
-    "docker/cpu.stat": _CGROUP_V2,
-    "system.slice/docker-*.scope/cpu.stat": _CGROUP_V2,
-}
+
+
+def _list_counter_files() -> dict[str, _CounterFormat]:
+    """Return glob patterns of the containers' CPU counters."""
+    used = engine.current()
+    files = {}
+    for group in (Path(used.cgroupfs_group).parent, used.systemd_group.format("*")):
+        files[f"cpuacct/{group}/cpuacct.usage"] = _CGROUP_V1
+        files[f"{group}/cpu.stat"] = _CGROUP_V2
+    return files
 
 
 def _read_own_cpu_seconds() -> float:
@@ -108,7 +112,7 @@ def _total_increase(before: dict[str, float], after: dict[str, float]) -> float:
 def _read_container_ticks(cgroups: Path) -> dict[str, float]:
     """Return the ticks that containers have used, by cgroup."""
     ticks = {}
-    for pattern, (word_index, units_per_tick) in _COUNTER_FILES.items():
+    for pattern, (word_index, units_per_tick) in _list_counter_files().items():
         for file in cgroups.glob(pattern):
             with contextlib.suppress(OSError):  # the container has just ended
                 words = file.read_text().split()

@@ -1,7 +1,7 @@
 """Implement `invoke setup`, which installs and starts what this host lacks.
 
-Only Docker is required. The other packages are optional, and are installed only for root on Debian
-and Ubuntu.
+Only Docker or Podman is required. The other packages are optional, and are installed only for root
+on Debian and Ubuntu.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, kernel
 from kubedrill.host.capacity import RECOMMENDED_INOTIFY, at_least_recommended, is_too_low
-from kubedrill.host.docker import capabilities, docker_socket, dockerd
+from kubedrill.host.docker import capabilities, docker_socket, dockerd, engine
 from kubedrill.host.docker.docker_check import (
     START_ANY_DAEMON_HINT,
     START_CONTEXT_DAEMON_HINTS,
@@ -109,9 +109,13 @@ def find_missing_packages(
         offers: returns whether apt can install a package.
     """
     offers = offers or _apt_offers
-    # Docker's package is needed only if no local daemon responds, and uidmap only for a user who is
-    # not root. All other packages are always needed.
-    is_needed = {DOCKER: docker == "silent", "uidmap": unprivileged}
+    uses_docker = engine.current() is engine.DOCKER
+    # All other packages are always needed.
+    is_needed = {
+        DOCKER: uses_docker and docker == "silent",
+        CLIENT: uses_docker,
+        "uidmap": unprivileged,
+    }
     missing = [
         prerequisite.package
         for prerequisite in PREREQUISITES
@@ -251,6 +255,13 @@ def _require_startable_docker(docker: DockerState) -> None:
             evidence=docker_socket.last_connection_failure(),
             todo=[START_DOCKER_HOST_HINT],
         )
+    if docker in ("silent", "forbidden") and engine.current() is engine.PODMAN:
+        problem = "does not respond" if docker == "silent" else "belongs to root"
+        raise MissingPrerequisite(
+            f"the socket of Podman {problem}; nothing was changed",
+            evidence=[f"its address is {docker_socket.address()}"],
+            todo=engine.suggest_podmans_socket(),
+        )
     if docker == "silent" and not facts.is_linux():
         raise MissingPrerequisite("no Docker daemon responds", todo=[START_ANY_DAEMON_HINT])
     context = docker_socket.context() if docker == "elsewhere" else None
@@ -329,7 +340,7 @@ def _describe_unchanged(machine: Machine, steps: Sequence[SetupStep]) -> list[st
         limits = machine.inotify
         lines.append(f"inotify: {limits.instances} instances, {limits.watches} watches")
     if "engine" not in kinds:
-        lines.append("Docker: responds")
+        lines.append(f"{engine.name()}: responds")
     return lines
 
 

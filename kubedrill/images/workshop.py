@@ -16,7 +16,7 @@ from typing import Any
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import BuildFailed, CommandFailed, DaemonUnavailable, KubedrillError
 from kubedrill.host import facts, processor
-from kubedrill.host.docker import base_images
+from kubedrill.host.docker import base_images, engine
 from kubedrill.images import digest
 from kubedrill.providers.docker import daemon_host, isolation
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
@@ -62,7 +62,7 @@ def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE)
     published_digest = base_images.find_registry_digest(wanted)
     if local_image and not published_digest:
         architecture = local_image.get("Architecture")
-        why = f"Docker has it only for {architecture}, and its registry offers no other"
+        why = f"{engine.name()} has it only for {architecture}, and its registry offers no other"
         raise _missing_image_error(wanted, [why])
     # A registry that needs a login does not reveal the digest. Pulling by tag is safe then, because
     # Docker has no image with that tag.
@@ -80,14 +80,15 @@ def ensure_image(docker: Docker, say: Callable[[str], None], wanted: str = BASE)
     pulled_image = base_images.inspect(reference)
     if not base_images.has_node_architecture(pulled_image):
         architecture = pulled_image.get("Architecture", "another processor")
-        raise _missing_image_error(wanted, [f"Docker has it only for {architecture}"])
+        raise _missing_image_error(wanted, [f"{engine.name()} has it only for {architecture}"])
     return reference
 
 
 def _missing_image_error(wanted: str, evidence: Sequence[str]) -> BuildFailed:
     architecture = processor.node_architecture()
     todo = [
-        f"pull it, or load it from a file: docker pull --platform linux/{architecture} {wanted}"
+        "pull it, or load it from a file: "
+        f"{engine.program()} pull --platform linux/{architecture} {wanted}"
     ]
     if has_tools("apt-get") and not has_mmdebstrap():
         todo.append("or install mmdebstrap and uidmap, which need no image")

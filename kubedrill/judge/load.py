@@ -28,7 +28,7 @@ _OVERLOAD_WORDS: dict[Overload, str] = {
     "bursts": "the nodes waited for a core at times, although the cores were not always full",
 }
 ADVICE: dict[Overload, str] = {
-    "limit": "raise the CPU limit of Docker or of the CI job, and run the same command again",
+    "limit": "raise the CPU limit of containers or of the CI job, and run the same command again",
     "others": "close other programs, and run the same command again",
     "nodes": "stop your other clusters, or use a machine with more cores",
     "bursts": "run the same command again; if this recurs, use a machine with more cores",

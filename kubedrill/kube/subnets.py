@@ -13,6 +13,7 @@ from typing import Any
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.host.docker import engine
 
 # The default range for node subnets: private addresses (RFC 1918) that home routers, Docker itself
 # (172.17 to 172.27 first) and VPNs (10.x) seldom use.
@@ -170,7 +171,9 @@ def _no_free_subnet_error(
     pools: Sequence[IPv4Network], occupied: Sequence[IPv4Network]
 ) -> KubedrillError:
     pool_names = ", ".join(map(str, pools or [POOL]))
-    todo = ["remove clusters (invoke down --all) or unused networks (docker network prune)"]
+    todo = [
+        f"remove clusters (invoke down --all) or unused networks ({engine.program()} network prune)"
+    ]
     if pools:
         todo.append("or give Docker more addresses: default-address-pools in daemon.json")
     return KubedrillError(

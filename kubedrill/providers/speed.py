@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.host.docker import docker_host
+from kubedrill.host.docker import docker_host, engine
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import Clock, until
@@ -110,7 +110,7 @@ def measure_docker_host(host: DockerHost) -> float:
         return measure_this_machine()
     # Docker is remote. The container that inspected its host has already run the shell benchmark.
     timed = (host.files / docker_host.BENCHMARK_FILE).read_text()
-    return processor_factor(timed, "Docker's host")
+    return processor_factor(timed, f"{engine.name()}'s host")
 
 
 def machine_factor(seconds: float) -> float:

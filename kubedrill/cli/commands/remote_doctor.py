@@ -10,6 +10,7 @@ from dataclasses import asdict
 
 from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.errors import NotFound
+from kubedrill.host.docker import engine
 from kubedrill.host.doctor import DoctorFinding, exit_code
 from kubedrill.loading.spec_loader import load as load_spec
 from kubedrill.remote import doctor, hosting, rights
@@ -57,11 +58,16 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
         raw(adapt_hints(document) + "\n")
     else:
         rows = [
-            (finding.verdict, stored_words.modernize(finding.name), finding.found, finding.follows)
+            (finding.verdict, _name_subject(finding), finding.found, finding.follows)
             for finding in findings
         ]
         console.table(("", "what", "found", "what follows"), rows)
     return exit_code(findings)
+
+
+def _name_subject(finding: DoctorFinding) -> str:
+    """Return the name of a row. In JSON, the names keep their words."""
+    return engine.name() if finding.name == "engine" else stored_words.modernize(finding.name)
 
 
 def print_rbac(

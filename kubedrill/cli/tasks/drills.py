@@ -377,7 +377,7 @@ def measure(
         ),
         "image": (
             "image or archive to load; "
-            "those that the manifests name and Docker has are loaded anyway; repeatable"
+            "those that the manifests name and Docker or Podman has are loaded anyway; repeatable"
         ),
         "event": _explain_event,
         "service": (

@@ -119,7 +119,7 @@ def doctor(
     cluster=DefaultCluster.NONE,
     effect=ByFlag(
         "download and build images",
-        load="check the saved build {load}, and add its node image and image store to Docker",
+        load="check the saved build {load}, and install its node image and image store",
         save="download and build images, and save them to {save}",
         list=READS_ONLY,
     ),

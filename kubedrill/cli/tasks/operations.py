@@ -25,7 +25,8 @@ from kubedrill.cli.task import (
     klass=MustName,
     help={
         "image": (
-            "name or ID of an image in Docker, an image archive, or the directory of an OCI layout"
+            "name or ID of an image in Docker or Podman, an image archive, "
+            "or the directory of an OCI layout"
         ),
         "as_": "the image's name in the cluster (default: the one that it has)",
         "name": NAME_HELP,

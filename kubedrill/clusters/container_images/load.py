@@ -18,6 +18,7 @@ from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.clusters.container_images import shared_images
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache, processor
+from kubedrill.host.docker import engine
 from kubedrill.images.formats import archives
 from kubedrill.providers.base import KUBERNETES_ROLES, Node
 from kubedrill.providers.docker.docker_client import Docker
@@ -114,16 +115,16 @@ def open_archive(docker: Docker, image: str, name: str = "") -> Iterator[Archive
     if "/" in image and file.suffix in (".tar", ".oci", ".gz", ".tgz", ".zst"):
         raise NotFound(
             f"there is no file {image}",
-            todo=[f"create it with: docker save IMAGE --output {image}"],
+            todo=[f"create it with: {engine.program()} save IMAGE --output {image}"],
         )
     if not docker.has_image(image):
-        evidence = ["searched the directory for a file, and Docker for an image"]
+        evidence = [f"searched the directory for a file, and {engine.name()} for an image"]
         if file.is_dir():
             evidence.append(f"the directory {image} is no OCI layout: it has no index.json")
         raise NotFound(
             f"there is no file and no image '{image}'",
             evidence=evidence,
-            todo=["see all images: docker images; a name without a tag means :latest"],
+            todo=[f"see all images: {engine.program()} images; a name without a tag means :latest"],
         )
     with _export_from_docker(docker, image, name) as archive:
         yield archive

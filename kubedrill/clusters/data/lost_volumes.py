@@ -18,6 +18,7 @@ from kubedrill.clusters.data import node_data, node_files
 from kubedrill.clusters.data.node_data import Data, NoSurvey, Survey
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
+from kubedrill.host.docker import engine
 from kubedrill.kube import volumes
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import HOLLOW, Kube
@@ -148,7 +149,7 @@ def _find_loss(
     if has_node or node_data.find_host_path(cluster.spec, first_node, volume.path):
         return None
     advice = (
-        "replace the node, which restores the volume if Docker still has the disk: "
+        f"replace the node, which restores the volume if {engine.name()} still has the disk: "
         f"invoke up --name {cluster_name}"
     )
     return LostClaim(
@@ -286,7 +287,7 @@ def _describe_loss(node_name: str, data: Data, old_disk: str | None) -> str:
     line = f"the new {node_name} lacks the data of: {data}"
     # Only /var of a node is in the Docker volume.
     if old_disk and volumes.is_below(data.path, "/var"):
-        line += f"; look for it in the Docker volume {old_disk}"
+        line += f"; look for it in the {engine.name()} volume {old_disk}"
     return line
 
 

@@ -17,6 +17,7 @@ from kubedrill.clusters.network_plugin.sources import FittedPlugin, PluginSource
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
+from kubedrill.host.docker import engine
 from kubedrill.images.formats import archives
 from kubedrill.kube.objects import Object
 from kubedrill.providers.base import Node
@@ -79,13 +80,14 @@ class PluginInstaller:
                 continue
             with contextlib.ExitStack() as open_files:
                 try:
-                    with self.console.step(f"read {image} from Docker"):
+                    with self.console.step(f"read {image} from {engine.name()}"):
                         archive = open_files.enter_context(load.open_archive(docker, image))
                 except KubedrillError as error:
                     # Docker may have an image without all its layers, or only for another
                     # processor.
                     self.console.say(
-                        f"Docker could not export {image}, so the nodes will pull it: {error.what}"
+                        f"{engine.name()} could not export {image}, so the nodes will pull it: "
+                        f"{error.what}"
                     )
                     continue
                 with self.console.step(f"loaded {image}"):

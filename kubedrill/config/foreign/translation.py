@@ -305,7 +305,7 @@ class Translation:
         if address not in _LOOPBACK_ADDRESSES:
             self.report_difference(
                 origin,
-                "if Docker runs on this machine, "
+                "if the nodes run on this machine, "
                 "other hosts do not reach published ports (127.0.0.1)",
             )
 
@@ -320,7 +320,7 @@ class Translation:
                 on another machine.
         """
         if self.is_ipv6_only():
-            self.leave_out(origin, "Docker forwards published ports over IPv4; use ipFamily: dual")
+            self.leave_out(origin, "published ports are forwarded over IPv4; use ipFamily: dual")
             return
         listen = {"listenAddress": "127.0.0.1"} if address in _LOOPBACK_ADDRESSES else {}
         self.add(("nodes", node, "ports"), {**mapping, **listen}, origin)

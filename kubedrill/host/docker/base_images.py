@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from kubedrill.errors import DaemonUnavailable
 from kubedrill.host import processor, proxy, tls
-from kubedrill.host.docker import docker_socket
+from kubedrill.host.docker import docker_socket, engine, podman
 from kubedrill.system import shell
 
 # Timeouts in seconds. Behind a firewall that drops packets, Docker itself would wait for a minute.
@@ -94,6 +94,9 @@ def find_registry_digest(image: str) -> str:
     Returns '' if the registry is unreachable, or has no such image for the nodes' architecture.
     The Docker daemon sends the request, so its proxy and mirrors apply.
     """
+    if engine.current() is engine.PODMAN:
+        manifest_list = _get_from_docker(podman.build_manifest_request(image))
+        return podman.find_digest(manifest_list, processor.node_architecture())
     distribution = _get_from_docker(f"/distribution/{image}/json")
     platforms = distribution.get("Platforms") or ()
     architectures = [platform.get("architecture") for platform in platforms]

@@ -18,12 +18,12 @@ from typing import TYPE_CHECKING, Any
 from kubedrill._renamed import moved_names
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
-from kubedrill.host.docker import capabilities, docker_socket
+from kubedrill.host.docker import capabilities, docker_socket, engine, podman
 
 # Advice for the user, shown in errors and by `invoke doctor`.
 UNREACHABLE_PORTS_HINTS = (
-    "run kubedrill on Docker's host",
-    "or give this container the network of that machine: docker run --network host",
+    "run kubedrill on the host of the containers",
+    "or give this container the network of that machine: start it with --network host",
 )
 UNSUITABLE_DAEMON_HINTS = (
     "remove that setting from /etc/docker/daemon.json, then restart Docker",
@@ -86,6 +86,8 @@ def suggest_how_to_start_docker() -> tuple[str, ...]:
         if os.environ.get("DOCKER_HOST"):
             return (START_DOCKER_HOST_HINT,)
         return START_CONTEXT_DAEMON_HINTS
+    if engine.current() is engine.PODMAN:
+        return tuple(engine.suggest_podmans_socket())
     if facts.is_linux():
         return ("run: invoke setup",)
     return (START_ANY_DAEMON_HINT,)
@@ -139,6 +141,9 @@ def locate(
     is_socket_served_here = served_here or _is_served_here
 
     def has_dockers_bridges() -> bool:
+        # Podman creates a bridge only while a container uses it.
+        if podman.is_podman(info) and is_socket_served_here():
+            return True
         return any(mine(gateway) for gateway in gateways)
 
     if is_in_container():  # a CI job with Docker's socket, for example
@@ -154,7 +159,7 @@ def locate(
         if has_no_bridges or (is_local_daemon and has_dockers_bridges()):
             return DockerLocation()  # Docker is local
     # Docker Desktop, colima and others forward Docker's ports to this host.
-    return DockerLocation(why="Docker runs in a VM")
+    return DockerLocation(why=f"{engine.name()} runs in a VM")
 
 
 def _locate_from_container(
@@ -171,7 +176,7 @@ def _locate_from_container(
 
 
 def _locate_on_other_host(host: str) -> DockerLocation:
-    why = f"Docker is on {host}"
+    why = f"{engine.name()} is on {host}"
     address = docker_socket.address()
     if address.startswith("ssh://"):
         return DockerLocation(why, ssh=address)
@@ -182,7 +187,7 @@ def _is_served_here() -> bool:
     path = docker_socket.socket_path()
     pid = docker_socket.find_listener_pid(path) if path else None
     # Under socket activation, systemd has made the socket.
-    return pid is not None and capabilities.process_name(pid) in ("dockerd", "systemd")
+    return pid is not None and capabilities.process_name(pid) in ("dockerd", "podman", "systemd")
 
 
 def _is_in_container() -> bool:
@@ -210,6 +215,17 @@ def why_unsuitable(info: Mapping[str, Any]) -> str:
     return ""
 
 
+def is_rootless(info: Mapping[str, Any]) -> bool:
+    return any("rootless" in str(option) for option in info.get("SecurityOptions") or ())
+
+
+def suggest_engine_of_root(info: Mapping[str, Any]) -> list[str]:
+    """Return advice for a user whose engine is rootless."""
+    if podman.is_podman(info):
+        return engine.suggest_podmans_socket()
+    return ["unset DOCKER_HOST, then run: invoke setup"]
+
+
 def require_usable(
     info: Mapping[str, Any], gateways: Iterable[str], found: DockerLocation | None = None
 ) -> None:
@@ -221,7 +237,7 @@ def require_usable(
     why = why_unsuitable(info)
     if why:
         raise MissingPrerequisite(
-            "this Docker daemon cannot run nodes", evidence=[why], todo=UNSUITABLE_DAEMON_HINTS
+            f"this {engine.name()} cannot run nodes", evidence=[why], todo=UNSUITABLE_DAEMON_HINTS
         )
     location = found or locate(info, gateways)
     if not location.are_ports_reachable:

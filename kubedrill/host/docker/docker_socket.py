@@ -13,12 +13,14 @@ import re
 import socket
 import struct
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
 
 from kubedrill.errors import DaemonUnavailable
+from kubedrill.host.docker import podman
+from kubedrill.host.prerequisites import program_path
 
 DEFAULT_SOCKET = Path("/var/run/docker.sock")
 _UNIX_SCHEME = "unix://"
@@ -45,7 +47,7 @@ def address(environ: Mapping[str, str] | None = None) -> str:
 
     DOCKER_HOST has priority. On Linux, a running local daemon comes next, and then the current
     Docker context. On other systems the context comes first, because programs such as Docker
-    Desktop and colima create a context for their VM.
+    Desktop and colima create a context for their VM. Podman is the last resort.
     """
     environ = os.environ if environ is None else environ
     docker_host = environ.get("DOCKER_HOST", "")
@@ -53,9 +55,21 @@ def address(environ: Mapping[str, str] | None = None) -> str:
         return docker_host
     current_context = context(environ)
     if current_context is None:
-        return f"{_UNIX_SCHEME}{DEFAULT_SOCKET}"
+        return f"{_UNIX_SCHEME}{choose_default_socket()}"
     _, context_address = current_context
     return _prefer_local_daemon(context_address)
+
+
+@functools.cache
+def choose_default_socket(
+    which: Callable[[str], object] = program_path,
+    try_socket: Callable[[Path], Answer] | None = None,
+) -> Path:
+    """Return Podman's socket if this host has Podman and no Docker, and otherwise Docker's."""
+    if sys.platform != "linux" or not which("podman") or which("dockerd"):
+        return DEFAULT_SOCKET
+    has_docker = (try_socket or ping)(DEFAULT_SOCKET) != "silent"
+    return DEFAULT_SOCKET if has_docker else podman.SOCKET
 
 
 @functools.cache  # never switch daemons within a process, even if one stops responding for a while
@@ -184,16 +198,28 @@ def _context_id(name: str) -> str:
 def ping(path: Path) -> Answer:
     """Ping Docker on a unix socket: it answers, is silent, or is forbidden to this user."""
     try:
-        with socket.socket(socket.AF_UNIX) as client:
-            client.settimeout(_PING_SECONDS)
-            client.connect(str(path))
-            client.sendall(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")
-            status_line = client.makefile("rb").readline()
+        status_line, _, _ = _send_ping(path).partition(b"\n")
     except PermissionError:
         return "forbidden"
     except OSError:
         return "silent"
     return "answers" if b" 200 " in status_line else "silent"
+
+
+def read_ping_headers(path: Path) -> bytes:
+    """Return the headers of the response to a ping, in lower case. Empty without a response."""
+    try:
+        return _send_ping(path).lower()
+    except OSError:
+        return b""
+
+
+def _send_ping(path: Path) -> bytes:
+    with socket.socket(socket.AF_UNIX) as client:
+        client.settimeout(_PING_SECONDS)
+        client.connect(str(path))
+        client.sendall(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")
+        return _read_response_headers(client)
 
 
 def call(

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from kubedrill.errors import DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import daemon, facts
-from kubedrill.host.docker import capabilities, docker_socket
+from kubedrill.host.docker import capabilities, docker_socket, engine
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import Clock, until
 
@@ -141,6 +141,11 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
         MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it
             is not running.
     """
+    if engine.current() is engine.PODMAN:
+        raise MissingPrerequisite(
+            "Podman has no daemon that kubedrill could stop: its containers run on their own",
+            todo=["to stop and start all nodes: invoke scenario cold-restart"],
+        )
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
     pid = capabilities.pid_from(file)
     systemd = facts.systemd_runs() if systemd is None else systemd

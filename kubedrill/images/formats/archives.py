@@ -27,6 +27,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 from kubedrill._renamed import moved_names
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.host.docker import engine
 from kubedrill.images.formats import oci
 from kubedrill.images.formats.push import Reference
 from kubedrill.images.saved import saved_build
@@ -171,7 +172,10 @@ def _read_images(
         raise InvalidSpec(
             f"{source} has no image for {platform}",
             evidence=[f"platforms: {platforms}"],
-            todo=[f"build or save it for that platform: docker build --platform {platform}"],
+            todo=[
+                "build or save it for that platform: "
+                f"{engine.program()} build --platform {platform}"
+            ],
         )
     return images
 
@@ -414,7 +418,8 @@ def _not_an_archive_error(source: Path, why: str) -> InvalidSpec:
                 f"{source} is compressed with zstd, which this Python cannot read",
                 todo=[f"unpack it first: zstd -d {source}"],
             )
-    return InvalidSpec(f"{source} is not an image archive", evidence=[why], todo=[SAVE])
+    advice = SAVE.replace("docker", engine.program())
+    return InvalidSpec(f"{source} is not an image archive", evidence=[why], todo=[advice])
 
 
 # A released name that has moved to another module.

@@ -14,6 +14,7 @@ from typing import Any
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import cache
+from kubedrill.host.docker import engine
 from kubedrill.images.formats import oci
 from kubedrill.images.saved import loaded, new_file
 from kubedrill.providers import files
@@ -85,13 +86,15 @@ def name_of(archive: Path) -> Reference:
         raise InvalidSpec(
             f"{archive} is not an image archive",
             evidence=[f"{type(error).__name__}: {error}"],
-            todo=["create one with: docker save IMAGE --output FILE.tar"],
+            todo=[f"create one with: {engine.program()} save IMAGE --output FILE.tar"],
         ) from error
     if len(names) != 1:
         raise InvalidSpec(
             f"{archive} contains {len(names)} image names, not one",
             evidence=names,
-            todo=["save one image with one name: docker save IMAGE:TAG --output FILE.tar"],
+            todo=[
+                f"save one image with one name: {engine.program()} save IMAGE:TAG --output FILE.tar"
+            ],
         )
     return Reference.of(names[0])
 

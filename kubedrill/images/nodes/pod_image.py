@@ -12,6 +12,7 @@ from collections.abc import Callable
 from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
+from kubedrill.host.docker import engine
 from kubedrill.images import digest
 from kubedrill.images.build import Built
 from kubedrill.images.compiled import components
@@ -71,7 +72,7 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
             "the image of pods could not be built",
             evidence=result.output.splitlines()[-5:],
             todo=[
-                "check that there is free disk space: docker system df",
+                f"check that there is free disk space: {engine.program()} system df",
                 "or build from modules: --source modules",
             ],
         )

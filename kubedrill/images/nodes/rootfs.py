@@ -14,7 +14,7 @@ from pathlib import Path
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host import cache, processor
-from kubedrill.host.docker import base_images
+from kubedrill.host.docker import base_images, engine
 from kubedrill.images import digest, workshop
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths, shell
@@ -365,7 +365,10 @@ def _install_in_image(
             f"the packages of a node could not be installed in the image {suite.image}",
             evidence=error.evidence,
             todo=[
-                f"check that containers reach the archive: docker run --rm {image} apt-get update",
+                (
+                    "check that containers reach the archive: "
+                    f"{engine.program()} run --rm {image} apt-get update"
+                ),
                 (
                     "behind a proxy, set HTTP_PROXY; "
                     "in a closed network, install mmdebstrap and uidmap"

@@ -26,6 +26,7 @@ from kubedrill.config import versions
 from kubedrill.config.parts import NodePart
 from kubedrill.errors import BuildFailed
 from kubedrill.host import cache, processor
+from kubedrill.host.docker import engine
 from kubedrill.images import digest, workshop
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
@@ -277,7 +278,7 @@ def fill(
             f"the image store of Kubernetes {store.kubernetes} could not be filled",
             evidence=result.output.splitlines()[-15:],
             todo=[
-                "check that there is free disk space: docker system df",
+                f"check that there is free disk space: {engine.program()} system df",
                 "see images/store.sh and images/pull.sh",
             ],
         )

@@ -15,6 +15,7 @@ from filelock import FileLock
 
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, prerequisites
+from kubedrill.host.docker import engine
 from kubedrill.host.vms import libvirtd
 from kubedrill.images.nodes.store import Store
 from kubedrill.system import dry_run, paths, shell
@@ -82,7 +83,7 @@ def _require_root(store: Store) -> None:
         command = paths.as_root(f"invoke build --box --kubernetes {store.kubernetes}")
         raise MissingPrerequisite(
             "only root can create the image store's disk",
-            evidence=["it is copied out of Docker's volume"],
+            evidence=[f"it is copied out of {engine.name()}'s volume"],
             todo=[f"run: {command}"],
         )
 

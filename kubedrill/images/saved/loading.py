@@ -23,6 +23,7 @@ from pydantic import TypeAdapter
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache
+from kubedrill.host.docker import engine
 from kubedrill.images import digest
 from kubedrill.images.build import Built
 from kubedrill.images.nodes import store
@@ -75,7 +76,7 @@ def load(
         built = _with_local_names(description, checksums, str(origin))
         built_fields = TypeAdapter(Built).dump_python(built, mode="json")
         description = description.model_copy(update={"built": built_fields})
-        change = f"load Kubernetes {description.kubernetes} from {origin} into Docker"
+        change = f"load Kubernetes {description.kubernetes} from {origin} into {engine.name()}"
         dry_run.stop_before_change(change)
         _import_into_docker(docker, built, description, directory, say)
         _install_in_cache(docker, description, checksums, directory)
@@ -238,7 +239,7 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
         raise BuildFailed(
             f"could not unpack the image store of Kubernetes {built.store.kubernetes}",
             evidence=result.output.splitlines()[-10:],
-            todo=["check that there is free disk space: docker system df"],
+            todo=[f"check that there is free disk space: {engine.program()} system df"],
         )
 
 
@@ -250,9 +251,9 @@ def _require_no_foreign_volume(docker: Docker, volume: str) -> None:
     )
     if is_foreign_volume:
         raise KubedrillError(
-            f"Docker has a volume {volume} that is not an image store",
+            f"{engine.name()} has a volume {volume} that is not an image store",
             todo=[
-                f"see it: docker volume inspect {volume}",
+                f"see it: {engine.program()} volume inspect {volume}",
                 "remove it if you do not need it, and load again",
             ],
         )

@@ -20,6 +20,7 @@ from pydantic import BaseModel, Field, ValidationError
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import processor
+from kubedrill.host.docker import engine
 from kubedrill.images import digest
 from kubedrill.system import paths
 
@@ -175,7 +176,7 @@ def _require_compatible(description: Description, location: str) -> None:
     """Raise if a build is for another CPU architecture, or from another version of kubedrill."""
     if description.architecture != processor.node_architecture():
         raise KubedrillError(
-            f"{location} is for {description.architecture}, but Docker runs on "
+            f"{location} is for {description.architecture}, but {engine.name()} runs on "
             f"{processor.node_architecture()}; nothing was changed",
             todo=[
                 f"load a build that was saved on {processor.node_architecture()}",

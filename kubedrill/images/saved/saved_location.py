@@ -14,6 +14,7 @@ from pathlib import Path
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import processor
+from kubedrill.host.docker import engine
 from kubedrill.images.formats import push
 from kubedrill.images.saved import saved_build
 from kubedrill.system.paths import expand_home
@@ -125,7 +126,7 @@ def _parse_registry_address(name: str, digest: str, kubernetes: str) -> InRegist
     if "@" in address:
         raise InvalidSpec(
             "an address has no @ other than that of @sha256:",
-            todo=["to log in: docker login REGISTRY"],
+            todo=[f"to log in: {engine.program()} login REGISTRY"],
         )
     # Owners and repositories on GitHub may have capitals, but their names in a registry must not.
     host, _, rest = address.partition("/")

@@ -18,6 +18,7 @@ from pydantic import TypeAdapter
 
 from kubedrill.errors import BuildFailed, KubedrillError, NotFound
 from kubedrill.host import cache, processor
+from kubedrill.host.docker import engine
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import metallb, store
@@ -76,7 +77,7 @@ def require_free_target(docker: Docker, target: BuildFile | InRegistry, *, overw
         return
     if docker.has_image(target.image()) and LABEL not in docker.image_labels(target.image()):
         raise KubedrillError(
-            f"Docker has another image named {target.image()}; nothing was changed",
+            f"{engine.name()} has another image named {target.image()}; nothing was changed",
             todo=["give another tag"],
         )
     try:
@@ -180,7 +181,7 @@ def _pack_in_container(
         raise BuildFailed(
             f"could not pack {into.name}; nothing was saved",
             evidence=result.output.splitlines()[-10:],
-            todo=["if the disk is full, see: docker system df"],
+            todo=[f"if the disk is full, see: {engine.program()} system df"],
         )
 
 

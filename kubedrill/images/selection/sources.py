@@ -79,7 +79,7 @@ _LOSSES = {
     parts.VOLUMES: "PersistentVolumeClaims get no volume",
     parts.POLICIES: "NetworkPolicies have no effect",
     parts.OWN: "drills and add-ons do not run",
-    parts.PROXY: "Docker must run on your machine, not in a VM",
+    parts.PROXY: "containers must run on your machine, not in a VM",
     parts.RUNC: "pods with `hostUsers: false` may not start",
 }
 

@@ -23,7 +23,7 @@ _PERMANENT_IMAGE_ERRORS = ("ErrImageNeverPull", "InvalidImageName")
 _QUOTED_LINES = 5
 _LINE_WIDTH = 300
 _LOAD_IMAGE_HINT = (
-    "if nodes cannot pull the image, get it into Docker: kubedrill loads it from there"
+    "if nodes cannot pull the image, pull it on your machine: kubedrill loads it from there"
 )
 
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
-from kubedrill.host.docker import docker_check, docker_host
+from kubedrill.host.docker import docker_check, docker_host, engine
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers import files, speed
 from kubedrill.providers.docker import bridges, isolation
@@ -95,7 +95,7 @@ def inspect_host(docker: Docker) -> DockerHost:
     image = _find_image(docker)
     if image is None:
         raise KubedrillError(
-            "Docker has no image to inspect its host with", todo=["run: invoke build"]
+            f"{engine.name()} has no image to inspect its host with", todo=["run: invoke build"]
         )
     info = docker.info()
     is_desktop = "Docker Desktop" in str(info.get("OperatingSystem"))
@@ -130,7 +130,8 @@ def _copy_host_files(docker: Docker, image: str, *, is_desktop: bool) -> bytes:
         result, archive = run_script(host=host_config)
     if result.status != 0:
         raise KubedrillError(
-            "Docker's host could not be looked at", evidence=result.output.splitlines()[-5:]
+            f"{engine.name()}'s host could not be looked at",
+            evidence=result.output.splitlines()[-5:],
         )
     return archive
 

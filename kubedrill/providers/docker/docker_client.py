@@ -16,7 +16,7 @@ import docker.types
 import requests.exceptions
 
 from kubedrill.errors import KubedrillError
-from kubedrill.host.docker import docker_socket
+from kubedrill.host.docker import docker_socket, engine, podman
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker.commands import stream as docker_stream
 from kubedrill.providers.docker.sdk.connection import CALL_TIMEOUT
@@ -42,6 +42,16 @@ class Docker(ImageCalls):
         config = self._api.create_host_config(**{**self._daemon_default_overrides, **arguments})
         config.update(raw_keys)
         return config
+
+    def _container_settings(
+        self, host: Mapping[str, Any], labels: Mapping[str, str]
+    ) -> dict[str, Any]:
+        """Return the arguments `host_config` and `labels` of a new container."""
+        config = self._host_config(host)
+        if engine.current() is engine.PODMAN:
+            labels = {**labels, **podman.label_host_config(config)}
+            config = podman.adapt_host_config(config)
+        return {"host_config": config, "labels": dict(labels)}
 
     @cached_property
     def _daemon_default_overrides(self) -> Mapping[str, Any]:
@@ -128,7 +138,12 @@ class Docker(ImageCalls):
     def volume_sizes(self) -> Mapping[str, int]:
         """Return the size of each volume in MiB. This is slow: Docker scans all volumes."""
         with translating_errors():
-            volumes = self._api.df()["Volumes"] or []
+            url = f"{self._api.base_url}/v{self._api.api_version}/system/df"
+            response = self._api.get(url, params={"verbose": 1}, timeout=CALL_TIMEOUT)
+            _raise_for_status(response)
+            usage = response.json()
+        # API 1.52 has added VolumeUsage, and declared Volumes removed.
+        volumes = usage.get("VolumeUsage", {}).get("Items") or usage.get("Volumes") or []
         return {
             str(volume["Name"]): int(volume["UsageData"]["Size"]) // 2**20 for volume in volumes
         }
@@ -148,6 +163,7 @@ class Docker(ImageCalls):
         network: str,
         address: str,
         address6: str = "",
+        labels: Mapping[str, str] | None = None,
         **settings: Any,
     ) -> None:
         """Create a container with static addresses. The container does not start yet."""
@@ -160,11 +176,11 @@ class Docker(ImageCalls):
                 name=name,
                 hostname=name,
                 tty=True,
-                host_config=self._host_config(host),
                 networking_config=self._api.create_networking_config({network: endpoint}),
                 # If ~/.docker/config.json has a proxy for containers, the proxy would get the
                 # traffic between nodes.
                 use_config_proxy=False,
+                **self._container_settings(host, labels or {}),
                 **settings,
             )
 
@@ -204,10 +220,9 @@ class Docker(ImageCalls):
                 image,
                 entrypoint=[argv[0]],
                 command=list(argv[1:]),
-                labels=dict(labels),
                 environment=environment,
-                host_config=self._host_config(host),
                 use_config_proxy=host["network_mode"] != "none",
+                **self._container_settings(host, labels),
             )["Id"]
             try:
                 for directory, data in archives:
@@ -269,7 +284,10 @@ class Docker(ImageCalls):
 
     def inspect_container(self, name: str) -> Mapping[str, Any]:
         with translating_errors():
-            return dict(self._api.inspect_container(name))
+            container = dict(self._api.inspect_container(name))
+        if engine.current() is engine.PODMAN:
+            return podman.restore_host_config(container)
+        return container
 
     def act(self, action: str, name: str, **arguments: Any) -> None:
         """Call the SDK method `action`, such as 'start', 'stop' or 'pause', on a container."""
@@ -281,6 +299,9 @@ class Docker(ImageCalls):
 
         A missing container is no error.
         """
+        if engine.current() is engine.PODMAN:  # it would wait 10 s for a clean shutdown
+            with contextlib.suppress(KubedrillError):  # it may have stopped already
+                self.act("kill", name)
         with translating_errors(), contextlib.suppress(docker.errors.NotFound):
             self._api.remove_container(name, force=True, v=True)
 
@@ -299,9 +320,7 @@ class Docker(ImageCalls):
             # with the response's headers.
             url = f"{self._api.base_url}/v{self._api.api_version}/exec/{exec_id}/start"
             response = self._api.post(url, json={"Detach": False, "Tty": False})
-            if not response.ok:
-                http_error = requests.exceptions.HTTPError(response=response)
-                docker.errors.create_api_error_from_http_exception(http_error)  # raises
+            _raise_for_status(response)
             stdout, stderr = docker_stream.split(response.content)
             exit_code = self._api.exec_inspect(exec_id)["ExitCode"]
         # Docker has no exit code if the container ended while the command was running.
@@ -355,6 +374,13 @@ class Docker(ImageCalls):
         """Return what the container's first process printed."""
         with translating_errors():
             return str(self._api.logs(name).decode(errors="replace"))
+
+
+def _raise_for_status(response: requests.Response) -> None:
+    """Raise the SDK's error for a failed request that was sent without the SDK."""
+    if not response.ok:
+        http_error = requests.exceptions.HTTPError(response=response)
+        docker.errors.create_api_error_from_http_exception(http_error)
 
 
 def _has_volume_mounted(container: Mapping[str, Any], volume: str) -> bool:

@@ -12,6 +12,7 @@ from urllib.parse import SplitResult, urlsplit
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host import facts
+from kubedrill.host.docker import engine
 from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers import way
 from kubedrill.providers.docker import labels as docker_labels
@@ -55,7 +56,7 @@ def ensure(
     proxy_url = urlsplit(proxy)
     _create_and_start(docker, cluster, subnet, proxy_url, image, location)
     unreachable = KubedrillError(
-        "your machine does not reach a port that Docker publishes",
+        f"your machine does not reach a port that {engine.name()} publishes",
         evidence=[location.why],
         todo=[f"let your machine reach port {proxy_url.port} of {proxy_url.hostname}"],
     )

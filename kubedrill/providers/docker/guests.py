@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from kubedrill.host.docker import engine
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPER_OF
@@ -49,7 +50,8 @@ def disconnect(docker: Docker, cluster: str) -> list[str]:
         docker.act("disconnect_container_from_network", name, net_id=network, force=True)
         description = f"the connection of your container {name} to {network}; the container stays"
         if len(networks) == 1:
-            description += f", without a network: docker network connect bridge {name}"
+            connect = f"{engine.program()} network connect {engine.current().default_network}"
+            description += f", without a network: {connect} {name}"
         removed.append(description)
     return removed
 

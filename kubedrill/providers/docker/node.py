@@ -15,7 +15,7 @@ from pathlib import Path
 from kubedrill._renamed import old_parameters
 from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, NotFound
-from kubedrill.host.docker import docker_socket
+from kubedrill.host.docker import docker_socket, engine
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker import refusals
@@ -248,7 +248,8 @@ class DockerNode(NamedNode):
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
         settings = [f"--env={key}={value}" for key, value in self._environment().items()]
-        return ["docker", "exec", "--interactive", "--tty", *settings, self._name, *command]
+        client = engine.program().split()
+        return [*client, "exec", "--interactive", "--tty", *settings, self._name, *command]
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
@@ -278,4 +279,4 @@ class DockerNode(NamedNode):
 
     def _pasteable(self, argv: Sequence[str]) -> str:
         """Return a `docker exec` line with which the user can repeat a failed command."""
-        return format_command_line(["docker", "exec", self._name, *argv])
+        return format_command_line([*engine.program().split(), "exec", self._name, *argv])

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from kubedrill.config.node_settings import PortMapping
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.host.docker import ssh_ports
+from kubedrill.host.docker import engine, ssh_ports
 from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
 
@@ -99,7 +99,7 @@ def _describe_endpoint(
     # is local, or through the ssh tunnel, which forwards only TCP.
     is_outside_tunnel = location.uses_ssh_tunnel and port.protocol != "tcp"
     if location.publish != LOCALHOST or is_outside_tunnel:
-        return f"{LOCALHOST}:{number} of Docker's host, which this machine does not reach"
+        return f"{LOCALHOST}:{number} of {engine.name()}'s host, which this machine does not reach"
     if location.uses_ssh_tunnel:
         return f"{location.host}:{number}, through ssh"
     return f"{location.host}:{number}"
@@ -107,5 +107,5 @@ def _describe_endpoint(
 
 def _describe_audience(listen_address: str) -> str:
     if listen_address == _ALL_ADDRESSES:
-        return "everybody who reaches any address of Docker's host (0.0.0.0)"
-    return "all containers of Docker's host"
+        return f"everybody who reaches any address of {engine.name()}'s host (0.0.0.0)"
+    return f"all containers of {engine.name()}'s host"

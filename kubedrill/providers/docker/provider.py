@@ -12,7 +12,7 @@ from kubedrill._renamed import old_parameters
 from kubedrill.config import ipv6, node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host.docker import ssh_ports
+from kubedrill.host.docker import docker_check, engine, ssh_ports
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers import speed
 from kubedrill.providers.base import (
@@ -79,12 +79,12 @@ class DockerProvider:
 
         In rootless Docker, a kubelet may not set the limits that it needs.
         """
-        security_options = self._docker.info().get("SecurityOptions") or ()
-        if any("rootless" in str(option) for option in security_options):
+        info = self._docker.info()
+        if docker_check.is_rootless(info):
             raise DaemonUnavailable(
-                "nodes need a Docker daemon that runs as root, and this one is rootless",
+                f"this {engine.name()} is rootless, but nodes need one that runs as root",
                 evidence=[f"DOCKER_HOST={os.environ.get('DOCKER_HOST') or 'not set'}"],
-                todo=["unset DOCKER_HOST, then run: invoke setup"],
+                todo=docker_check.suggest_engine_of_root(info),
             )
 
     def check_for(self, spec: ClusterSpec) -> None:
@@ -151,11 +151,12 @@ class DockerProvider:
             if not has_ipv6 or isinstance(error, DaemonUnavailable):
                 raise
             raise MissingPrerequisite(
-                "Docker could not create a network with IPv6",
+                f"{engine.name()} could not create a network with IPv6",
                 evidence=error.evidence,
                 todo=[
                     "use ipFamily: ipv4",
-                    "or switch IPv6 on for Docker's host: sysctl net.ipv6.conf.all.disable_ipv6=0",
+                    f"or switch IPv6 on for {engine.name()}'s host: "
+                    "sysctl net.ipv6.conf.all.disable_ipv6=0",
                 ],
             ) from error
 

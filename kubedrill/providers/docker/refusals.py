@@ -6,6 +6,7 @@ import re
 from ipaddress import IPv4Network
 
 from kubedrill.errors import KubedrillError
+from kubedrill.host.docker import engine
 from kubedrill.providers.docker import bridges, guests
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import Docker
@@ -17,19 +18,21 @@ _ADVICE = {
         "another process or container has this port of the host: "
         f"stop it, or choose another hostPort; {_THEN_RETRY}"
     ),
-    r"already in use by container": (
-        f"another container has this name: rename it (docker rename), {_THEN_RETRY}"
-    ),
+    r"already in use by container": (f"another container has this name: rename it, {_THEN_RETRY}"),
     r"not a directory|directory onto a file": (
         "mount a directory on a directory, and a file on a file: see `mounts`"
     ),
     r"mounts denied|not shared from the host": (
-        f"share the mount's hostPath with Docker's VM, {_THEN_RETRY}"
+        f"share the mount's hostPath with the VM that runs the containers, {_THEN_RETRY}"
     ),
     r"invalid mount|mount point|error mounting|bind source path": (
         "check hostPath and nodePath of the node's `mounts`"
     ),
-    r"no space left": f"make room on Docker's disk (docker system df, invoke prune), {_THEN_RETRY}",
+    r"no space left": f"make room on the disk of the containers (invoke prune), {_THEN_RETRY}",
+    r"crun: write to `devices\.deny`": (
+        "with cgroup v1, crun cannot start a node a second time: "
+        'set runtime = "runc" in containers.conf, and create the cluster again'
+    ),
     r"no such image": "run: invoke build",
 }
 
@@ -73,8 +76,8 @@ def _build_move_command(docker: Docker, cluster: str, guest: str, address: str) 
             free_address = str(candidate)
             break
     return (
-        f"docker network disconnect {network} {guest} && "
-        f"docker network connect --ip {free_address} {network} {guest}"
+        f"{engine.program()} network disconnect {network} {guest} && "
+        f"{engine.program()} network connect --ip {free_address} {network} {guest}"
     )
 
 

@@ -62,7 +62,7 @@ def _try_container(docker: Docker, host_config: Mapping[str, Any]) -> str:
         raise
     except KubedrillError as error:
         reason = " ".join(error.evidence) or error.what
-        lacks_only_the_program = _MISSING_ENTRYPOINT in reason and "no such file" in reason
+        lacks_only_the_program = _MISSING_ENTRYPOINT in reason and "no such file" in reason.lower()
         return "" if lacks_only_the_program else reason
     return ""
 

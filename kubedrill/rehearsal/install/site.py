@@ -14,6 +14,7 @@ from kubedrill.clusters.container_images import load, loaded_images
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.faults.errors import Unsupported
+from kubedrill.host.docker import engine
 from kubedrill.images.formats import archives
 from kubedrill.providers.base import File, Node
 from kubedrill.rehearsal.install import adjustments, admission_api, kube_proxy
@@ -272,7 +273,9 @@ def _try_to_read(
     try:
         return read(image)
     except KubedrillError as error:
-        console.say(f"Docker could not export {image}, so the nodes will pull it: {error.what}")
+        console.say(
+            f"{engine.name()} could not export {image}, so the nodes will pull it: {error.what}"
+        )
         return None
 
 

@@ -12,19 +12,11 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from kubedrill.host.cpu import CpuLog
+from kubedrill.host.docker import engine
 from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.providers.docker.docker_client import Docker
 
 CGROUPS = Path("/sys/fs/cgroup")
-# Where Docker puts a container's cgroup: with cgroup v2 alone, and in hybrid mode ("unified").
-_CGROUP_PATTERNS = (
-    "system.slice/docker-{}.scope",
-    "docker/{}",
-    "unified/system.slice/docker-{}.scope",
-    "unified/docker/{}",
-)
-# The cgroups above Docker's containers, which may have a CPU limit.
-_DOCKER_PARENT_CGROUPS = ("docker", "system.slice")
 # The counters of throttled time in cpu.stat, for cgroup v2 and v1.
 _THROTTLE_UNITS_PER_SECOND = {"throttled_usec": 1e6, "throttled_time": 1e9}
 _POLL_INTERVAL = 0.25
@@ -124,7 +116,7 @@ def find_limit_files(own_cgroups: str, cgroups: Path = CGROUPS) -> list[Path]:
     Args:
         own_cgroups: the content of /proc/self/cgroup, with lines ID:CONTROLLERS:PATH.
     """
-    groups = {Path(name) for name in _DOCKER_PARENT_CGROUPS}
+    groups = {Path(pattern).parent for pattern in engine.current().container_groups}
     for line in own_cgroups.splitlines():
         _id, _controllers, path = line.split(":", 2)
         own_group = Path(path.lstrip("/"))
@@ -139,8 +131,10 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
     """Return the files with the CPU pressure of containers."""
     files = []
     for container in container_ids:
-        for pattern in _CGROUP_PATTERNS:
-            files.append(cgroups / pattern.format(container) / "cpu.pressure")
+        for pattern in engine.current().container_groups:
+            file = Path(pattern.format(container), "cpu.pressure")
+            # In hybrid mode, cgroup v2 is mounted at "unified".
+            files += [cgroups / file, cgroups / "unified" / file]
     return [file for file in files if file.exists()]
 
 

@@ -18,7 +18,6 @@ from kubedrill.faults.model import Fault
 from kubedrill.faults.node.scheduling import Cordon
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.probes import manifest
-from kubedrill.scenario import caretaker
 from kubedrill.scenario.sampling import service_probes
 from kubedrill.terminal.console import Console
 
@@ -101,10 +100,9 @@ def test_probes_of_a_killed_measurement_are_named(
     world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], left: bool
 ) -> None:
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
-    monkeypatch.setattr(
-        caretaker, "Kube", lambda *_, **__: SimpleNamespace(items=lambda *_, **__: [{}] * left)
-    )
     world.up()
+    if left:
+        world.kubernetes.objects.append({"kind": "Pod"})
     drills.heal(Console(), "lab")
     assert ("delete --ignore-not-found secret probe-requests" in capsys.readouterr().out) is left
 

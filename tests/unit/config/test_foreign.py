@@ -159,7 +159,7 @@ class TestKind:
         assert found.settings("worker-1") == found.settings("control-plane-1")
         assert read.said[1:] == [
             (
-                "line 12: if Docker runs on this machine, "
+                "line 12: if the nodes run on this machine, "
                 "other hosts do not reach published ports (127.0.0.1)"
             ),
             "line 13: left out nodes.2.extraPortMappings.2: write a hostPort for port 30081",

@@ -91,7 +91,13 @@ NO_GO = Choice("nothing")
         ({"docker": {"Driver": "vfs"}}, False, "engine", "warn"),
         ({"docker": {"SecurityOptions": ["name=rootless"]}}, False, "engine", "fail"),
         ({"docker": {"SecurityOptions": ["name=userns"]}}, False, "engine", "fail"),
-        ({"docker": {"BuildahVersion": "1.28.2"}}, False, "engine", "warn"),
+        ({"docker": {"BuildahVersion": "1.43.1"}}, False, "engine", "ok"),
+        (
+            {"docker": {"BuildahVersion": "1", "SecurityOptions": ["name=rootless"]}},
+            False,
+            "engine",
+            "fail",
+        ),
         (
             {"docker": {"KernelVersion": "6.12.5-linuxkit", "Architecture": "aarch64"}},
             False,

@@ -64,10 +64,11 @@ def test_the_container_with_a_nodes_address_is_named() -> None:
         ("listen tcp4 127.0.0.1:8080: bind: address already in use", "hostPort"),
         (
             'Conflict. The container name "/lab-worker-1" is already in use by container "0a"',
-            "docker rename",
+            "rename it",
         ),
         ('error mounting "/a" to rootfs at "/etc/ssl": not a directory', "a file on a file"),
         ("mkdir /var/lib/docker/x: no space left on device", "make room"),
+        ("crun: write to `devices.deny`: Invalid argument", "runc"),
         ("something new", "invoke doctor"),
     ],
 )

@@ -14,6 +14,7 @@ from kubedrill.providers.docker.docker_client import Docker
 
 MISSING = frozenset({"SYS_RESOURCE"})
 READY = 'exec: "/kubedrill-trial": stat /kubedrill-trial: no such file or directory'
+READY_WITH_CRUN = "crun: executable file `/kubedrill-trial` not found: No such file or directory"
 
 
 class Picky(Docker):
@@ -39,8 +40,9 @@ class Picky(Docker):
         raise KubedrillError("refused", evidence=[self.start])
 
 
-def test_one_that_misses_only_the_program_is_willing() -> None:
-    engine = Picky(start=READY)
+@pytest.mark.parametrize("message", [READY, READY_WITH_CRUN])
+def test_one_that_misses_only_the_program_is_willing(message: str) -> None:
+    engine = Picky(start=message)
     assert trial.why_privileges_refused(engine, MISSING) == ""
     assert "SYS_RESOURCE" not in engine.asked["cap_add"]
     surroundings.require_privileged_containers(engine, MISSING)

@@ -82,7 +82,7 @@ def test_no_cluster_is_created_if_dockers_kernel_lacks_a_need(host: Host) -> Non
     assert str(caught.value).splitlines() == [
         "closing cannot run on this host",
         "    the kernel lacks inet_diag_destroy: "
-        "CONFIG_INET_DIAG_DESTROY is not set in /proc/config.gz of Docker's host",
+        "CONFIG_INET_DIAG_DESTROY is not set in /proc/config.gz of the nodes' host",
         "  -> use Docker on a host with Debian or Ubuntu: export DOCKER_HOST=ssh://USER@HOST",
     ]
     assert host.created == []

@@ -25,7 +25,7 @@ from typing import Any, TextIO
 
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import DaemonUnavailable, KubedrillError, TimedOut
-from kubedrill.host.docker import docker_check, docker_socket
+from kubedrill.host.docker import docker_check, docker_socket, engine
 from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, frames
 from kubedrill.system import connection_errors
 from kubedrill.system.shell import may_read
@@ -244,7 +244,7 @@ def _start_exec(docker: Path, container: str, exec_id: str, *, terminal: bool) -
     )
     if stream is None:
         raise KubedrillError(
-            f"Docker did not start the command in {container}", todo=["see: invoke status"]
+            f"{engine.name()} did not start the command in {container}", todo=["see: invoke status"]
         )
     return stream
 
@@ -271,13 +271,13 @@ def _create_exec(docker: Path, container: str, settings: Mapping[str, Any]) -> s
         status, response = docker_socket.call(docker, "POST", f"/containers/{container}/exec", body)
     except OSError as error:
         raise DaemonUnavailable(
-            "Docker does not respond",
+            f"{engine.name()} does not respond",
             evidence=[connection_errors.describe_cause(error)],
             todo=docker_check.suggest_how_to_start_docker(),
         ) from error
     if status != 201:
         raise KubedrillError(
-            "Docker refused the request", evidence=[str(response.get("message", status))]
+            f"{engine.name()} refused the request", evidence=[str(response.get("message", status))]
         )
     return str(response["Id"])
 

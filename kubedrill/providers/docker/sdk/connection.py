@@ -10,7 +10,7 @@ import docker
 import docker.errors
 import requests.exceptions
 
-from kubedrill.host.docker import docker_socket
+from kubedrill.host.docker import docker_socket, engine
 from kubedrill.providers.docker.sdk import logins
 from kubedrill.providers.docker.sdk.docker_errors import build_unavailable_error, translating_errors
 from kubedrill.system import dry_run
@@ -73,7 +73,7 @@ def _forbid_changes_in_dry_runs(api: Any) -> None:
 
     def request(method: str, url: str, **options: Any) -> Any:
         if method not in ("GET", "HEAD") and not _EXEC_URL.search(url):
-            dry_run.require_real_run(f"Docker's {method} {url}")
+            dry_run.require_real_run(f"{engine.name()}'s {method} {url}")
         return send(method, url, **options)
 
     api.request = request

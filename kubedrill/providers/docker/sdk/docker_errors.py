@@ -16,7 +16,7 @@ import docker.errors
 import requests.exceptions
 
 from kubedrill.errors import DaemonUnavailable, KubedrillError, NotFound
-from kubedrill.host.docker import docker_check, docker_socket
+from kubedrill.host.docker import docker_check, docker_socket, engine
 from kubedrill.system import connection_errors
 
 
@@ -43,7 +43,7 @@ def translating_errors() -> Iterator[None]:
         raise NotFound(_explanation(error)) from error
     except docker.errors.APIError as error:
         raise KubedrillError(
-            "Docker refused the request", evidence=[_explanation(error)]
+            f"{engine.name()} refused the request", evidence=[_explanation(error)]
         ) from error
     except (requests.exceptions.RequestException, docker.errors.DockerException) as error:
         raise build_unavailable_error(error) from error
@@ -61,12 +61,13 @@ def build_unavailable_error(error: Exception) -> DaemonUnavailable:
     """Return the error for a failed connection to Docker, with advice."""
     reason = connection_errors.describe_cause(error)
     if "Permission denied" in str(error) or "PermissionError" in str(error):
+        advice = [
+            "join its group (sudo usermod -aG docker $USER, then log in again), or become root"
+        ]
+        if engine.current() is engine.PODMAN:
+            advice = engine.suggest_podmans_socket()
         return DaemonUnavailable(
-            "Docker belongs to another user",
-            evidence=[reason],
-            todo=[
-                "join its group (sudo usermod -aG docker $USER, then log in again), or become root"
-            ],
+            f"{engine.name()} belongs to another user", evidence=[reason], todo=advice
         )
     # A remote daemon is reached through a local relay. If the relay failed, its error says more.
     evidence = list(docker_socket.last_connection_failure() or [reason])
@@ -74,7 +75,7 @@ def build_unavailable_error(error: Exception) -> DaemonUnavailable:
     if docker_host:
         evidence.append(f"DOCKER_HOST={docker_host}")
     return DaemonUnavailable(
-        "Docker does not respond",
+        f"{engine.name()} does not respond",
         evidence=evidence,
         todo=docker_check.suggest_how_to_start_docker(),
     )

@@ -16,7 +16,14 @@ from typing import IO, Any
 import docker.errors
 import docker.utils
 
-from kubedrill.errors import BuildFailed, DaemonUnavailable, KubedrillError, NotFound
+from kubedrill.errors import (
+    BuildFailed,
+    DaemonUnavailable,
+    KubedrillError,
+    MissingPrerequisite,
+    NotFound,
+)
+from kubedrill.host.docker import engine, podman
 from kubedrill.providers.docker.sdk import logins
 from kubedrill.providers.docker.sdk.connection import Connection
 from kubedrill.providers.docker.sdk.docker_errors import translating_errors
@@ -43,7 +50,10 @@ class ImageCalls(Connection):
     def image_names(self, tag: str) -> Sequence[str]:
         """Return all names of an image, as `docker images` shows them. `tag` may be an ID."""
         with translating_errors():
-            return list(self._api.inspect_image(tag).get("RepoTags") or ())
+            tags = self._api.inspect_image(tag).get("RepoTags") or ()
+        if engine.current() is engine.PODMAN:
+            return [name for listed in tags for name in podman.list_typed_names(listed)]
+        return list(tags)
 
     def image_digests(self, tag: str) -> Sequence[str]:
         """Return the names REPOSITORY@DIGEST that an image has in registries.
@@ -82,6 +92,11 @@ class ImageCalls(Connection):
 
     def digest_in_registry(self, tag: str) -> str:
         """Return the digest that an image's name has in its registry. Nothing is pulled."""
+        if engine.current() is engine.PODMAN:
+            raise MissingPrerequisite(
+                f"Podman's API cannot look up {tag} in its registry; nothing was changed",
+                todo=["use a file instead of a registry", "or load by digest: REPOSITORY@sha256:…"],
+            )
         login = logins.find(tag)
         try:
             with translating_errors():
@@ -97,9 +112,12 @@ class ImageCalls(Connection):
                     f"the registry has no {tag} that you can read", evidence=evidence, todo=todo
                 )
                 raise login.add_problem_to(absent) from error
-            todo = ["check the address, and Docker's proxy and insecure registries: docker info"]
+            todo = [
+                f"check the address, and {engine.name()}'s proxy and insecure registries: "
+                f"{engine.program()} info"
+            ]
             raise KubedrillError(
-                f"Docker cannot reach the registry of {tag}", evidence=evidence, todo=todo
+                f"{engine.name()} cannot reach the registry of {tag}", evidence=evidence, todo=todo
             ) from error
 
     @contextlib.contextmanager
@@ -146,9 +164,9 @@ class ImageCalls(Connection):
             )
         if not self.has_image(tag):  # Docker reports a failed import only in its messages
             raise KubedrillError(
-                f"Docker could not import {tag}",
+                f"{engine.name()} could not import {tag}",
                 evidence=str(messages).splitlines()[-3:],
-                todo=["check that there is free disk space: docker system df"],
+                todo=[f"check that there is free disk space: {engine.program()} system df"],
             )
 
     def load_image(self, archive: Iterator[bytes]) -> None:
@@ -157,9 +175,9 @@ class ImageCalls(Connection):
             for message in self._api.load_image(archive):
                 error = _error_in(message)
                 if error:
-                    todo = ["check that there is free disk space: docker system df"]
+                    todo = [f"check that there is free disk space: {engine.program()} system df"]
                     raise KubedrillError(
-                        "Docker could not load an image", evidence=[error], todo=todo
+                        f"{engine.name()} could not load an image", evidence=[error], todo=todo
                     )
 
     def _transfer(self, action: str, tag: str, login: logins.RegistryLogin) -> str:
@@ -183,7 +201,9 @@ class ImageCalls(Connection):
             for message in messages:
                 error = _error_in(message)
                 if error:
-                    raise KubedrillError(f"Docker could not {action} {tag}", evidence=[error])
+                    raise KubedrillError(
+                        f"{engine.name()} could not {action} {tag}", evidence=[error]
+                    )
                 status = str(message.get("status", ""))
                 match = _DIGEST.search(status)
                 if match:
@@ -249,7 +269,10 @@ class ImageCalls(Connection):
     def images(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Return the images with a label ('key' or 'key=value'), or all images if it is ''."""
         with translating_errors():
-            return list(self._api.images(filters={"label": label} if label else None))
+            images = list(self._api.images(filters={"label": label} if label else None))
+        for image in images:
+            image["RepoTags"] = [podman.shorten_name(tag) for tag in image.get("RepoTags") or ()]
+        return images
 
     def commit(self, name: str, tag: str, labels: Mapping[str, str]) -> None:
         """Create an image from a container, with its changed files but without its volumes."""

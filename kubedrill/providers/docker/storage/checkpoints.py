@@ -251,7 +251,7 @@ class DockerCheckpoints:
         missing += [f"no image {image}" for image in images if not self._docker.has_image(image)]
         if missing:
             raise KubedrillError(
-                f"parts of the checkpoint '{checkpoint}' were removed, perhaps by docker's prune; "
+                f"parts of the checkpoint '{checkpoint}' were removed, perhaps by a prune; "
                 "nothing was restored",
                 evidence=missing,
                 todo=[f"see the other checkpoints: invoke checkpoint --list --name {cluster}"],

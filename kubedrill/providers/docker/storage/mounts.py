@@ -17,6 +17,7 @@ from typing import Any
 
 from kubedrill.config import node_paths
 from kubedrill.errors import InvalidSpec
+from kubedrill.host.docker import engine
 from kubedrill.providers.docker import daemon_host, trial
 from kubedrill.providers.docker.docker_client import Docker
 
@@ -98,7 +99,7 @@ def _build_mount_error(
         "correct the hostPath (for an existing node: "
         "bring that path back), then run the command again"
     ]
-    where = " on Docker's host" if daemon_host.is_remote(docker) else ""
+    where = f" on {engine.name()}'s host" if daemon_host.is_remote(docker) else ""
     if missing_paths:
         todo.append(
             f"or, for a new and empty directory{where}: mkdir -p {shlex.join(missing_paths)}"
@@ -148,7 +149,8 @@ def _describe_missing_path(docker: Docker, path: str) -> str:
         return ""
     only_here = ", only on this machine" if exists_here else ""
     why_remote = daemon_host.locate(docker).why
-    return f"{path} is not available on Docker's host{only_here} ({why_remote}): {refusal}{hint}"
+    place = f"{engine.name()}'s host{only_here}"
+    return f"{path} is not available on {place} ({why_remote}): {refusal}{hint}"
 
 
 def _describe_wrong_kind(docker: Docker, mount: Mount) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.errors import KubedrillError
+from kubedrill.host.docker import engine
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPER_OF, LOST, disk
 
@@ -57,7 +58,8 @@ def copy_back(
     )
     if result.status != 0:
         raise KubedrillError(
-            f"volumes could not be copied to {node}; the Docker volume {kept} still has them",
+            f"volumes could not be copied to {node}; "
+            f"the {engine.name()} volume {kept} still has them",
             evidence=result.stderr.strip().splitlines()[-5:],
             todo=["check whether the disk is full: df -h", f"then: invoke up --name {cluster}"],
         )

@@ -1,0 +1,52 @@
+"""A message that a user of Podman can meet takes the engine's name from host/docker/engine.py."""
+
+from __future__ import annotations
+
+import ast
+import re
+from pathlib import Path
+
+import pytest
+
+from kubedrill.system import paths
+
+pytestmark = pytest.mark.thorough
+PACKAGE = paths.repository() / "kubedrill"
+NAMES_DOCKER = re.compile(r"\bDocker\b(?! Desktop| or Podman)|\bdocker [a-z]+ ")
+# Modules that speak of Docker itself: its daemon, contexts and files, or a peer that needs it.
+ABOUT_DOCKER = {
+    "_compat/clusters.py",
+    "bench/kind/config.py",
+    "cli/tasks/host.py",
+    "clusters/container_images/shared_images.py",
+    "config/foreign/k3d.py",
+    "faults/node/nodes.py",
+    "host/docker/docker_check.py",
+    "host/docker/dockerd.py",
+    "host/docker/relay.py",
+    "host/prerequisites.py",
+    "host/setup.py",
+    "images/formats/archives.py",
+    "kube/subnets.py",
+    "providers/docker/sdk/logins.py",
+    "results/stored_words.py",
+    "scenario/support.py",
+}
+
+
+def list_sentences(file: Path) -> list[str]:
+    """Return the strings of several words in a module, without docstrings."""
+    nodes = list(ast.walk(ast.parse(file.read_text())))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    constants = [
+        node for node in nodes if isinstance(node, ast.Constant) and node not in docstrings
+    ]
+    return [node.value for node in constants if isinstance(node.value, str) and " " in node.value]
+
+
+def test_only_messages_about_docker_name_it() -> None:
+    naming_docker = set()
+    for file in PACKAGE.rglob("*.py"):
+        if any(NAMES_DOCKER.search(sentence) for sentence in list_sentences(file)):
+            naming_docker.add(str(file.relative_to(PACKAGE)))
+    assert naming_docker == ABOUT_DOCKER
