@@ -20,10 +20,12 @@ FOR_STOCK_KERNEL = (
     Prerequisite("fakeroot", "keeps the owners of files", programs=("fakeroot",)),
     Prerequisite("e2fsprogs", "writes the disk", programs=("mke2fs",)),
 )
-FOR_SECOND_DOCKER = (
+FOR_SECOND_ENGINE = (
     Prerequisite("runc", "starts containers", programs=("runc",)),
     Prerequisite("iptables", "publishes their ports", programs=("iptables",)),
+    Prerequisite("nftables", "is the firewall of Podman and of Docker 29", programs=("nft",)),
     Prerequisite("iproute2", "enables the loopback interface", programs=("ip",)),
+    Prerequisite("slirp4netns", "connects the namespaces", programs=("slirp4netns",)),
     Prerequisite("procps", "finds process 1 of the namespaces", programs=("pgrep",)),
 )
 FOR_COMPLETION = (

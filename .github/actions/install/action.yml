@@ -19,8 +19,8 @@ runs:
         FOR_RUNC: gcc libseccomp-dev pkg-config
         # tests/host_packages.py says what each is for.
         FOR_TESTS: >-
-          debian-archive-keyring e2fsprogs fakeroot fish iproute2 iptables mmdebstrap procps
-          qemu-system-x86 uidmap zsh
+          debian-archive-keyring e2fsprogs fakeroot fish iproute2 iptables mmdebstrap nftables
+          procps qemu-system-x86 slirp4netns uidmap zsh
       run: |
         apt=(sudo DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120 -o Acquire::Retries=3)
         read -ra packages <<<"$FOR_RUNC $FOR_TESTS"

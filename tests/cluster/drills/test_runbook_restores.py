@@ -4,17 +4,20 @@ and each mistake in it fails with its own cause.
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
 from runbook_runs import EXAMPLES, change_example, run_drill
 from verdicts import demand
 
+from kubedrill.config import versions
 from kubedrill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 EXAMPLE = "restore-etcd.yml"
 ONE_PLANE = ("--setting", "controlPlanes=1")
+NEWEST = ("--setting", f"kubernetes={versions.newest_minor()}")
 BREAKS_OFF = """\
 #!/bin/bash
 set -e
@@ -48,6 +51,17 @@ def test_an_outdated_restore_passes_with_warnings(tmp_path: Path) -> None:
     demand(run, "passed")
     assert any("lowered etcd's revision" in note for note in run.notes)
     assert any("3.6 has removed it" in note for note in run.notes)
+
+
+def test_the_newest_etcd_is_restored_by_the_example() -> None:
+    demand(restore(EXAMPLES / EXAMPLE, *NEWEST), "passed")
+
+
+def test_the_newest_etcd_has_no_etcdctl_that_restores(tmp_path: Path) -> None:
+    change = ("etcdutl snapshot restore", "etcdctl snapshot restore")
+    run = restore(change_example(EXAMPLE, tmp_path, change), *ONE_PLANE, *NEWEST)
+    demand(run, "inconclusive")
+    assert re.search(r"etcdctl 3\.7\.\d+ no longer has `snapshot restore`", run.reason)
 
 
 def test_an_unused_directory_fails(tmp_path: Path) -> None:
