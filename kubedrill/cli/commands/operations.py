@@ -214,6 +214,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
             if not registry:
                 loaded_images.remove_replaced(platform.provider, target, console)
                 _warn_of_latest_tag(console, archive.names)
+                _warn_of_podmans_prefix(console, image, archive.names)
 
 
 def _warn_of_wrong_digests(console: Console, image: str, names: Iterable[str]) -> None:
@@ -232,6 +233,13 @@ def _provide_source(
     if spare_image:
         return spare_images.build_archive(spare_image, target.spec.kubernetes, console.say)
     return contextlib.nullcontext(image)
+
+
+def _warn_of_podmans_prefix(console: Console, image: str, image_names: Iterable[str]) -> None:
+    for name in image_names:
+        short_name = name.removeprefix("localhost/")
+        if name not in (short_name, image):
+            console.line(f"pods must say {name}; or load it again with --as {short_name}")
 
 
 def _warn_of_latest_tag(console: Console, image_names: Iterable[str]) -> None:

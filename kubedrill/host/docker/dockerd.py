@@ -143,8 +143,7 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
     """
     if engine.current() is engine.PODMAN:
         raise MissingPrerequisite(
-            "Podman has no daemon that kubedrill could stop: its containers run on their own",
-            todo=["to stop and start all nodes: invoke scenario cold-restart"],
+            "this host has Podman, which has no daemon to stop; run: invoke scenario cold-restart"
         )
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
     pid = capabilities.pid_from(file)

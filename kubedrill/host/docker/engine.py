@@ -66,8 +66,11 @@ def program() -> str:
 
 def suggest_podmans_socket() -> list[str]:
     """Return the advice that leads to the Podman of root, from wherever this process points."""
+    state = docker_socket.ping(podman.SOCKET)
+    # A closed directory forbids the socket even if there is none.
+    is_visible = os.access(podman.SOCKET, os.F_OK)
     advice = podman.suggest_socket(
-        is_served=docker_socket.ping(podman.SOCKET) == "answers",
+        is_served=state != "silent" and is_visible,
         root=facts.is_root(),
         systemd=facts.systemd_runs(),
     )

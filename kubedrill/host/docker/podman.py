@@ -38,8 +38,8 @@ def suggest_socket(*, is_served: bool, root: bool, systemd: bool) -> list[str]:
     if not is_served and systemd:
         advice.append(f"start its socket: {sudo}systemctl enable --now podman.socket")
     elif not is_served:
-        serve = f"mkdir -p {SOCKET.parent} && setsid --fork podman system service --time 0"
-        advice.append(f"start its socket: {sudo}sh -c '{serve}'")
+        serve = "setsid --fork podman system service --time 0 >/var/log/podman.log 2>&1"
+        advice.append(f"start its socket: {sudo}sh -c 'mkdir -p {SOCKET.parent} && {serve}'")
     if not root:
         advice.append(
             "take the socket until the next boot; it is as powerful as root: "

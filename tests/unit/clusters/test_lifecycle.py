@@ -380,6 +380,7 @@ class TestTasks:
             ("docker.io/library/nginx:latest", False, "into every node of lab"),
             ("docker.io/library/nginx:latest", True, "into the registry of lab"),
             ("quay.io/me/app:2", False, "into every node of lab"),
+            ("localhost/app:2", False, "into every node of lab"),
         ],
     )
     def test_a_loaded_image_is_named_as_pods_find_it(
@@ -408,6 +409,7 @@ class TestTasks:
         assert ("imagePullPolicy: IfNotPresent" in printed) == (
             name.endswith(":latest") and not to_registry
         )
+        assert ("again with --as app:2" in printed) == name.startswith("localhost/")
 
     @pytest.mark.parametrize(
         ("off", "back"), [(operations.stop, "start"), (operations.pause, "resume")]

@@ -101,7 +101,9 @@ def test_ports_of_kind_are_open_to_other_computers(address: str, told: bool) -> 
     _, said = read(f"{KIND}nodes:\n- extraPortMappings:\n{ports}")
     assert (
         said
-        == ["if the nodes run on this machine, other hosts do not reach published ports (127.0.0.1)"]
+        == [
+            "if the nodes run on this machine, other hosts do not reach published ports (127.0.0.1)"
+        ]
         * told
     )
 

@@ -141,7 +141,7 @@ def test_an_ordinary_user_is_told_to_start_the_socket_and_take_it() -> None:
 
 def test_without_systemd_root_is_told_to_run_the_service() -> None:
     (start,) = podman.suggest_socket(is_served=False, root=True, systemd=False)
-    assert "podman system service --time 0" in start
+    assert "podman system service --time 0 >" in start
     assert "sudo" not in start
 
 
@@ -229,7 +229,9 @@ def test_the_waits_of_its_containers_are_measured(group: str, tmp_path: Path) ->
 
 @pytest.mark.usefixtures("server")
 def test_it_has_no_daemon_to_stop() -> None:
-    with pytest.raises(MissingPrerequisite, match="Podman has no daemon"):
+    with pytest.raises(
+        MissingPrerequisite, match="no daemon to stop; run: invoke scenario cold-restart"
+    ):
         dockerd.find_own_docker()
 
 

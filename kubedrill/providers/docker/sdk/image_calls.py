@@ -95,7 +95,7 @@ class ImageCalls(Connection):
         if engine.current() is engine.PODMAN:
             raise MissingPrerequisite(
                 f"Podman's API cannot look up {tag} in its registry; nothing was changed",
-                todo=["use a file instead of a registry", "or load by digest: REPOSITORY@sha256:…"],
+                todo=["use a file instead of a registry"],
             )
         login = logins.find(tag)
         try:
