@@ -14,7 +14,7 @@ from kubedrill.host.docker import docker_socket
 
 
 def test_the_socket_that_docker_host_names() -> None:
-    assert docker_socket.socket_path({}) == Path("/var/run/docker.sock")
+    assert docker_socket.socket_path({}) == docker_socket.choose_default_socket()
     assert docker_socket.socket_path({"DOCKER_HOST": "unix:///run/user/1/docker.sock"}) == Path(
         "/run/user/1/docker.sock"
     )

@@ -393,7 +393,6 @@ def test_a_dockerd_is_told_to_end_and_waited_for(
     sent: list[tuple[int, int]] = []
     file = tmp_path / "docker.pid"
     file.write_text("4711\n")
-    monkeypatch.delenv("DOCKER_HOST", raising=False)
     monkeypatch.setattr(os, "kill", lambda pid, number: sent.append((pid, number)))
     monkeypatch.setattr(
         capabilities, "process_name", lambda pid: None if sent and ends else "dockerd"
