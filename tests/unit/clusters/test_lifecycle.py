@@ -59,8 +59,10 @@ class TestOrder:
         silent = {"lab-control-plane-2"}
 
         def answer(node: FakeNode, call: Call) -> Result | None:
-            if "2381" not in call.line or node.name not in silent:
+            if "2381" not in call.line:
                 return None
+            if node.name not in silent:
+                return Result(0, "", "")
             world.clock.skip(10)
             return Result(7, "", "")
 
