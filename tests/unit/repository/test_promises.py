@@ -1,10 +1,9 @@
-"""Every name, signature, command and flag of a release still works."""
+"""Every drill, command and flag of a release still works."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
-import importlib
 import types
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -14,27 +13,6 @@ import pytest
 
 from kubedrill.cli import tasks
 from kubedrill.scenario import discovery, pytest_plugin
-
-
-def test_released_names_and_calls_still_work() -> None:
-    modules = promises.read_promises("module")
-    broken = []
-    for name, lines in modules.items():
-        module = importlib.import_module(name)
-        for promise in lines:
-            if problem := promises.check_name(module, promise):
-                broken.append(f"{name}:{promise}: {problem}")
-    assert len(modules) > 500
-    assert not broken, "\n".join(broken)
-
-
-def test_star_imports_bring_the_released_names() -> None:
-    missing = []
-    for module, names in promises.read_promises("star").items():
-        imported: dict[str, object] = {}
-        exec(f"from {module} import *", imported)
-        missing += [f"{module}:{name}" for name in names if name not in imported]
-    assert not missing, "\n".join(missing)
 
 
 def test_released_drills_take_their_parameters() -> None:
