@@ -16,7 +16,13 @@ from kubedrill.bootstrap import bare_nodes, init_phases, kubeadm_config, node_sp
 from kubedrill.bootstrap.context import KUBEADM_SECONDS, BringUpContext
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
 from kubedrill.bootstrap.repair import deleted_nodes, losses
-from kubedrill.bootstrap.steps import before_joins, node_boot, plugin_readiness, user_settings
+from kubedrill.bootstrap.steps import (
+    before_joins,
+    confinement,
+    node_boot,
+    plugin_readiness,
+    user_settings,
+)
 from kubedrill.bootstrap.steps.first_control_plane import (
     FirstControlPlane,
     StartingCluster,
@@ -523,9 +529,12 @@ class BringUp:
         name = kubeadm_config.node_name(self.spec, key)
         existing_node = self.existing.get(name) or self.reset.get(name)
         if existing_node:
-            return node_boot.start_node(self._context, existing_node)
-        published_port = self.api_port if self.api_host == "127.0.0.1" else None
-        return node_boot.create_node(self._context, key, self.images, published_port)
+            node = node_boot.start_node(self._context, existing_node)
+        else:
+            published_port = self.api_port if self.api_host == "127.0.0.1" else None
+            node = node_boot.create_node(self._context, key, self.images, published_port)
+        confinement.confine(self._context, node)
+        return node
 
     def _prepare_bare_node(self, node: Node, key: str) -> None:
         """Give a node the files, image tags and packages that kubeadm tutorials expect."""

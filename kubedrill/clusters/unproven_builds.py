@@ -30,7 +30,14 @@ def describe_settings(spec: ClusterSpec) -> str:
     settings' fault rather than the build's.
     """
     default_spec = ClusterSpec()
-    harmless_fields = {"name", "kubernetes", "pod_subnet", "service_subnet", "load_balancer"}
+    harmless_fields = {
+        "name",
+        "kubernetes",
+        "pod_subnet",
+        "service_subnet",
+        "load_balancer",
+        "reach",
+    }
     if spec.workers < default_spec.workers:
         harmless_fields.add("workers")
     defaults = default_spec.model_dump(mode="json")

@@ -39,6 +39,7 @@ from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Hopeless, KubedrillError
+from kubedrill.firewall import gaps
 from kubedrill.host import cpu
 from kubedrill.images import build
 from kubedrill.providers import record
@@ -207,6 +208,8 @@ class _UpRun:
         with self._clean_up_on_failure():
             if self.existing.is_new:
                 self._record_new_cluster(images)
+            elif self.spec.reach is not None:
+                self._record_reach()
             cluster = self._attach()
             restore_volumes = None
             if self._is_repair:
@@ -237,6 +240,7 @@ class _UpRun:
         self._warn_about_host_sysctls(cluster)
         spec_add_ons.install(self.platform, self.spec, cluster, self.existing.joined, self.console)
         self._report_open_issues(cluster)
+        self._require_confined_application(cluster.spec, cluster.nodes)
         self.user_manifests.finish(cluster)
         return cluster
 
@@ -262,6 +266,7 @@ class _UpRun:
         with dry_run.preparing(lambda: describe_plan(version=wanted_version)):
             plugin_installer = self._prepare_plugin()
             self._check_exit()
+            self._require_confined_application(self.spec, nodes=())
             remove_remains(platform.provider, self.spec.name, self.existing, self.console)
             if not self._is_repair:
                 self.spec = new_cluster.fit_to_host(platform, self.spec, self.console)
@@ -296,12 +301,17 @@ class _UpRun:
         return installer
 
     def _check_exit(self) -> None:
-        if self.spec.imported.addresses:
+        if self.spec.imported.host_digests:
             from kubedrill.application import objects
             from kubedrill.twin.running import exit_check
 
             user_objects = objects.objects(self.user_manifests.manifests)
             exit_check.require_no_source_address(self.spec, user_objects)
+
+    def _require_confined_application(self, spec: ClusterSpec, nodes: Sequence[Node]) -> None:
+        """Raise if the manifests of `--apply` could leave a cluster that should confine them."""
+        if spec.needs_confinement and self.user_manifests.has_any:
+            gaps.require_none(spec, nodes, opened=self.spec.reach or ())
 
     @contextlib.contextmanager
     def _clean_up_on_failure(self) -> Iterator[None]:
@@ -319,6 +329,14 @@ class _UpRun:
         self.spec = self.spec.with_version(node_images.version_of(images))
         unfinished: dict[Task, str] = {"install": "by hand"} if self.is_bare else {}
         new_cluster.create_network(self.platform, self.spec, images, unfinished)
+
+    def _record_reach(self) -> None:
+        """Store `reach`, which `up` may change in an existing cluster."""
+        provider = self.platform.provider
+        stored = record.load(provider, self.spec.name)
+        if stored.spec.reach != self.spec.reach and self.spec.kind.has_firewall:
+            spec = stored.spec.model_copy(update={"reach": self.spec.reach})
+            record.save(provider, stored, replace(stored, spec=spec))
 
     def _configure_bring_up(
         self, cluster: Cluster, images: NodeImages, plugin_installer: PluginInstaller | None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kubedrill.bootstrap.repair.existing import ExistingNodes
-from kubedrill.config import versions
+from kubedrill.config import reach, versions
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.terminal.console import several
@@ -32,6 +32,8 @@ def describe(
     details = [] if survey.is_new else _describe_repairs(spec, survey)
     if survey.is_new and isinstance(spec.network, NetworkPlugin):
         details.append(_describe_plugin(spec.network, spec.has_kube_proxy))
+    if spec.has_firewall:
+        details.append(f"a firewall would let it reach {reach.describe(spec.reach or ())}")
     if bare:
         details.append("it would not run kubeadm")
     elif merge:

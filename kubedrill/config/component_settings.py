@@ -34,7 +34,7 @@ ExtraVolumes = dict[str, Annotated[tuple[ExtraVolume, ...], OneOrMore, Field(str
 
 
 class Imported(Frozen):
-    """What kubedrill derived from the user's files. The last four fields are never serialized.
+    """What kubedrill derived from the user's files. The last five fields are never serialized.
 
     Args:
         is_kubeadms: whether the settings come from a kubeadm file, and thus from a real cluster.
@@ -50,6 +50,7 @@ class Imported(Frozen):
         corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.
         missing_plugin: the source's network plugin, if the twin has flannel instead.
         addresses: {address in the source: the placeholder that replaces it, or ''}.
+        host_digests: a digest of each address in the source. A saved twin has only these.
         contents: the text of each copied file, by its path on control planes.
         lines: the file and line of each kubelet and kube-proxy field, for error messages.
         unchanged: a digest of a twin's settings, if the user has changed none of them.
@@ -67,6 +68,7 @@ class Imported(Frozen):
     corefile: str = ""
     missing_plugin: str = Field(default="", alias="missingPlugin")
     addresses: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
+    host_digests: tuple[str, ...] = Field(default=(), strict=False, exclude=True, repr=False)
     contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     unchanged: str = Field(default="", exclude=True, repr=False)

@@ -34,6 +34,7 @@ class NodeKind:
         checkpoints: the whole cluster can be saved, and restored later.
         sizes: they take the settings `cpus` and `memory`.
         ipv6: they can have IPv6 addresses.
+        has_firewall: kubedrill can keep them from reaching other hosts.
     """
 
     plural: str
@@ -46,6 +47,7 @@ class NodeKind:
     checkpoints: bool = False
     sizes: bool = False
     ipv6: bool = False
+    has_firewall: bool = False
 
     elsewhere = OldName("is_pod")
     virtual = OldName("is_vm")
@@ -61,6 +63,7 @@ KINDS: Mapping[str, NodeKind] = {
         checkpoints=True,
         sizes=True,
         ipv6=True,
+        has_firewall=True,
     ),
     VMS: NodeKind("VMs", is_vm=True, upgrades=True, checkpoints=True, sizes=True),
     PODS: NodeKind("pods", is_pod=True, external_etcd=True),

@@ -43,6 +43,7 @@ from kubedrill.config.node_settings import (
     settings_of,
     size_problems,
 )
+from kubedrill.config.reach import ALL, Reach
 from kubedrill.config.value_types import MAX_NAME as MAX_NAME
 from kubedrill.config.value_types import (
     Arguments,
@@ -73,7 +74,15 @@ ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys
 # that they lack.
 _IPV6_FIELDS = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
-_NEWER_FIELDS = ("network", "zones", *_IPV6_FIELDS, "extra_volumes", "imported", "reboot_seconds")
+_NEWER_FIELDS = (
+    "network",
+    "zones",
+    *_IPV6_FIELDS,
+    "extra_volumes",
+    "imported",
+    "reboot_seconds",
+    "reach",
+)
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # The pydantic validation context for the stored settings of an existing cluster. Some checks are
@@ -240,6 +249,8 @@ class ClusterSpec(Frozen):
     reboot_seconds: Annotated[Number, AfterValidator(_at_most(MAX_REBOOT_SECONDS, "seconds"))] = (
         Field(default=20, alias="rebootSeconds")
     )
+    # The outside hosts that nodes and pods may reach. None means all, but for a twin none.
+    reach: Reach | None = None
     nodes: dict[str, NodeSettings] = Field(default_factory=dict)
     extra_volumes: ExtraVolumes = Field(default_factory=dict, alias="extraVolumes")
     # A directory of kubeadm patches. The loader reads its files into `imported`.
@@ -311,6 +322,14 @@ class ClusterSpec(Frozen):
         if family != "ipv4" and info.data.get("hollow"):
             raise ValueError(f"{family} does not go with hollow nodes, which have IPv4 alone")
         return family
+
+    @field_validator("reach")
+    @classmethod
+    def _check_reach(cls, reach: Reach | None, info: ValidationInfo) -> Reach | None:
+        kind = KINDS[info.data.get("provider", CONTAINERS)]
+        if reach is not None and ALL not in reach and not kind.has_firewall:
+            raise ValueError(f"nodes that are {kind.plural} have no firewall; write {ALL}")
+        return reach
 
     @field_validator("pod_subnet_v6", "service_subnet_v6")
     @classmethod
@@ -391,6 +410,17 @@ class ClusterSpec(Frozen):
         return self.proxy_mode != "none"
 
     @property
+    def needs_confinement(self) -> bool:
+        """Whether the cluster may reach only the hosts of `reach`."""
+        if self.reach is None:
+            return bool(self.imported.like)
+        return ALL not in self.reach
+
+    @property
+    def has_firewall(self) -> bool:
+        return self.needs_confinement and self.kind.has_firewall
+
+    @property
     def domain(self) -> str:
         """The cluster's DNS domain.
 
@@ -404,7 +434,7 @@ class ClusterSpec(Frozen):
         """Return the explicitly set settings, with their files' content, in the loader's form."""
         settings = self.model_dump(by_alias=True, exclude_unset=True)
         if "imported" in settings:
-            unstored = ("contents", "lines", "addresses", "unchanged")
+            unstored = ("contents", "lines", "addresses", "host_digests", "unchanged")
             settings["imported"] |= {key: getattr(self.imported, key) for key in unstored}
         return settings
 
@@ -520,7 +550,7 @@ class ClusterSpec(Frozen):
             # Earlier releases stored 1.37.2 as 1.37.
             if versions.parse(requested_kubelet, oldest=_ANY_VERSION) == existing_kubelet:
                 requested["nodes"][key]["kubernetes"] = existing_kubelet
-        for key in (*self.replaceable_subnets(), "loadBalancer"):
+        for key in (*self.replaceable_subnets(), "loadBalancer", "reach"):
             requested[key] = existing[key]
 
         requested["imported"] = self.imported.list_digests()

@@ -14,7 +14,7 @@ from pathlib import Path
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.endpoints import guard, node_files, passwords
+from kubedrill.endpoints import node_files, passwords
 from kubedrill.endpoints.layout import BALANCER, Host, Layout
 from kubedrill.endpoints.node_files import ARCHIVE, ENVIRONMENT, FILES, HOME
 from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES
@@ -22,6 +22,8 @@ from kubedrill.errors import USE_CONTAINERS_HINT
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import ClusterView, Command, Plan, StateIs, Together
 from kubedrill.faults.undo.steps import FaultStep
+from kubedrill.firewall import service
+from kubedrill.firewall.rules import KERNEL_NEEDS, Firewall, Purpose
 from kubedrill.kube.components.static_manifest import FRESH
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.text_files import NodeCommandRunner
@@ -113,7 +115,7 @@ class SwapEndpoint:
             inject=self._list_install_steps(hosts, balancer),
             undo=self._list_undo_steps(hosts, balancer),
             healed=(*files_are_gone, haproxy_is_active),
-            needs=tuple((balancer, need) for need in guard.KERNEL_NEEDS),
+            needs=tuple((balancer, need) for need in KERNEL_NEEDS),
         )
         return (plan,)
 
@@ -158,15 +160,10 @@ class SwapEndpoint:
         """Copy files and binaries to a node, load its firewall, and validate the configuration."""
         node = self.cluster.node(host.node)
         node.run(["mkdir", HOME])
-        allowed_addresses = [
-            *(other.address for other in self.cluster.nodes),
-            *self.layout.floating,
-        ]
-        subnet = str(self.layout.addresses.subnet)
-        firewall = guard.render_endpoint_rules(
-            allowed_addresses, subnet, self.cluster.spec.pod_subnet
-        )
-        node.write(node_files.list_files(self.layout, host, firewall))
+        if host.files:
+            spec = self.cluster.spec
+            service.install(node, Firewall(Purpose.ENDPOINT, spec, spec.reach or ()))
+        node.write(node_files.list_files(self.layout, host))
         if self.programs and host.files:
             node.send(self.programs, ARCHIVE)
             node.run(["tar", "--extract", "--file", ARCHIVE, "--directory", HOME], timeout=120)

@@ -3,7 +3,7 @@
 A set-up's files name the user's real machines. "Mapping" rewrites the addresses, ports and network
 interfaces in the files to the cluster's.
 
-Safety does not depend on this module: the firewall of guard.py blocks any address that it misses.
+Safety does not depend on this module: the firewall blocks any address that it misses.
 """
 
 from __future__ import annotations

@@ -10,9 +10,11 @@ import re
 import shlex
 from pathlib import PurePosixPath
 
-from kubedrill.endpoints import guard, syntax, vrrp
+from kubedrill.endpoints import syntax, vrrp
 from kubedrill.endpoints.layout import BALANCER, Host, Layout
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
+from kubedrill.firewall import service
+from kubedrill.firewall.rules import Purpose
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.base import File
 
@@ -100,11 +102,10 @@ def _render_nginx_settings(host: Host) -> str:
     return settings
 
 
-def list_files(layout: Layout, host: Host, firewall: str) -> list[File]:
-    """Return all files to write to a node. `firewall` is the text of its nftables rules."""
+def list_files(layout: Layout, host: Host) -> list[File]:
+    """Return all files to write to a node."""
     commands = _list_unit_commands(layout, host)
     texts = {
-        f"{HOME}/guard.nft": firewall,
         # A container may not open as many files as the maxconn of a large server needs.
         f"{HOME}/limits.cfg": "global\n    no strict-limits\n",
         f"{HOME}/prepare.sh": _render_prepare_script(layout, host),
@@ -180,10 +181,8 @@ def undo_script(layout: Layout, host: Host) -> str:
         f"systemctl daemon-reload; systemctl reset-failed haproxy {' '.join(names)} || true",
         # Run the commands that prepare.sh has recorded, the last one first.
         f"[ ! -e {HOME}/undo ] || tac {HOME}/undo | sh || true",
-        *(
-            f"nft 'add table {table}; delete table {table}'"
-            for table in (_NAT_TABLE, guard.ENDPOINT_TABLE)
-        ),
+        f"nft 'add table {_NAT_TABLE}; delete table {_NAT_TABLE}'",
+        service.build_removal_script(Purpose.ENDPOINT),
     ]
     lines += [f"ip address flush to {address}/32" for address in layout.floating]
     # Forget the redirected connections. Otherwise conntrack would keep redirecting them, and new
@@ -220,7 +219,7 @@ StandardError=inherit
 
 
 def _render_prepare_script(layout: Layout, host: Host) -> str:
-    """Return prepare.sh: it loads the firewall, and creates the users and paths that files name."""
+    """Return prepare.sh: it creates the users and paths that files name."""
     if not host.files:  # this node only redirects or routes traffic to the set-up
         return f"{_SHELL_FUNCTIONS}enable ip_forward\n"
     user = vrrp.find_script_user(syntax.parse(KEEPALIVED, host.files))
@@ -235,7 +234,7 @@ def _render_prepare_script(layout: Layout, host: Host) -> str:
     if NGINX in host.programs:
         calls += [("link", f"{HOME}/nginx/logs", f"/var/{part}/nginx") for part in ("lib", "log")]
         calls.append(("link", _PROVIDED_PATHS["mime.types"], f"{FILES}/mime.types"))
-    lines = [_SHELL_FUNCTIONS, f"nft -f {HOME}/guard.nft"]
+    lines = [_SHELL_FUNCTIONS]
     for call in dict.fromkeys(calls):
         # Skip a call with special characters, because its words are written unquoted to the undo
         # script. If the call was needed, the program will report what is missing.

@@ -13,10 +13,9 @@ from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Fault
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
-from kubedrill.providers.base import KUBERNETES_ROLES, ClusterNodes
+from kubedrill.kube import ebpf
+from kubedrill.providers.base import ClusterNodes
 
-# An eBPF plugin is recognized by a network device that it creates on every node.
-_EBPF_PLUGIN_BY_DEVICE = {"cilium_host": "Cilium", "bpfin.cali": "Calico"}
 _TUNNEL_DEVICES = {"cilium_vxlan", "cilium_geneve"}
 # The rules that delay a headless Service recognize pod traffic by this bridge.
 _BRIDGE = "cni0"
@@ -25,32 +24,13 @@ _NODE_TRAFFIC_FAULTS = (Partition, PacketLoss, SlowNetwork)
 _POD_TRAFFIC_FAULTS = (DropForward, SlowService)
 
 
-def detect_ebpf_plugin(devices: Collection[str]) -> str:
-    """Return the plugin that forwards with eBPF, given the nodes' devices; '' if there is none."""
-    for device, plugin in _EBPF_PLUGIN_BY_DEVICE.items():
-        if device in devices:
-            return plugin
-    return ""
-
-
-def list_devices(cluster: ClusterNodes) -> set[str]:
-    """Return the names of the network devices of all running nodes."""
-    devices: set[str] = set()
-    for node in cluster.nodes:
-        # Load balancers and external etcd nodes run no network plugin.
-        if node.role in KUBERNETES_ROLES and node.state() == "running":
-            listing = node.run(["ls", "/sys/class/net"], show=False).stdout
-            devices.update(listing.split())
-    return devices
-
-
 def explain_bypass(fault: Fault, devices: Collection[str]) -> str:
     """Return why a fault would not affect pod traffic, or '' if it would.
 
     Args:
         devices: the names of the nodes' network devices.
     """
-    plugin = detect_ebpf_plugin(devices)
+    plugin = ebpf.detect_plugin(devices)
     if plugin and isinstance(fault, _POD_TRAFFIC_FAULTS):
         return f"{plugin} forwards the packets of pods with eBPF, past the rules of this fault"
     if plugin and isinstance(fault, _NODE_TRAFFIC_FAULTS) and _TUNNEL_DEVICES.isdisjoint(devices):
@@ -68,7 +48,7 @@ def require_effect(fault: Fault, cluster: ClusterNodes) -> None:
     """Raise FaultRefused if the plugin of a cluster would bypass a fault."""
     if not isinstance(fault, (*_NODE_TRAFFIC_FAULTS, *_POD_TRAFFIC_FAULTS)):
         return
-    reason = explain_bypass(fault, list_devices(cluster))
+    reason = explain_bypass(fault, ebpf.list_devices(cluster.nodes))
     if reason:
         todo = ["choose a drill that kills, freezes or drains nodes"]
         raise FaultRefused(f"{reason} ({fault.name})", todo=todo)

@@ -23,6 +23,11 @@ else:
     from yaml import CSafeDumper as SafeDumper
 
 API_PORT = 6443
+# The name by which pods and nodes reach the user's machine.
+HOST_DNS_NAME = "host.kubedrill.internal"
+# If Docker runs in a VM, the nodes' gateway is that VM, not the user's machine. Docker Desktop and
+# similar products provide this name for the real host.
+DESKTOP_HOST_NAME = "host.docker.internal"
 FLANNEL_NAMESPACE = "kube-flannel"
 # Namespace labels that allow privileged pods, whatever the cluster's Pod Security default is.
 PRIVILEGED = {"pod-security.kubernetes.io/enforce": "privileged"}

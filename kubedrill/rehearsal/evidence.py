@@ -21,6 +21,7 @@ from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.judge.verdict import Ending
 from kubedrill.rehearsal.event_kinds import EventKind
 from kubedrill.results import old_rehearsals
+from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.run import Cause, Cell, Requirement, Verdict
 
 FILE = "rehearsal.json"
@@ -438,6 +439,7 @@ class Evidence:
     doubts: tuple[str, ...] = ()
     later_runs: tuple[RunOutcome, ...] = ()
     pass_doubts: tuple[str, ...] = ()
+    blocked: tuple[BlockedTarget, ...] = ()
 
 
 def save(evidence: Evidence, directory: Path) -> None:

@@ -197,6 +197,7 @@ def _install_play_and_judge(
             measured.ending,
             measured.doubts,
             pass_doubts=measured.pass_doubts,
+            blocked=measured.blocked,
         )
         run = verdict.judge(measured.run, measured.samples, evidence)  # 4. judge
         result = result_files.save_run(measured, run, evidence, site.console)  # 5. report

@@ -40,6 +40,7 @@ PACKAGES = "packages"
 _SUBNETS = ("pod_subnet", "service_subnet", "pod_subnet_v6", "service_subnet_v6")
 _IGNORED_SETTINGS = {
     "name",
+    "reach",
     "kubernetes",
     "control_planes",
     "workers",

@@ -200,8 +200,8 @@ class RunOmission:
     Args:
         kind: 'edit' is a hand edit of the source that the twin lacks, and that an upgrade drops.
             'unread' is a part of the source with such edits that could not be read. 'setting' is
-            any other difference from the user's cluster or file. 'connection' is one of the
-            runbook's that the firewall blocked, and 'node-traffic' one of the nodes' own.
+            any other difference from the user's cluster or file. 'connection' is one that the
+            firewall blocked, and 'node-traffic' one of the nodes' own beside a runbook.
             'record' is a node's record of the runbook's work that could not be read. 'limit' is
             some of the nodes of one role, which the runbook's `--limit` left out. 'sourced' is a
             file that a script has tried to source, and did not get.

@@ -5,8 +5,9 @@ Start with `runbook.py`, which parses the flags, then `loading.py` and `jump_hos
 Terms:
 
 - jump host: the container in the cluster's network from which the runbook runs.
-- guard: the firewall, on the jump host and on each node, that lets no traffic leave the cluster.
-- lookout: a service on each of these that logs what the guard blocks, and for which program.
+- guard: a script that keeps each node from the host's kernel and devices.
+- lookout: a service on the jump host and on each node that logs for which program the firewall
+  blocks a name or an address.
 - witness: a service on each node that logs boots, and the starts and ends of processes.
 - task log: the log of when each Ansible task or script line began.
 - work: an upgrade, a package installation or an etcd restore. A runbook that does such work cannot

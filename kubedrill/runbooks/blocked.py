@@ -1,23 +1,22 @@
-"""Read what the guard has blocked on a machine, and tell the runbook's from the nodes' own."""
+"""Read what the firewall has blocked on a machine, and tell the runbook's from the nodes' own."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from kubedrill.endpoints import guard
+from kubedrill.firewall import blocked
+from kubedrill.firewall.blocked import Attempt
+from kubedrill.firewall.rules import DOCKER_RESOLVER, Purpose
 from kubedrill.providers.base import Node
+from kubedrill.results.blocked import format_target
 from kubedrill.results.run import RunOmission
 from kubedrill.runbooks.preparation import HOME
 
 # How messages name the jump host.
 JUMP_HOST = "the runbook"
-# `blocked` has the elements that the set had before each reboot.
-_READ_SCRIPT = f"""\
-cat {HOME}/lookout.log {HOME}/blocked
-sed 's/#.*//; s/^/host /' /etc/hosts
-nft list set {guard.RUNBOOK_TABLE} blocked"""
+_READ_SCRIPT = f"cat {HOME}/lookout.log; sed 's/#.*//; s/^/host /' /etc/hosts"
 _NODES_OWN = "-"
 _REVERSE_ZONES = (".in-addr.arpa", ".ip6.arpa")
 # kubeadm asks for the latest version, and takes its own if there is no response.
@@ -32,24 +31,41 @@ class BlockedTargets(NamedTuple):
 
 
 def read(node: Node, *, is_jump_host: bool) -> BlockedTargets:
-    output = node.run(["sh", "-c", _READ_SCRIPT], check=False, show=False, timeout=30).stdout
-    return parse(output, is_jump_host=is_jump_host)
+    attempts = blocked.read(node, Purpose.RUNBOOK).attempts
+    log = node.run(["sh", "-c", _READ_SCRIPT], check=False, show=False, timeout=30).stdout
+    return attribute(attempts, log, node.address, is_jump_host=is_jump_host)
 
 
-def parse(output: str, *, is_jump_host: bool) -> BlockedTargets:
-    """Parse the output of _READ_SCRIPT. assets/lookout.py describes the lines of its log."""
-    known_names = " ".join(re.findall(r"(?m)^host (.*)", output)).lower().split()
-    # nft prints each element of the set as "ADDRESS . PORT".
-    elements = re.findall(r"([\d.]+) \. (\d+)", output)
-    refused = {_name_target(f"{address}:{port}") for address, port in elements}
-    of_runbook = set(refused) if is_jump_host else set()
-    for logged_target, owner in re.findall(r"(?m)^(?:name|address) (\S+) (\S+)$", output):
-        target = _name_target(logged_target)
-        refused.add(target)
+def attribute(
+    attempts: Sequence[Attempt], log: str, address: str, *, is_jump_host: bool
+) -> BlockedTargets:
+    """Sort what was blocked on the machine with an address by whose it was.
+
+    Args:
+        log: the output of _READ_SCRIPT. assets/lookout.py describes the lines of its log.
+    """
+    known_names = " ".join(re.findall(r"(?m)^host (.*)", log)).lower().split()
+    targets = BlockedTargets(set(), set())
+    for name, owner in re.findall(r"(?m)^name (\S+) (\S+)$", log):
         is_runbooks = is_jump_host or owner != _NODES_OWN
-        if is_runbooks and not _is_routine_lookup(target, owner, known_names):
-            of_runbook.add(target)
-    return BlockedTargets(of_runbook, refused - of_runbook)
+        is_routine = _is_routine_lookup(name, owner, known_names)
+        (targets.of_runbook if is_runbooks and not is_routine else targets.of_node).add(name)
+    for attempt in attempts:
+        is_runbooks = is_jump_host or _may_be_runbooks(attempt, log, address)
+        target = _name_target(attempt)
+        (targets.of_runbook if is_runbooks else targets.of_node).add(target)
+    return BlockedTargets(targets.of_runbook, targets.of_node - targets.of_runbook)
+
+
+def _may_be_runbooks(attempt: Attempt, log: str, node_address: str) -> bool:
+    """Return whether a node has opened a connection, and not only for its own programs.
+
+    A packet of UDP leaves no socket to look at, so it counts as the node's own.
+    """
+    target = re.escape(f"{attempt.address}:{attempt.port}")
+    owners = set(re.findall(rf"(?m)^address {target} (\S+)$", log))
+    is_from_node = attempt.source == node_address or bool(owners)
+    return attempt.protocol == "tcp" and is_from_node and owners != {_NODES_OWN}
 
 
 def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[RunOmission]:
@@ -64,9 +80,11 @@ def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[R
     return connections
 
 
-def _name_target(target: str) -> str:
-    """Give a query by TCP a name that lasts: the port of Docker's resolver is random."""
-    return guard.DOCKER_RESOLVER if target.startswith(f"{guard.DOCKER_RESOLVER}:") else target
+def _name_target(attempt: Attempt) -> str:
+    # A query by TCP needs a name that lasts, and the port of Docker's resolver is random.
+    if attempt.address == DOCKER_RESOLVER:
+        return DOCKER_RESOLVER
+    return format_target(attempt.address, attempt.port)
 
 
 def _is_routine_lookup(name: str, program: str, known_names: Collection[str]) -> bool:

@@ -10,6 +10,7 @@ from ipaddress import IPv4Network
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs
+from kubedrill.firewall import service
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker import labels
 from kubedrill.providers.docker.commands.shells import Shells
@@ -39,12 +40,12 @@ _LIVE_UNTIL_RUNBOOK_STARTS = f"touch --date='15 minutes' {_HEARTBEAT_FILE}"
 _RUN_UNTIL_HEARTBEAT_STOPS = f"""\
 {_LIVE_UNTIL_RUNBOOK_STARTS}
 while [ -n "$(find {_HEARTBEAT_FILE} -newermt '60 seconds ago')" ]; do sleep 5; done"""
-# Loads the firewall, starts the lookout, links the cluster's binaries, and creates an ssh key. The
-# script's argument is the directory of the store.
+# Starts the lookout, links the cluster's binaries, and creates an ssh key. The script's arguments
+# are the directory of the store, and the lookout's mode.
 _SETUP_SCRIPT = f"""\
 set -e; cd {HOME}
-nft -f guard.nft; cat hosts >>/etc/hosts
-python3 -I {preparation.LOOKOUT} jump-host </dev/null >/dev/null 2>&1
+cat hosts >>/etc/hosts
+python3 -I {preparation.LOOKOUT} jump-host "$2" </dev/null >/dev/null 2>&1
 for program in "$1"/bin/* "$1"/containerd/snapshots/*/fs/usr/local/bin/etcd[cu]tl; do
     [ ! -e "$program" ] || [ -e "/usr/bin/${{program##*/}}" ] || ln -s "$program" /usr/bin/
 done
@@ -138,8 +139,11 @@ class JumpHost:
             File(f"{_PLUGINS}/{_CALLBACK}", read_asset(_CALLBACK)),
             File("/etc/ssh/ssh_config", _SSH_CONFIG),
         ]
+        spec = self._cluster.spec
+        service.load_once(self.node, preparation.build_firewall(spec))
         self.node.write([*preparation.list_guard_files(self._cluster, other_names), *files])
-        self.node.run(["sh", "-c", _SETUP_SCRIPT, "sh", store], timeout=self._cluster.limit(120))
+        command = ["sh", "-c", _SETUP_SCRIPT, "sh", store, preparation.choose_lookout_mode(spec)]
+        self.node.run(command, timeout=self._cluster.limit(120))
 
     def remove(self) -> None:
         """Remove the container, which ends the runbook and deletes its files."""

@@ -1,7 +1,7 @@
 """Prepare the nodes of a test cluster for a user's runbook, and inspect them afterwards.
 
 A runbook expects ordinary servers, so each node gets sshd, Python and sudo. None of this is ever
-undone, nor is the guard: a runbook may leave timers or pods that would reach production later.
+undone, nor is the firewall: a runbook may leave timers or pods that would reach production later.
 """
 
 from __future__ import annotations
@@ -10,16 +10,16 @@ import contextlib
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from ipaddress import IPv4Network
 from pathlib import Path
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.endpoints import guard, programs
+from kubedrill.endpoints import programs
 from kubedrill.errors import USE_CONTAINERS_HINT, KubedrillError
-from kubedrill.faults import bypass
 from kubedrill.faults.errors import FaultRefused
+from kubedrill.firewall import gaps, service
+from kubedrill.firewall.rules import Firewall, Purpose
 from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import File, Node
 from kubedrill.runbooks import scheduled_jobs
@@ -62,16 +62,15 @@ _WATCHED_PROGRAMS = {
     "etcd": ("containerd", "kubelet", "etcd"),
 }
 _PREPARING_SCRIPTS = ("prepare.sh", "register_packages.sh", "log_calls.sh")
-_GUARD_SCRIPTS = ("guard.sh", "keep_rules.sh", "try_rules.sh")
+_GUARD_SCRIPTS = ("guard.sh", "try_rules.sh")
 _GUARD_UNIT = f"""\
 [Unit]
 DefaultDependencies=no
-Before=sysinit.target shutdown.target
-Conflicts=shutdown.target
+Before=sysinit.target
 [Service]
-ExecStartPre=/bin/sh {HOME}/guard.sh
-ExecStart=/bin/sh {HOME}/keep_rules.sh {guard.RUNBOOK_TABLE}
-ExecStop=-/bin/sh -c 'nft list set {guard.RUNBOOK_TABLE} blocked >>{HOME}/blocked'
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh {HOME}/guard.sh
 [Install]
 RequiredBy=sysinit.target
 """
@@ -92,7 +91,7 @@ DefaultDependencies=no
 Before=ssh.service
 [Service]
 Type=forking
-ExecStart=/usr/bin/python3 -I {HOME}/{LOOKOUT} node
+ExecStart=/usr/bin/python3 -I {HOME}/{LOOKOUT} node {{mode}}
 Restart=always
 [Install]
 WantedBy=sysinit.target
@@ -112,7 +111,6 @@ Alias=sshd.service
 """
 _CONFIG_FILES = {
     f"{_UNIT_DIRECTORY}/ssh.service": _SSH_UNIT,
-    f"{_UNIT_DIRECTORY}/kubedrill-lookout.service": _LOOKOUT_UNIT,
     f"{HOME}/sshd_config": f"HostKey {HOME}/key\nAuthorizedKeysFile {HOME}/key.pub\n"
     "PasswordAuthentication no\nKbdInteractiveAuthentication no\nSubsystem sftp internal-sftp\n",
     # Turn off sudo's logging: reports include the journal, and a runbook's commands may hold
@@ -151,27 +149,30 @@ def list_servers(cluster: Cluster) -> list[Node]:
     return [node for node in cluster.nodes if node.role in _WATCHED_PROGRAMS]
 
 
+def build_firewall(spec: ClusterSpec) -> Firewall:
+    return Firewall(Purpose.RUNBOOK, spec, spec.reach or ())
+
+
+def choose_lookout_mode(spec: ClusterSpec) -> str:
+    """Return the lookout's second argument: whether it refuses all names."""
+    return "sealed" if build_firewall(spec).is_sealed else "resolving"
+
+
 def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[File]:
-    """Return the files with the firewall rules, the entries for /etc/hosts, and the lookout.
+    """Return the files with the entries for /etc/hosts, and the lookout.
 
     Args:
         other_names: entries besides the nodes, as {name: IP address}.
     """
-    subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
     addresses = {node.name: node.address for node in cluster.nodes} | dict(other_names)
     hosts = "".join(f"{address} {name}\n" for name, address in addresses.items())
-    rules = guard.render_runbook_rules(subnet, cluster.spec.pod_subnet, cluster.spec.service_subnet)
-    return [
-        File(f"{HOME}/guard.nft", rules),
-        File(f"{HOME}/hosts", hosts),
-        File(f"{HOME}/{LOOKOUT}", read_asset(LOOKOUT)),
-    ]
+    return [File(f"{HOME}/hosts", hosts), File(f"{HOME}/{LOOKOUT}", read_asset(LOOKOUT))]
 
 
 def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) -> None:
-    """Start the guard on every node, and enable it at boot.
+    """Start the firewall and the guard on every node, and enable them at boot.
 
-    Raise FaultRefused if traffic could get past it. `other_names` is as in `list_guard_files`.
+    Raise FaultRefused if traffic could get past them. `other_names` is as in `list_guard_files`.
     """
     _require_guardable(cluster)
     files = [
@@ -185,13 +186,9 @@ def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) 
 
 def _require_guardable(cluster: Cluster) -> None:
     """Raise FaultRefused if the network plugin or the nodes of a cluster do not suit a runbook."""
-    # An eBPF network plugin can bypass the firewall. Its network devices give it away.
-    devices = () if cluster.spec.has_flannel else bypass.list_devices(cluster)
-    plugin = bypass.detect_ebpf_plugin(devices)
-    if plugin:
-        message = (
-            f"{plugin} can forward the packets of pods past the firewall that confines a runbook"
-        )
+    gap = gaps.find_gap(cluster.spec, cluster.nodes)
+    if gap:
+        message = f"{gap} that confines a runbook"
         raise FaultRefused(message, todo=["leave out the setting network, to use flannel"])
     for node in cluster.nodes:
         file_test = node.run(["test", "-e", _LOGIND_CONFIG_FILE], check=False, show=False)
@@ -203,16 +200,20 @@ def _require_guardable(cluster: Cluster) -> None:
 
 
 def _start_guard(cluster: Cluster, files: Sequence[File], node: Node) -> None:
-    """Install and start the guard on one node, and test it."""
+    """Install and start the firewall and the guard on one node, and test the firewall."""
+    firewall = build_firewall(cluster.spec)
+    service.install(node, firewall)
     node.write(files)
-    script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
+    script = f"systemctl --quiet enable kubedrill-guard && sh {HOME}/guard.sh"
     node.run(["sh", "-c", script], timeout=cluster.limit(60))
     # Flush the firewall on purpose, and check that its rules come back.
-    trial = ["sh", f"{HOME}/try_rules.sh", *guard.RUNBOOK_TABLE.split()]
+    unit = service.name_unit(firewall.purpose)
+    rules = service.locate_rules(firewall.purpose)
+    trial = ["sh", f"{HOME}/try_rules.sh", unit, rules, firewall.purpose.table]
     if node.run(trial, check=False, timeout=cluster.limit(60)).status != 0:
         raise FaultRefused(
             f"the firewall of {node.name} does not return after a flush, so no runbook starts",
-            todo=[f"see why: invoke exec {node.name} 'journalctl --unit kubedrill-guard'"],
+            todo=[f"see why: invoke exec {node.name} 'journalctl --unit {unit}'"],
         )
 
 
@@ -228,6 +229,8 @@ def prepare_servers(
     """
     files = [File(path, text) for path, text in _CONFIG_FILES.items()]
     files += [File(f"{HOME}/{name}", read_asset(name)) for name in (*_PREPARING_SCRIPTS, _WITNESS)]
+    lookout_unit = _LOOKOUT_UNIT.format(mode=choose_lookout_mode(cluster.spec))
+    files.append(File(f"{_UNIT_DIRECTORY}/kubedrill-lookout.service", lookout_unit))
     files.append(File("/usr/local/bin/hostname", read_asset("hostname.sh"), 0o755))
     for name, text in secrets.items():
         files.append(File(f"{HOME}/{name}", text, 0o644 if name == "key.pub" else 0o600))
@@ -248,6 +251,8 @@ def prepare_servers(
         node.send(archive, f"{HOME}/programs.tar")
         node.run(register, timeout=cluster.limit(120))
         node.run(["sh", f"{HOME}/prepare.sh", *users], timeout=cluster.limit(120))
+        # Only from now on does the lookout tell whose a connection is.
+        node.run(["sh", "-c", service.build_reset_script(Purpose.RUNBOOK)], timeout=60)
 
     parallel.each(prepare_server, list_servers(cluster))
 

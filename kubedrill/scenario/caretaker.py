@@ -14,6 +14,7 @@ from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
+from kubedrill.config import reach
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import TimeAndLoad
@@ -65,7 +66,7 @@ class Caretaker:
     def settings(self) -> Mapping[str, Any]:
         """Return the cluster's settings for the report."""
         spec = self.cluster.spec
-        settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported"})
+        settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported", "reach"})
         if not spec.extra_volumes:
             del settings["extraVolumes"]
         if isinstance(spec.network, NetworkPlugin):
@@ -128,6 +129,8 @@ class Caretaker:
         """Report how the cluster differs from the settings that the user has imported."""
         spec = self.cluster.spec
         lab.omissions.extend(omissions.list_all(spec))
+        if spec.has_firewall or spec.reach:
+            lab.fact("nodes and pods reach", reach.describe(spec.reach or ()))
         if spec.imported.changes:
             lab.fact("left out of your settings, or changed", "\n".join(spec.imported.changes))
         edits = twin_edits.describe_edits(spec.imported, spec.node_keys())

@@ -12,12 +12,13 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial, wraps
 
-from kubedrill.endpoints import causes, directory, guard, install, layout, programs
+from kubedrill.endpoints import causes, directory, install, layout, programs
 from kubedrill.endpoints.directory import SetUp
 from kubedrill.endpoints.syntax import HAPROXY
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults.injection import inject
 from kubedrill.faults.undo.journal import Journal
+from kubedrill.firewall.rules import KERNEL_NEEDS
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.providers.base import Node
 from kubedrill.scenario import Scenario
@@ -29,7 +30,7 @@ from kubedrill.system import live_line, parallel
 _START_SECONDS = 20
 _PROXY_METRICS = "http://127.0.0.1:10249/metrics"
 _SYNC_COUNT_ABOVE_ZERO = re.compile(r"kubeproxy_sync_proxy_rules_duration_seconds_count\S* [1-9]")
-_GUARD_HINT = "scripts reach only the cluster, and no name resolves; see the mapped files: --dry"
+_GUARD_HINT = "without --reach, scripts reach only the cluster; see the mapped files: --dry"
 
 
 def require_endpoint_support(drills: Sequence[Scenario], known: Sequence[Scenario]) -> None:
@@ -69,9 +70,7 @@ def with_endpoint(drill: Scenario, name: str) -> Scenario:
         with _swap_endpoint(lab, setup):
             return drill.body(lab)
 
-    return replace(
-        enlarged_drill, body=body, reuse=False, kernel=(*drill.kernel, *guard.KERNEL_NEEDS)
-    )
+    return replace(enlarged_drill, body=body, reuse=False, kernel=(*drill.kernel, *KERNEL_NEEDS))
 
 
 @contextlib.contextmanager

@@ -37,6 +37,7 @@ from kubedrill.probes import own_service
 from kubedrill.providers import speed
 from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.base import names as names
+from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.run import (
     DrillFigure,
     FaultSpan,
@@ -126,6 +127,8 @@ class Lab:
         self.spans: list[FaultSpan] = []
         self.tasks: list[Phase] = []
         self.omissions: list[RunOmission] = []
+        # None until a firewall's record has been read.
+        self.blocked_targets: list[BlockedTarget] | None = None
         self.accepted_omissions: Sequence[str] = ()
         # Words to remove from the saved logs of the nodes.
         self.secrets: set[str] = set()

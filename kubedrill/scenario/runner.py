@@ -21,6 +21,7 @@ from kubedrill.judge.verdict import (
 )
 from kubedrill.judge.words import notes
 from kubedrill.results import live
+from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.live import DrillProgress, Live
 from kubedrill.results.run import Run, RunInvocation, Sample
 from kubedrill.scenario import Scenario
@@ -109,6 +110,7 @@ class Measured:
     doubts: tuple[str, ...]
     keep: Callable[[Run], None]
     pass_doubts: tuple[str, ...] = ()
+    blocked: tuple[BlockedTarget, ...] = ()
 
 
 def run(
@@ -280,7 +282,8 @@ def _sample_and_judge(
     reasons = tuple(doubt.reason for doubt in doubts)
     pass_doubts = tuple(doubt.reason for doubt in doubts if doubt.voids_nothing)
     samples = lab.monitor.samples()
-    return Measured(judged_run, directory, samples, ending, reasons, keep, pass_doubts)
+    blocked = tuple(lab.blocked_targets or ())
+    return Measured(judged_run, directory, samples, ending, reasons, keep, pass_doubts, blocked)
 
 
 def _prepare_and_call(

@@ -18,7 +18,7 @@ from kubedrill.loading.spec_loader import merge as merge
 from kubedrill.twin.saved import twin_directory, twin_edits, twin_settings
 
 # Repeating one of these settings adds an item to a list. For all others, the last value counts.
-_LIST_SETTINGS = (("network", "values"), ("network", "manifests"))
+_LIST_SETTINGS = (("network", "values"), ("network", "manifests"), ("reach",))
 
 
 def parse(pairs: Sequence[str]) -> dict[str, Any]:
@@ -80,9 +80,10 @@ def _add_setting(
     """Return settings with one more value, at `key` and the keys below it."""
     nested: Any = value
     if (key, *subkeys) in _LIST_SETTINGS:
-        (list_name,) = subkeys
-        section = settings.get(key)
-        earlier_items = section.get(list_name, []) if isinstance(section, Mapping) else []
+        earlier_items = settings.get(key, [])
+        for subkey in subkeys:
+            is_section = isinstance(earlier_items, Mapping)
+            earlier_items = earlier_items.get(subkey, []) if is_section else []
         nested = [*earlier_items, value]
     for subkey in reversed(subkeys):
         nested = {subkey: nested}

@@ -11,12 +11,10 @@ from kubedrill.bootstrap.context import KUBEADM_SECONDS, BringUpContext
 from kubedrill.config import ipv6
 from kubedrill.errors import CommandFailed, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.network import DESKTOP_HOST_NAME, HOST_DNS_NAME
 from kubedrill.providers.base import Node
 
-HOST_DNS_NAME = "host.kubedrill.internal"
-# If Docker runs in a VM, the nodes' gateway is that VM, not the user's machine. Docker Desktop and
-# similar products provide the name host.docker.internal for the real host.
-_RESOLVE_DESKTOP_HOST = ["timeout", "2", "getent", "ahostsv4", "host.docker.internal"]
+_RESOLVE_DESKTOP_HOST = ["timeout", "2", "getent", "ahostsv4", DESKTOP_HOST_NAME]
 # Seconds in which an existing cluster must accept the new Corefile.
 _UPDATE_SECONDS = 60
 # Docker rewrites /etc/hosts whenever a container starts. A rule in this tmpfiles.d file makes

@@ -20,7 +20,7 @@ from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs as collecting
 from kubedrill.clusters.up import up as bring_up
-from kubedrill.config import spec
+from kubedrill.config import reach, spec
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import kubectl
@@ -217,6 +217,9 @@ def _print_how_to_use(console: Console, ready_cluster: Cluster) -> None:
         f"{name} is up: Kubernetes {ready_cluster.spec.version()}, {nodes}, "
         f"API at {ready_cluster.server}"
     )
+    if ready_cluster.spec.has_firewall:
+        reached = reach.describe(ready_cluster.spec.reach or ())
+        console.say(f"a firewall lets nodes and pods reach {reached}; to open a host: --reach")
     if ready_cluster.spec.network == "none":
         from kubedrill.clusters.health.status import cluster_status
 

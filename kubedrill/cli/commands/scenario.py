@@ -38,12 +38,13 @@ def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:
     require_values({"--endpoint": flags["endpoint"], "--fault": flags["fault"]})
     other_cluster = Elsewhere(*(flags[part.name] for part in fields(Elsewhere)))
     config = flags["config"]
+    opened = [f"reach={target}" for target in flags["reach"] or ()]
     return DrillRequest(
         names=tuple(flags["drill"]),
         cluster=flags["name"],
         checkpoint=flags["from_checkpoint"],
         elsewhere=choose_other_cluster(other_cluster),
-        settings=with_provider(flags["setting"], flags["provider"]),
+        settings=with_provider([*flags["setting"], *opened], flags["provider"]),
         config=expand_home(config).absolute() if config else None,
         endpoint=flags["endpoint"] or "",
         fault=flags["fault"] or "",

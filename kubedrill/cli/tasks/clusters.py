@@ -31,7 +31,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
     effect="create or repair {cluster}, and make it the current context of your kubeconfig",
     klass=MayNameCluster,
     command_may_follow=True,
-    iterable=["apply"],
+    iterable=["apply", "reach"],
     help={
         "name": "name of the cluster (default: that in --config, else $KUBEDRILL_NAME, else lab)",
         "control_planes": "1, 3 or 5 (default: 1); 3 and 5 come with a load balancer",
@@ -68,6 +68,10 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "zones": "spread the nodes of each role over this many zones: 0 to 9 (default: 0)",
         "ip_family": "ipv4 (the default), dual or ipv6",
         "apply": "apply this manifest, directory or - as soon as the API serves; repeatable",
+        "reach": (
+            "let the cluster reach only this outside: a host, an address, a network, or all "
+            "(default: all, but nothing for a twin); repeatable"
+        ),
     },
     values={
         "control_planes": "N",
@@ -81,6 +85,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "etcd": "stacked|external",
         "ip_family": "ipv4|dual|ipv6",
         "apply": "PATH",
+        "reach": "HOST",
     },
 )
 def up(
@@ -106,6 +111,7 @@ def up(
     apply: Sequence[str] | None = None,
     like: str | None = None,
     save: str | None = None,
+    reach: Sequence[str] | None = None,
 ) -> None:
     """Create or repair a cluster, and add it to your kubeconfig.
 
@@ -135,6 +141,7 @@ def up(
         "load_balancer": load_balancer or None,
         "zones": zones,
         "ip_family": ip_family,
+        "reach": reach or None,
     }
     given_settings = _select_given_settings(settings, host_context=context, host_image=image)
     if save is not None:

@@ -48,6 +48,9 @@ _WATCH_HELP = {
     "host": "host name for TLS and for the Host header",
 }
 _WATCH_PLACEHOLDERS = {"within": "LIMIT", "good": "CODES", "host": "NAME"}
+_REACH_HELP = (
+    "open the firewall to this host, address or network outside the cluster, or to all; repeatable"
+)
 _JSON_HELP = "print the result as JSON, and progress on standard error"
 
 
@@ -71,7 +74,7 @@ def _explain_event() -> str:
     ),
     effect=ByFlag("run drills", list=READS_ONLY),
     klass=DrillNames,
-    iterable=["drill", "setting", "variable", "group", "accept", *_REPEATABLE_WATCH_FLAGS],
+    iterable=["drill", "setting", "variable", "group", "accept", "reach", *_REPEATABLE_WATCH_FLAGS],
     help={
         "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
@@ -142,6 +145,7 @@ def _explain_event() -> str:
         "on_control_planes": "run the script on each control plane in turn",
         "report_output": "keep the runbook's output in the report",
         "accept": "pass despite what the run left out or blocked, by its name; repeatable",
+        "reach": _REACH_HELP,
         "delete_emptydir_data": "let drills evict pods that have files in an emptyDir",
         "provider": "nodes of a new cluster: docker (containers, the default) or vagrant (VMs)",
         "json": _JSON_HELP,
@@ -170,9 +174,10 @@ def _explain_event() -> str:
         "variable": "NAME=VALUE",
         "group": "NAME=NODES",
         "accept": "NAME",
+        "reach": "HOST",
     },
     sections={
-        "Flags": ["list", "all", "slow", "accept"],
+        "Flags": ["list", "all", "slow", "accept", "reach"],
         CLUSTER_SECTION: [
             "name",
             "fresh",
@@ -256,6 +261,7 @@ def scenario(
     accept: _Repeated = None,
     prepare: str | None = None,
     ansible: str | None = None,
+    reach: _Repeated = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -370,6 +376,7 @@ def measure(
         "from_",
         "accept",
         "set",
+        "reach",
     ],
     help={
         "filename": (
@@ -434,6 +441,7 @@ def measure(
         "accept": (
             "only warn if a worker's container is killed or crashes: killed:shop/mailer; repeatable"
         ),
+        "reach": _REACH_HELP,
         "verbose": "also print phases, and every cause, limit and note of the result",
         "json": _JSON_HELP,
     },
@@ -455,6 +463,7 @@ def measure(
         "accept": "END:WORKLOAD",
         "release_name": "NAME",
         "set": "KEY=VALUE",
+        "reach": "HOST",
     },
 )
 def rehearse(
@@ -490,6 +499,7 @@ def rehearse(
     release_name: str = "",
     real_requests: bool = False,
     json: bool = False,
+    reach: _Repeated = None,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -534,6 +544,7 @@ def rehearse(
         "set": set,
         "release_name": release_name,
         "real_requests": real_requests,
+        "reach": reach,
     }
     with document.reporting("rehearse", as_json=json) as ledger:
         loaded_settings = settings.load(config, flags)

@@ -119,7 +119,8 @@ class AddressTranslator:
 
     @cached_property
     def _source(self) -> SourceAddresses:
-        return SourceAddresses(self.production, self.domain, self.own_addresses)
+        digests = map(source_addresses.digest, self.production)
+        return SourceAddresses(digests, self.domain, self.own_addresses)
 
     def fill(self, text: str) -> str:
         """Return a text in which each placeholder is replaced by its value."""

@@ -19,6 +19,7 @@ from kubedrill.probes.own_service import UserService
 from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.install import (
     adjustments,
+    confinement,
     front_door,
     guards,
     kube_proxy,
@@ -118,8 +119,9 @@ def install(
     # `first_undo` unwinds before `undo`, which holds the slow removal of the application.
     with contextlib.ExitStack() as undo, contextlib.ExitStack() as first_undo:
         first_undo.enter_context(_acknowledging_ctrl_c(lab, leave_in_place=leave_in_place))
-        # This runs last of all, so that kube-proxy restarts while the application is removed.
         if site.is_borrowed:
+            undo.enter_context(confinement.confine(lab, plan.settings.reach))
+            # This runs after the application's removal, during which kube-proxy restarts.
             undo.callback(kube_proxy.await_restart, lab)
         applier = Applier(lab, site, undo, plan, leave_in_place=leave_in_place)
         first_undo.callback(applier.delete_webhooks)

@@ -17,7 +17,7 @@ from kubedrill.faults.errors import Unsupported
 from kubedrill.host.docker import engine
 from kubedrill.images.formats import archives
 from kubedrill.providers.base import File, Node
-from kubedrill.rehearsal.install import adjustments, admission_api, kube_proxy
+from kubedrill.rehearsal.install import adjustments, admission_api, confinement, kube_proxy
 from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers import audit_log
@@ -160,6 +160,7 @@ def _get_cluster_with_images(
         ]
         cluster = _get_cluster(pool, needs, plan)
         connections.enter_context(pool.kept_open())
+        confinement.require_possible(cluster, plan.settings.reach)
         # A dry run ends here.
         with lock_cluster(cluster.spec.name):
             dry_run.stop_before_change(
@@ -238,7 +239,12 @@ def merge_cluster_needs(plan: RehearsalPlan, *, is_borrowed: bool, kept: bool) -
     # reconnected to the API server.
     if plan.tests_controllers:
         arguments = {}
-    settings = {"workers": workers, "zones": min(MAX_ZONES, workers), "extraArgs": arguments}
+    settings = {
+        "workers": workers,
+        "zones": min(MAX_ZONES, workers),
+        "extraArgs": arguments,
+        "reach": plan.settings.reach,
+    }
     if is_borrowed:
         # An existing cluster keeps its own settings. It only needs enough workers.
         settings = {"workers": 2}

@@ -16,7 +16,7 @@ from kubedrill.judge.requirements import AWAKE
 from kubedrill.judge.words import notes
 from kubedrill.judge.words.cell_sentences import CONTROLLER, SHALLOW_KINDS
 from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
-from kubedrill.rehearsal.judge import containers, table
+from kubedrill.rehearsal.judge import blocked, containers, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
 from kubedrill.results.run import Cause, Cell, CellState, Requirement, Run, Sample
 
@@ -46,8 +46,11 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
         samples: by probe name, the result of each request.
     """
     rows = list(measure_rows(run, samples, evidence))
-    judged_cells = list(table.judge_table(rows, evidence))
+    judged_cells = [
+        blocked.excuse_cell(cell, evidence) for cell in table.judge_table(rows, evidence)
+    ]
     drill_requirements = [item for item in run.requirements if not table.belongs_to_cell(item)]
+    drill_requirements = blocked.excuse_requirements(drill_requirements, evidence)
     cell_requirements = [claim.requirement for cell in judged_cells for claim in cell.claims]
     requirements = (*drill_requirements, *cell_requirements)
     this_run = _combine_verdicts(judged_cells, drill_requirements, evidence)

@@ -11,6 +11,7 @@ from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import api_group
 from kubedrill.application.objects import Located, list_hooks
 from kubedrill.checkup.findings import Disruption
+from kubedrill.config import reach
 from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ZONES
 from kubedrill.host import facts, processor
@@ -41,6 +42,7 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
         "images": plan.images(),
         "installation": _describe_installation_steps(plan, objects),
         "adaptations": fitted.lines,
+        "what it reaches": [reach.describe(plan.settings.reach)],
         "what is tested": _describe_rows(plan),
         "release": list(_describe_release(plan.release)),
         "events": _list_event_names(plan),

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.application.sources.files import SETTINGS_FILE
-from kubedrill.config import config_file
+from kubedrill.config import config_file, reach
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.plan import controller_settings
@@ -71,6 +71,7 @@ class Settings:
     set: tuple[str, ...] = ()
     release_name: str = ""
     real_requests: bool = False
+    reach: tuple[str, ...] = ()
     clients: tuple[UserClient, ...] = ()
     reactions: tuple[UserReaction, ...] = ()
     controllers: ControllerLimits = ControllerLimits()  # noqa: RUF009
@@ -126,6 +127,10 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
     # A `--verify` flag runs in the current directory, not in that of the file.
     if flags.get("verify"):
         values["directory"] = Path()
+    try:
+        values["reach"] = reach.normalize(values.get("reach", ()))
+    except ValueError as error:
+        raise InvalidSpec(f"reach: {error}") from None
     return Settings(**values)
 
 

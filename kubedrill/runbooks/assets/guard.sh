@@ -1,8 +1,7 @@
 #!/bin/sh
-# Runs first at each boot of a node: keeps a runbook from the host's networks, kernel and devices.
+# Runs first at each boot of a node: keeps a runbook from the host's kernel and devices.
 set -eu
 cd /var/lib/kubedrill-runbook
-nft -f guard.nft
 # Docker's resolver is out of reach, and Docker writes /etc/hosts anew at each start.
 missing=$(grep -vxFf /etc/hosts hosts) && echo "$missing" >>/etc/hosts
 # kubedrill-sysctls protects /proc/sys. Services lack the capabilities for the clock and for modules.

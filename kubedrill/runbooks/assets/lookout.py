@@ -1,10 +1,11 @@
-"""Log what the guard blocks on this machine, and for which program: lookout.py node|jump-host
+"""Log for which program the firewall blocks traffic: lookout.py node|jump-host sealed|resolving
 
 A line is `name HOST OWNER` or `address ADDRESS:PORT OWNER`. The owner is the runbook's program,
 `-` if the traffic is the node's own, or `?` if a connection had ended before its owner was found.
 
-It forwards nothing, and the guard holds without it. It learns names as the machine's name server,
-which refuses every query. It learns addresses from the guard's `log` statements.
+It forwards nothing, and the firewall holds without it. If that is sealed, it learns names as the
+machine's name server, which refuses every query. It learns addresses from the sockets that wait for
+a connection, so it also logs those of nodes that are down.
 """
 
 import contextlib
@@ -25,14 +26,10 @@ _RUNBOOK_UNITS = re.compile(r"/(ssh\.service|run-[^/]+|session-[^/]+)$")
 _NODE = "-"
 _UNKNOWN = "?"
 _DNS_HEADER = 12
-# The group of `log` in endpoints/guard.py, and numbers of linux/netfilter/nfnetlink_log.h.
-_LOG_GROUP = 127
-_NETLINK_NETFILTER = 12
-_MSG_CONFIG = 0x401
-_CFG_CMD, _CFG_MODE, _CFG_QTHRESH = 1, 2, 5
-_PAYLOAD = 9
-_NETLINK_HEADERS = 20
-_PROTOCOLS = {6: "tcp", 17: "udp"}
+# The firewall lets a blocked connection wait for a second.
+_POLL_SECONDS = 0.2
+# States in /proc/net/tcp.
+_SYN_SENT = "02"
 _TIME_WAIT = "06"
 
 
@@ -67,43 +64,34 @@ def become_name_server(resolv_conf: str) -> str:
     return re.sub(r"(?m)^nameserver\s.*", f"nameserver {_NAME_SERVER[0]}", resolv_conf)
 
 
-def open_packet_log() -> socket.socket:
-    """Return a socket that gets the beginning of each packet that the guard logs, at once."""
-    settings = {
-        _CFG_CMD: b"\x01",  # bind
-        _CFG_MODE: struct.pack("!IBx", 128, 2),  # copy 128 bytes of the packet
-        _CFG_QTHRESH: struct.pack("!I", 1),
-    }
-    body = struct.pack("!xxH", _LOG_GROUP)
-    for kind, value in settings.items():
-        body += struct.pack("HH", 4 + len(value), kind) + value + bytes(-len(value) % 4)
-    packet_log = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
-    packet_log.send(struct.pack("IHHII", 16 + len(body), _MSG_CONFIG, 1, 0, 0) + body)
-    return packet_log
+def read_sockets(protocol: str) -> list[list[str]]:
+    """Return the rows of the kernel's tables of sockets."""
+    rows = []
+    for table in (_PROC / "net" / protocol, _PROC / "net" / f"{protocol}6"):
+        if table.exists():  # the kernel may lack IPv6
+            rows += [line.split() for line in table.read_text().splitlines()[1:]]
+    return rows
 
 
-def read_attempt(message: bytes) -> tuple[str, int, str]:
-    """Return the protocol, the source port and ADDRESS:PORT of a logged packet."""
-    position = _NETLINK_HEADERS
-    length, kind = struct.unpack_from("HH", message, position)
-    while kind != _PAYLOAD:
-        position += max(4, length + -length % 4)
-        length, kind = struct.unpack_from("HH", message, position)
-    packet = message[position + 4 :]
-    source_port, port = struct.unpack_from("!HH", packet, 4 * (packet[0] & 15))
-    return _PROTOCOLS[packet[9]], source_port, f"{socket.inet_ntoa(packet[16:20])}:{port}"
+def list_attempts(rows: list[list[str]]) -> set[tuple[int, str]]:
+    """Return the local port and ADDRESS:PORT of each socket that waits for a connection."""
+    attempts = set()
+    for _, local, remote, state, *_ in rows:
+        if state == _SYN_SENT:
+            address, port = remote.split(":")
+            # A socket of IPv6 has the address of IPv4 in its last word.
+            ipv4 = socket.inet_ntoa(struct.pack("=I", int(address[-8:], 16)))
+            attempts.add((int(local[-4:], 16), f"{ipv4}:{int(port, 16)}"))
+    return attempts
 
 
 def list_sockets(protocol: str, port: int) -> set[str]:
     """Return the sockets with a local port, as the links in /proc/PID/fd name them."""
-    sockets = set()
-    for table in (_PROC / "net" / protocol, _PROC / "net" / f"{protocol}6"):
-        if not table.exists():  # a kernel without IPv6
-            continue
-        for row in map(str.split, table.read_text().splitlines()[1:]):
-            if row[1].endswith(f":{port:04X}") and row[3] != _TIME_WAIT:
-                sockets.add(f"socket:[{row[9]}]")
-    return sockets
+    return {
+        f"socket:[{row[9]}]"
+        for row in read_sockets(protocol)
+        if row[1].endswith(f":{port:04X}") and row[3] != _TIME_WAIT
+    }
 
 
 def is_of_runbook(cgroups: str) -> bool:
@@ -121,8 +109,7 @@ def find_owner(protocol: str, port: int, *, is_jump_host: bool) -> str:
             is_runbooks = is_jump_host or is_of_runbook((process / "cgroup").read_text())
             if is_runbooks and sockets & _list_open_files(process):
                 return "_".join((process / "comm").read_text(errors="replace").split())
-    # The guard lets a TCP socket wait for a second. If it is gone, it may have been the runbook's.
-    # UDP has no such pause, and the pods of the host's network ask name servers with it.
+    # If a connection is gone, it may have been the runbook's.
     is_gone = not sockets & list_sockets(protocol, port)
     return _UNKNOWN if is_gone and protocol == "tcp" else _NODE
 
@@ -136,10 +123,11 @@ def _list_open_files(process: Path) -> set[str]:
 
 
 class Lookout:
-    """Handles queries and blocked packets, and logs each line once."""
+    """Handles queries and waiting connections, and logs each line once."""
 
     def __init__(self, *, is_jump_host: bool) -> None:
         self._is_jump_host = is_jump_host
+        self._attempts: set[tuple[int, str]] = set()
 
     def refuse_query(self, server: socket.socket) -> None:
         query, client = server.recvfrom(4096)
@@ -149,10 +137,12 @@ class Lookout:
         self._log(f"name {shorten(name, _RESOLV_CONF.read_text())} {owner}")
         server.sendto(build_refusal(query, question_end), client)
 
-    def log_attempt(self, packet_log: socket.socket) -> None:
-        protocol, source_port, target = read_attempt(packet_log.recv(4096))
-        owner = find_owner(protocol, source_port, is_jump_host=self._is_jump_host)
-        self._log(f"address {target} {owner}")
+    def log_new_attempts(self) -> None:
+        attempts = list_attempts(read_sockets("tcp"))
+        for source_port, target in attempts - self._attempts:
+            owner = find_owner("tcp", source_port, is_jump_host=self._is_jump_host)
+            self._log(f"address {target} {owner}")
+        self._attempts = attempts
 
     def _log(self, line: str) -> None:
         # Ask the log itself for repetitions, since it is emptied after a preparation.
@@ -162,21 +152,23 @@ class Lookout:
                 log.write(f"{line}\n")
 
 
-def main(*, is_jump_host: bool) -> None:
-    """Open the sockets, and return while a forked child serves them in the background."""
+def main(*, is_jump_host: bool, is_sealed: bool) -> None:
+    """Open the name server's socket, and return while a forked child works in the background."""
     lookout = Lookout(is_jump_host=is_jump_host)
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    server.bind(_NAME_SERVER)
-    _RESOLV_CONF.write_text(become_name_server(_RESOLV_CONF.read_text()))
-    handlers = {server: lookout.refuse_query, open_packet_log(): lookout.log_attempt}
+    if is_sealed:
+        server.bind(_NAME_SERVER)
+        _RESOLV_CONF.write_text(become_name_server(_RESOLV_CONF.read_text()))
     if os.fork() != 0:
         return
     os.setsid()
     while True:
-        for ready in select.select(list(handlers), [], [])[0]:
-            with contextlib.suppress(OSError, LookupError, struct.error):  # a malformed packet
-                handlers[ready](ready)
+        with contextlib.suppress(OSError, LookupError, struct.error):  # a malformed packet
+            if select.select([server], [], [], _POLL_SECONDS)[0]:
+                lookout.refuse_query(server)
+            if not is_jump_host:  # there, every connection is the runbook's
+                lookout.log_new_attempts()
 
 
 if __name__ == "__main__":
-    main(is_jump_host=sys.argv[1] == "jump-host")
+    main(is_jump_host=sys.argv[1] == "jump-host", is_sealed=sys.argv[2] == "sealed")

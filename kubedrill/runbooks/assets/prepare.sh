@@ -23,7 +23,7 @@ for program in kubectl kubeadm etcdctl etcdutl; do
 done
 echo '*** System restart required ***' >/run/reboot-required
 : >witness.log
-rm -f blocked lookout.log
+rm -f lookout.log
 # The runbook is not to blame for these.
 systemctl list-units --plain --no-legend --full '*.timer' 'run-*.service' >units-before
 # `shutdown` needs logind.

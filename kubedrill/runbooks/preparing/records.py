@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from kubedrill.endpoints import guard
+from kubedrill.firewall import service
+from kubedrill.firewall.rules import Purpose
 from kubedrill.providers.base import Node
 from kubedrill.runbooks.preparation import HOME
 
 _ON_EVERY_MACHINE = f"""\
 set -e; cd {HOME}
 sh log_calls.sh
-nft flush set {guard.RUNBOOK_TABLE} blocked
-rm -f blocked lookout.log
+{service.build_reset_script(Purpose.RUNBOOK)}
+rm -f lookout.log
 """
 # Ansible keeps its connections open, and a session from before would lack its user's new groups.
 _ON_JUMP_HOST = """\

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TypeVar
 
 from kubedrill.clusters.health import logs
+from kubedrill.config import reach
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge.findings import flaws, omissions
 from kubedrill.judge.findings.flaws import Flaw
@@ -110,9 +111,9 @@ class RunbookSession:
         self.output = ""
         self._work: list[Work] = []
         self._has_package_tasks = False
-        # By node, and for the jump host: the targets from which the guard has kept the runbook.
+        # By node, and for the jump host: the targets from which the firewall has kept the runbook.
         self._blocked: dict[str, list[str]] = {}
-        # By node: the targets of all other traffic that the guard has blocked.
+        # By node: the targets of all other traffic that the firewall has blocked.
         self._node_traffic: dict[str, list[str]] = {}
         # By node and kind of record: the last read failed, though the node was running.
         self._unread: set[tuple[str, str]] = set()
@@ -143,7 +144,7 @@ class RunbookSession:
         return node.removeprefix(f"{self._lab.cluster.spec.name}-")
 
     def begin(self) -> None:
-        """Validate the runbook, start the guard and the jump host, and install sshd on nodes."""
+        """Validate the runbook, start the firewall and the jump host, and install sshd on nodes."""
         lab = self._lab
         preparation.require_confinable(lab.cluster.spec)
         image = self._tools.ensure_image(self._docker, lab.say, self.runbook.ansible)
@@ -173,7 +174,8 @@ class RunbookSession:
             on_error.pop_all()
         lab.say(
             "the nodes have sshd and Python, "
-            f"and reach only each other from now on (after {lab.now() - began:.1f} s)"
+            f"and reach {reach.describe(lab.cluster.spec.reach or ())} from now on "
+            f"(after {lab.now() - began:.1f} s)"
         )
         self._note_preparation(self._loaded)
 
@@ -387,7 +389,7 @@ class RunbookSession:
         return sorted({target for targets in self._blocked.values() for target in targets})
 
     def describe_block(self) -> str:
-        """Say from what the guard has kept the runbook; '' if the user has accepted all that."""
+        """Say from what the firewall has kept the runbook; '' if the user has accepted all that."""
         unaccepted = sorted({*self.list_blocked_targets()} - {*self._lab.accepted_omissions})
         return f"the firewall kept it from {join_first_items(unaccepted)}" if unaccepted else ""
 
@@ -456,7 +458,7 @@ class RunbookSession:
     def record_histories(self) -> None:
         """Add to the run what the nodes have logged. Each reboot or stop of etcd is a fault.
 
-        The run cannot pass if the guard has blocked a connection of the runbook, or if a record
+        The run cannot pass if the firewall has blocked a connection of the runbook, or if a record
         that could show this or other harm was not read.
         """
         lab = self._lab
@@ -537,7 +539,7 @@ class RunbookSession:
             if targets:
                 sources_by_targets.setdefault(join_first_items(targets), []).append(source)
         for named_targets, sources in sources_by_targets.items():
-            text = f"the guard kept {', '.join(sources)} from: {named_targets}"
+            text = f"the firewall kept {', '.join(sources)} from: {named_targets}"
             self._lab.omissions.append(RunOmission("node-traffic", "", text))
             self._lab.note(text)
 

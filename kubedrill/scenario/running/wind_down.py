@@ -16,6 +16,7 @@ from kubedrill.judge.verdict import (
     RunDoubt,
 )
 from kubedrill.scenario.caretaker import Caretaker
+from kubedrill.scenario.checks import firewall_check
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling import probe_pod
 from kubedrill.scenario.user_services.watching import Watching
@@ -64,6 +65,7 @@ def finish(
         lab, watching, expects_samples=expects_samples, has_finished=not ending.error
     )
     doubts += map(RunDoubt.of_pass, unused_flags)
+    doubts += firewall_check.list_doubts(lab)
     return ending, doubts
 
 

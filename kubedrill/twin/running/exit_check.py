@@ -18,7 +18,7 @@ from kubedrill.twin.saved.source_addresses import SourceAddresses, list_texts
 
 _MAX_HITS = 10
 # These settings describe the user's machine, or were read into `imported`.
-_NOT_IN_THE_TWIN = {"name", "network", "host_cluster", "imported"}
+_NOT_IN_THE_TWIN = {"name", "network", "host_cluster", "imported", "reach"}
 # Labels and taints of nodes are only compared. A zone may well be named after its one node.
 _NODE_MARKS = {"nodes": {"__all__": {"labels", "taints"}}}
 
@@ -27,10 +27,10 @@ def require_no_source_address(
     spec: ClusterSpec, objects: Sequence[Object] = (), own_addresses: Sequence[str] = ()
 ) -> None:
     """Raise if a twin's settings or files, or the objects to apply, name a host of its source."""
-    if not spec.imported.addresses:
+    if not spec.imported.host_digests:
         return
     own_names = [f"{spec.name}-{key}" for key in (*spec.node_keys(), *spec.etcd_keys())]
-    source = SourceAddresses(spec.imported.addresses, spec.domain, [*own_addresses, *own_names])
+    source = SourceAddresses(spec.imported.host_digests, spec.domain, [*own_addresses, *own_names])
     hits = []
     for place, value in (*_list_settings(spec), *map(_open_object, objects)):
         for path, text in list_texts(value, place, with_keys=True):

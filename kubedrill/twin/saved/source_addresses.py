@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import ipaddress
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -39,6 +40,11 @@ def normalize(host: str) -> str:
     return str(ipaddress.IPv6Address(host)) if _is_ipv6(host) else host
 
 
+def digest(host: str) -> str:
+    """Return what a saved twin stores in place of a host."""
+    return hashlib.sha256(normalize(host).encode()).hexdigest()[:16]
+
+
 def _is_ipv6(host: str) -> bool:
     try:
         return ":" in host and bool(ipaddress.IPv6Address(host).version)
@@ -53,18 +59,18 @@ class SourceAddresses:
     stands for a server: in a URL, before a port, or as the value of a key such as `host`.
 
     Args:
+        digests: the `digest` of each host.
         domain: the cluster's DNS domain, which the twin keeps. It counts like such a word.
         own: the twin's addresses and names. The source may have the same ones.
     """
 
-    def __init__(self, hosts: Iterable[str], domain: str, own: Iterable[str] = ()) -> None:
-        normalized = {normalize(host) for host in hosts} - {normalize(host) for host in own}
-        self._hosts = {host for host in normalized if not is_local(host)}
+    def __init__(self, digests: Iterable[str], domain: str, own: Iterable[str] = ()) -> None:
+        self._digests = set(digests) - set(map(digest, own))
         self._domain = normalize(domain)
 
     def find(self, text: str, path: str = "") -> list[str]:
         """Return the source's hosts in a text, which is the value of the dotted `path`."""
-        matches = _HOST.finditer(text) if self._hosts else ()
+        matches = _HOST.finditer(text) if self._digests else ()
         return [normalize(match[0]) for match in matches if self._is_hit(match, path)]
 
     def replace(self, text: str, path: str, choose: Callable[[str], str | None]) -> str:
@@ -74,11 +80,15 @@ class SourceAddresses:
             replacement = choose(normalize(match[0])) if self._is_hit(match, path) else None
             return match[0] if replacement is None else replacement
 
-        return _HOST.sub(replace_host, text) if self._hosts else text
+        return _HOST.sub(replace_host, text) if self._digests else text
 
     def _is_hit(self, match: re.Match[str], path: str) -> bool:
         host = normalize(match[0])
-        if host not in self._hosts or _FILE_PATH.fullmatch(match.string):
+        if (
+            digest(host) not in self._digests
+            or is_local(host)
+            or _FILE_PATH.fullmatch(match.string)
+        ):
             return False
         if not match["name"]:
             return True

@@ -13,6 +13,7 @@ from pydantic import Field, ValidationError
 from kubedrill.config import config_file
 from kubedrill.config.edits import Edits
 from kubedrill.config.node_settings import Frozen, Taint, repels_pods
+from kubedrill.config.reach import Reach
 from kubedrill.config.value_types import Text
 from kubedrill.errors import InvalidSpec, KubedrillError
 
@@ -23,6 +24,8 @@ FILES = (TWIN_FILE, KUBEADM_FILE, COREFILE)
 # This file exists only in the temporary directory that `--like` uses without `--save`. A saved twin
 # must not contain the real cluster's addresses.
 ADDRESSES_FILE = "addresses.json"
+# The digests of those addresses, by which a saved twin recognizes them. Twins of 0.10.0 lack it.
+DIGESTS_FILE = "addresses.sha256"
 # A "kind" of worker stands for all workers with the same settings.
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
@@ -64,6 +67,7 @@ class Twin(Frozen):
         changes: what was left out while reading, each with the reason.
         source_workers: how many workers that cluster has; None if that is not known.
         further_edits: the hand edits of the nodes that did not fit into the twin.
+        reach: the hosts that the firewall leaves open, which the user may add by hand.
     """
 
     format: Literal[1]
@@ -80,6 +84,7 @@ class Twin(Frozen):
     workers: _Nodes = Field(default=(), max_length=4 * MOST_WORKER_KINDS)
     source_workers: int | None = Field(default=None, alias="sourceWorkers", ge=0)
     further_edits: Edits = Field(default=(), alias="furtherEdits")
+    reach: Reach | None = None
 
 
 def render(twin: Twin) -> str:
@@ -135,11 +140,16 @@ def read_addresses(directory: Path) -> dict[str, str]:
         ) from error
 
 
+def read_host_digests(directory: Path) -> list[str]:
+    file = directory / DIGESTS_FILE
+    return _read_text(file).split() if file.exists() else []
+
+
 def require_unused(directory: Path) -> None:
     """Raise unless a twin can be saved in a directory without replacing a file."""
     if directory.exists() and not directory.is_dir():
         raise InvalidSpec(f"{directory} is no directory", todo=["give --save another name"])
-    existing = [name for name in FILES if (directory / name).exists()]
+    existing = [name for name in (*FILES, DIGESTS_FILE) if (directory / name).exists()]
     if existing:
         raise InvalidSpec(
             f"{directory} has {', '.join(existing)} already; nothing was changed",

@@ -36,6 +36,9 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     file = foreign.translate_file(file, say=lambda _: None)
     file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
     file.content["imported"]["addresses"] = twin_directory.read_addresses(directory)
+    file.content["imported"]["host_digests"] = twin_directory.read_host_digests(directory)
+    if twin.reach is not None:
+        file.content["reach"] = twin.reach
     return file
 
 

@@ -62,7 +62,8 @@ def explain_failure(spec: ClusterSpec, error: KubedrillError) -> StepFailed:
 
 
 def _is_sealed(directory: Path) -> bool:
-    names = {path.name for path in directory.iterdir()} - {twin_directory.ADDRESSES_FILE}
+    names = {path.name for path in directory.iterdir()}
+    names -= {twin_directory.ADDRESSES_FILE, twin_directory.DIGESTS_FILE}
     if not names <= set(twin_directory.FILES):
         return False
     texts = {name: (directory / name).read_text("utf-8", errors="replace") for name in names}

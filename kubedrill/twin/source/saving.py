@@ -18,7 +18,7 @@ from kubedrill.remote.login import Login
 from kubedrill.terminal.console import join_first
 from kubedrill.terminal.terminal_text import printable
 from kubedrill.twin.saved import corefile, twin_directory, unchanged_twin
-from kubedrill.twin.saved.source_addresses import SourceAddresses
+from kubedrill.twin.saved.source_addresses import SourceAddresses, digest
 from kubedrill.twin.source import config_maps, outline, survey, withholding
 from kubedrill.twin.source.outline import Outline
 from kubedrill.twin.source.survey import SourceSurvey
@@ -66,6 +66,8 @@ def render(source: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]
     }
     if clean_corefile:
         texts[twin_directory.COREFILE] = clean_corefile
+    digests = sorted(set(map(digest, twin_outline.addresses)))
+    texts[twin_directory.DIGESTS_FILE] = "".join(f"{line}\n" for line in digests)
     return unchanged_twin.seal(texts), twin_outline
 
 

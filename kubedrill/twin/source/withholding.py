@@ -14,7 +14,7 @@ from typing import Any
 from kubedrill.config import production
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import DOMAIN
-from kubedrill.twin.saved.source_addresses import SourceAddresses, extend_path, list_texts
+from kubedrill.twin.saved.source_addresses import SourceAddresses, digest, extend_path, list_texts
 from kubedrill.twin.saved.twin_directory import Twin, TwinNode
 from kubedrill.twin.source.outline import Outline
 from kubedrill.twin.source.survey import SourceSurvey
@@ -35,7 +35,7 @@ def list_hosts(survey: SourceSurvey) -> list[str]:
 
 def recognize_hosts(survey: SourceSurvey) -> SourceAddresses:
     domain = dict(list_texts(survey.cluster_config)).get("networking.dnsDomain", DOMAIN)
-    return SourceAddresses(list_hosts(survey), domain)
+    return SourceAddresses(map(digest, list_hosts(survey)), domain)
 
 
 def clean_config_maps(survey: SourceSurvey, hosts: SourceAddresses) -> SourceSurvey:
