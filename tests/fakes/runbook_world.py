@@ -415,10 +415,15 @@ class RunbookWorld:
         self.outputs[key] = f"{self.outputs.get(key, '')}{command}\n"
 
     def block(self, name: str, target: str, owner: str = "curl") -> None:
-        """Let the guard block a host name or ADDRESS:PORT. The owner '-' is the node itself."""
+        """Let the firewall block a host name or ADDRESS:PORT. The owner '-' is the node itself."""
         key = (name, "lookout.log")
         kind = "address" if ":" in target else "name"
         self.outputs[key] = f"{self.outputs.get(key, '')}{kind} {target} {owner}\n"
+        if kind == "address":
+            address, port = target.split(":")
+            key = (name, "list.sh runbook")
+            record = self.outputs.get(key, "0\n")
+            self.outputs[key] = f"{record}0 172.28.0.101 . {address} . tcp . {port}\n"
 
     def leave_job(self, name: str, program: str) -> None:
         """Leave a program running in the background of a node; '' ends it."""

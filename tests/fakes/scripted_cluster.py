@@ -19,10 +19,12 @@ import yaml
 from kubedrill.api import Drain, FreezePod, KillNode, NodeSnapshot, Partition
 from kubedrill.clusters.data import node_data
 from kubedrill.errors import TimedOut
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.faults.needs import TRIALS
 from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.cpu import CpuLog
+from kubedrill.firewall import service as firewall
 from kubedrill.judge import outages
 from kubedrill.judge.verdict import Ending, Inconclusive, Unmet
 from kubedrill.providers.base import File
@@ -145,6 +147,9 @@ class ScriptedCluster:
         exit_codes: by workload, how the containers of its deleted pods end.
         failure: how the requests to a Service fail that is down.
         status_for_nodes: the status of each request that a node sends.
+        firewalls: each start and removal of a node's firewall, with the number of installations,
+            or of removed objects, before it.
+        blocked: the record of each node's firewall.
         log: what each container has printed.
         lacks: by node, the needs of faults whose trials fail there.
         is_deadlocked: whether no pod is created once one has been frozen.
@@ -190,6 +195,8 @@ class ScriptedCluster:
         self.exit_codes: dict[str, int] = {}
         self.failure = "refused"
         self.status_for_nodes = "200"
+        self.firewalls: list[tuple[str, str, int]] = []
+        self.blocked = ""
         self.log = "starting\nno database\n"
         self.lacks: dict[str, list[str]] = {}
         self.is_deadlocked = False
@@ -208,6 +215,7 @@ class ScriptedCluster:
             SimpleNamespace(
                 name=name,
                 role="worker" if name in WORKERS else "control-plane",
+                address="172.28.0.11",
                 run=partial(self._run, name),
                 state=lambda: "running",
                 write=self._write,
@@ -220,9 +228,7 @@ class ScriptedCluster:
             slowdown=1,
             shares_kernel=False,
             node=self.node,
-            spec=SimpleNamespace(
-                name="lab", extra_args={"controllerManager": {"node-monitor-grace-period": "8s"}}
-            ),
+            spec=ClusterSpec(extraArgs={"controllerManager": {"node-monitor-grace-period": "8s"}}),
             limit=lambda seconds: seconds,
             admin_conf=lambda: "the kubeconfig",
         )
@@ -295,7 +301,8 @@ class ScriptedCluster:
             run_files.save(final, folder)
             Pages().write(final, {}, folder)
 
-        yield runner.Measured(run, folder, self._samples, ending, (), keep)
+        blocked = tuple(self.blocked_targets)
+        yield runner.Measured(run, folder, self._samples, ending, (), keep, blocked=blocked)
 
     def _begin_run(self) -> None:
         self._run_has_ended = threading.Event()
@@ -320,6 +327,8 @@ class ScriptedCluster:
         self._probed: dict[str, Item] = {}
         self._samples: dict[str, list[Sample]] = {}
         self.notes: list[str] = []
+        self.omissions: list[Any] = []
+        self.blocked_targets: list[Any] = []
         self.requirements: list[Requirement] = []
         self.hit_by_drill = True
         watched = SimpleNamespace(add=self._watch, was_hit=lambda _: self.hit_by_drill)
@@ -468,6 +477,8 @@ class ScriptedCluster:
     def _run(self, node: str, command: Sequence[str], stdin: str = "", **_: object) -> shell.Result:
         if command[-1] in [TRIALS[need] for need in self.lacks.get(node, ())]:
             return shell.Result(1, "the kernel says no", "")
+        if any(firewall.HOME in word for word in command):
+            return self._run_firewall(node, command)
         if command[0] == "sh":
             self._run_script(node, command[2])
         if command[0] == "rm" and "-rf" not in command:
@@ -483,6 +494,13 @@ class ScriptedCluster:
                     f"now stdout F {json.dumps({'lane': lane, 'version': 2, **vars(sample)})}\n"
                 )
         return shell.Result(0, "".join(lines), "")
+
+    def _run_firewall(self, node: str, command: Sequence[str]) -> shell.Result:
+        if command[1].endswith("start.sh"):
+            self.firewalls.append((node, "start", len(self.applied)))
+        elif "delete table" in command[-1]:
+            self.firewalls.append((node, "remove", len(self.removed)))
+        return shell.Result(0, self.blocked, "")
 
     def _run_script(self, node: str, script: str) -> None:
         """Keep a script, with its undo if the journal has one."""

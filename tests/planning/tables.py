@@ -85,6 +85,12 @@ _LOST = "test_controller_drills.py*control_plane_lost"
 # The start of a changed path, and the tests that it asks for; the most important first. After
 # these, a changed drill asks for DRILL_TESTS, and a changed test file for its own tests.
 CHANGES: dict[str, tuple[str, ...]] = {
+    "kubedrill/firewall/": (
+        "test_confinement.py",
+        _RUNBOOK_GUARD,
+        _GUARD,
+        "test_newer_nftables.py",
+    ),
     "kubedrill/endpoints/": (_GUARD,),
     "kubedrill/runbooks/ansible_image.py": _ANSIBLE,
     "kubedrill/runbooks/assets/ansible.toml": _ANSIBLE,

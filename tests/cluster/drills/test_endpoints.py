@@ -154,7 +154,10 @@ def test_the_guard_is_back_after_a_boot(play: Play) -> None:
         with lab.fault(KillNode("load-balancer")):
             pass
         recovery.await_api(lab, within=120)
-        assert "kubedrill_guard" in lab.node("load-balancer").run(["nft", "list", "tables"]).stdout
+        assert (
+            "inet kubedrill_endpoint"
+            in lab.node("load-balancer").run(["nft", "list", "tables"]).stdout
+        )
 
     run, _ = play("slow-checks", reboot)
     assert not run.ended

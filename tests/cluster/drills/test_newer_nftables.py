@@ -10,7 +10,7 @@ import debian_13
 import pytest
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.endpoints import guard
+from kubedrill.firewall.rules import Purpose
 from kubedrill.providers.base import File
 from kubedrill.runbooks import preparation
 from kubedrill.system.wait import until
@@ -41,7 +41,7 @@ def test_the_rules_return_after_a_flush(lab: Cluster, tmp_path: Path) -> None:
     node.run(["sh", "-c", "nft flush ruleset"])
     until(
         lambda: node.run(["sh", "-c", "nft list tables"]).stdout,
-        lambda tables: guard.RUNBOOK_TABLE in tables,
+        lambda tables: Purpose.RUNBOOK.table in tables,
         within=10,
         what="the guard's table",
     )

@@ -15,7 +15,7 @@ import lab_world
 import pytest
 
 from kubedrill.api import FailoverCheck, FaultRefused, Harm, Lab, Result, heal, inject, recovery
-from kubedrill.endpoints import directory, guard, layout, node_files
+from kubedrill.endpoints import directory, layout, node_files
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.install import SwapEndpoint
 from kubedrill.endpoints.running import ApiEndpoint, parse_holding_periods
@@ -261,19 +261,13 @@ def test_a_keepalived_of_the_users_is_left_alone(world: faulty_world.World) -> N
 
 def test_the_guard_outlives_the_programs() -> None:
     undo = node_files.undo_script(KUBEADM, KUBEADM.hosts[0])
-    assert undo.rindex("systemctl stop") < undo.index(guard.ENDPOINT_TABLE)
-
-
-def test_the_guard_drops_whatever_no_rule_accepts() -> None:
-    rules = guard.render_endpoint_rules(["172.28.0.3"], "172.28.0.0/24", "10.244.0.0/16")
-    assert "hook output priority filter; policy drop;" in rules
+    assert undo.index("systemctl stop $unit") < undo.index("kubedrill-firewall@endpoint")
 
 
 def test_the_load_balancer_serves_again_after_the_undo() -> None:
     balancer = layout.Host(layout.BALANCER, {}, None)
     assert any(
-        "dnat to 172.28.0.40:8443" in str(file)
-        for file in node_files.list_files(KUBEADM, balancer, "")
+        "dnat to 172.28.0.40:8443" in str(file) for file in node_files.list_files(KUBEADM, balancer)
     )
     undo = node_files.undo_script(KUBEADM, balancer)
     assert (

@@ -49,6 +49,23 @@ def test_a_users_cluster_loses_exactly_what_the_rehearsal_brought(cluster: Scrip
     ]
 
 
+def test_a_users_cluster_is_confined_while_it_has_the_application(cluster: ScriptedCluster) -> None:
+    cluster.blocked = "9\n8 10.244.1.5 . 192.0.2.7 . tcp . 5432\n"
+    run = rehearse(cluster, *WEB)
+    nodes = [node.name for node in cluster.cluster.nodes]
+    assert set(cluster.firewalls) == {
+        *((node, "start", 0) for node in nodes),
+        *((node, "remove", len(cluster.removed)) for node in nodes),
+    }
+    assert run.verdict == "passed"
+    assert any("the firewall blocked 192.0.2.7:5432" in note for note in run.notes)
+
+
+def test_with_everything_opened_a_users_cluster_gets_no_firewall(cluster: ScriptedCluster) -> None:
+    assert rehearse(cluster, *WEB, reach=("all",)).verdict == "passed"
+    assert cluster.firewalls == []
+
+
 def test_ctrl_c_is_acknowledged_before_the_removal(cluster: ScriptedCluster) -> None:
     def interrupt_once_installed() -> None:
         if len(cluster.applied) > len(interruptions):

@@ -6,23 +6,25 @@ import struct
 
 import pytest
 
+from kubedrill.firewall.blocked import Attempt
 from kubedrill.runbooks import blocked
 from kubedrill.runbooks.assets import lookout
 
 HOSTS = "host 172.28.0.101 lab-worker-1 Anna.Example\n"
-# As nft prints it.
-SET = "elements = { 10.20.0.11 . 22,\n\t\t\t     127.0.0.11 . 42539 }\n"
+NODE = "172.28.0.101"
+
+
+def attempt(source: str = NODE, address: str = "10.20.0.11", protocol: str = "tcp") -> Attempt:
+    return Attempt(source, address, protocol, 22, age=0)
 
 
 @pytest.mark.parametrize(
     ("line", "is_runbooks"),
     [
-        ("address 10.20.0.11:22 ssh", True),
-        ("address 10.20.0.11:22 ?", True),
-        ("address 10.20.0.11:22 -", False),
         ("name dl.k8s.io curl", True),
         ("name dl.k8s.io kubeadm", False),
         ("name api.example kubeadm", True),
+        ("name api.example -", False),
         ("name lab-worker-1 sudo", False),
         ("name anna.example python3", False),
         ("name lab-worker-1.prod.example ssh", True),
@@ -33,19 +35,51 @@ SET = "elements = { 10.20.0.11 . 22,\n\t\t\t     127.0.0.11 . 42539 }\n"
 def test_on_a_node_the_owner_and_the_name_decide(line: str, is_runbooks: bool) -> None:
     target = {line.split()[1]}
     expected = (target, set()) if is_runbooks else (set(), target)
-    assert blocked.parse(f"{line}\n{HOSTS}", is_jump_host=False) == expected
+    assert blocked.attribute([], f"{line}\n{HOSTS}", NODE, is_jump_host=False) == expected
+
+
+@pytest.mark.parametrize(
+    ("refused", "owners", "is_runbooks"),
+    [
+        (attempt(), ["ssh"], True),
+        (attempt(), ["?"], True),
+        (attempt(), ["-", "ssh"], True),
+        (attempt(), [], True),
+        (attempt(), ["-"], False),
+        (attempt(source="198.51.100.1"), ["ssh"], True),
+        (attempt(source="10.244.1.5"), [], False),
+        (attempt(protocol="udp"), [], False),
+    ],
+)
+def test_a_connection_of_a_node_is_the_runbooks_unless_it_was_seen_not_to_be(
+    refused: Attempt, owners: list[str], is_runbooks: bool
+) -> None:
+    log = "".join(f"address 10.20.0.11:22 {owner}\n" for owner in owners)
+    target = {"10.20.0.11:22"}
+    expected = (target, set()) if is_runbooks else (set(), target)
+    assert blocked.attribute([refused], log, NODE, is_jump_host=False) == expected
+
+
+def test_a_connection_that_waited_for_a_node_was_not_blocked() -> None:
+    log = "address 172.28.0.102:22 ssh\n"
+    assert blocked.attribute([], log, NODE, is_jump_host=False) == (set(), set())
 
 
 def test_all_that_the_jump_host_sends_is_the_runbooks() -> None:
-    output = (
-        f"name apt.example -\nname lab-worker-1 ssh\naddress 127.0.0.11:42539 dig\n{HOSTS}{SET}"
-    )
-    targets = blocked.parse(output, is_jump_host=True)
+    log = f"name apt.example -\nname lab-worker-1 ssh\n{HOSTS}"
+    attempts = [attempt(protocol="udp"), attempt(address="127.0.0.11")]
+    targets = blocked.attribute(attempts, log, NODE, is_jump_host=True)
     assert targets == ({"apt.example", "10.20.0.11:22", "127.0.0.11"}, {"lab-worker-1"})
 
 
-def test_what_a_node_refused_without_a_log_came_from_pods() -> None:
-    assert blocked.parse(SET, is_jump_host=False) == (set(), {"10.20.0.11:22", "127.0.0.11"})
+def test_the_lookout_finds_the_sockets_that_wait() -> None:
+    address = f"{struct.unpack('=I', bytes([10, 20, 0, 11]))[0]:08X}"
+    rows = [
+        ["0:", "65001CAC:9C40", f"{address}:0016", "02"],
+        ["1:", "0000:9C41", f"0000000000000000FFFF0000{address}:01BB", "02"],
+        ["2:", "65001CAC:9C42", f"{address}:0050", "01"],
+    ]
+    assert lookout.list_attempts(rows) == {(40000, "10.20.0.11:22"), (40001, "10.20.0.11:443")}
 
 
 @pytest.mark.parametrize(

@@ -153,7 +153,10 @@ def test_a_preparation_runs_first_and_leaves_no_record(cluster: RunbookWorld, ch
     assert not lab.spans
     assert not lab.requirements
     for name in ("jump-host", *cluster.list_nodes()):
-        assert any("nft flush set" in call.line for call in cluster.node(name).calls)
+        assert any(
+            ": >/var/lib/kubedrill-firewall/runbook/blocked" in call.line
+            for call in cluster.node(name).calls
+        )
 
 
 def fail_a_task(cluster: RunbookWorld) -> None:

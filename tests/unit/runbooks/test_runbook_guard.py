@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-from ipaddress import IPv4Address, IPv4Network
 from unittest.mock import Mock
 
 import pytest
@@ -13,8 +11,8 @@ from fake_node import Call, FakeNode
 from runbook_world import RunbookWorld
 
 from kubedrill.api import RunbookCheck
-from kubedrill.endpoints import guard
 from kubedrill.faults.errors import FaultRefused
+from kubedrill.firewall import service
 from kubedrill.loading import spec_loader
 from kubedrill.runbooks import preparation
 from kubedrill.system.shell import Result
@@ -28,12 +26,8 @@ def test_all_nodes_are_guarded_before_the_jump_host_exists(runbook_world: Runboo
     guarded = []
 
     def note_guard(node: FakeNode, call: Call) -> None:
-        has_rules = f"{preparation.HOME}/guard.nft" in node.disk
-        if (
-            "restart kubedrill-guard" in call.line
-            and has_rules
-            and not cluster.docker.has_jump_host
-        ):
+        has_rules = f"{service.HOME}/runbook/rules.new" in node.disk
+        if "start.sh runbook" in call.line and has_rules and not cluster.docker.has_jump_host:
             guarded.append(node.name.removeprefix("lab-"))
 
     cluster.answers = note_guard
@@ -68,13 +62,3 @@ def test_a_guard_that_would_not_hold_is_refused(
     cluster.spec = spec_loader.load(None, {"network": network})
     with pytest.raises(FaultRefused, match=reason):
         preparation.guard_nodes(cluster)
-
-
-def test_the_guard_admits_neither_the_host_nor_the_users_containers() -> None:
-    subnet = IPv4Network("172.28.0.0/24")
-    rules = guard.render_runbook_rules(subnet, "10.244.0.0/16", "10.96.0.0/12")
-    admitted = set()
-    for first, last in re.findall(r"(172\.28\.0\.\d+)-(172\.28\.0\.\d+)", rules):
-        admitted |= {host for host in subnet if IPv4Address(first) <= host <= IPv4Address(last)}
-    refused = {subnet[number] for number in (0, 1, *range(64, 96), 255)}
-    assert admitted == set(subnet) - refused

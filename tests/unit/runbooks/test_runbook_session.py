@@ -152,7 +152,7 @@ def test_each_step_is_announced(bench: Bench, cluster: RunbookWorld) -> None:
     session.await_background_jobs()
     session.end()
     assert bench.has_said(f"fetching sshd for lab-{PLANE}")
-    assert bench.has_said("reach only each other from now on (after 3.0 s)")
+    assert bench.has_said("reach only the cluster from now on (after 3.0 s)")
     assert bench.has_said("running mine.sh")
     assert bench.has_said("the runbook has ended")
     assert cluster.shown_waits == [

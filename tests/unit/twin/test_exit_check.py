@@ -21,7 +21,7 @@ from kubedrill.loading import spec_loader
 from kubedrill.terminal.console import Console
 from kubedrill.twin.running.exit_check import require_no_source_address
 from kubedrill.twin.saved import twin_directory
-from kubedrill.twin.saved.source_addresses import SourceAddresses
+from kubedrill.twin.saved.source_addresses import SourceAddresses, digest
 from kubedrill.twin.source import saving, survey
 
 world = scaling_world.world  # a fixture
@@ -59,7 +59,7 @@ HOSTS = ["10.0.0.1", "fd00::1", API, "master", "localhost", "k8s.example.com", "
     ],
 )
 def test_only_whole_addresses_of_others_are_found(path: str, text: str, is_hit: bool) -> None:
-    hosts = SourceAddresses(HOSTS, domain="k8s.example.com", own=["172.28.0.11"])
+    hosts = SourceAddresses(map(digest, HOSTS), domain="k8s.example.com", own=["172.28.0.11"])
     assert bool(hosts.find(text, path)) == is_hit
 
 
@@ -123,6 +123,24 @@ def test_what_a_plugin_keeps_of_the_source_is_refused(
     with pytest.raises(InvalidSpec, match="an address of production") as raised:
         PluginSource(twin.network).check(twin)
     assert list(raised.value.evidence) == [hit]
+
+
+def test_a_saved_twin_knows_the_addresses_without_holding_them(tmp_path: Path) -> None:
+    texts, _ = saving.render(survey.read(make_source(), "production"), "production")
+    twin_directory.write(tmp_path, texts)
+    assert not [text for text in texts.values() if API in text]
+    twin = spec_loader.load(tmp_path, {"extraArgs": {"etcd": {"host-whitelist": API}}})
+    with pytest.raises(InvalidSpec, match=f"extraArgs.etcd.host-whitelist: {API}"):
+        require_no_source_address(twin)
+
+
+def test_a_twin_is_confined_and_its_file_may_open_a_host(tmp_path: Path) -> None:
+    assert make_twin(make_source(), tmp_path).has_firewall
+    with (tmp_path / "twin" / twin_directory.TWIN_FILE).open("a") as file:
+        file.write(f"reach: [{API}]\n")
+    twin = spec_loader.load(tmp_path / "twin", {})
+    assert (twin.has_firewall, twin.reach) == (True, (API,))
+    require_no_source_address(twin)
 
 
 def test_a_source_that_names_its_own_hosts_gets_a_twin_without_them(tmp_path: Path) -> None:
