@@ -11,10 +11,15 @@ class CommandLine:
     """A command's name (`task`) and its flags that differ from their defaults.
 
     The flags may hold secrets, so they are left out of the repr.
+
+    Args:
+        is_name_implied: whether the user has not typed the flag `name`, which is then the default
+            cluster, such as that of $KUBEDRILL_NAME.
     """
 
     task: str = ""
     flags: Mapping[str, object] = field(default_factory=dict, repr=False)
+    is_name_implied: bool = False
 
 
 _current = CommandLine()
