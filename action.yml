@@ -120,8 +120,11 @@ runs:
             FROM=
           fi
         fi
-        printf '%s\0' ${FILENAME:+--filename "$FILENAME"} ${CHART:+--chart "$CHART"} \
-          ${VALUES:+--values "$VALUES"} ${FROM:+--from "$FROM"} >"$OUT.flags"
+        # A loop, since printf without any argument would write an empty one.
+        for word in ${FILENAME:+--filename "$FILENAME"} ${CHART:+--chart "$CHART"} \
+          ${VALUES:+--values "$VALUES"} ${FROM:+--from "$FROM"}; do
+          printf '%s\0' "$word"
+        done >"$OUT.flags"
     - name: Check the manifests
       if: steps.mode.outputs.rehearsal
       id: checkup

@@ -79,6 +79,7 @@ class Declaration(NamedTuple):
     values: Mapping[str, str]
     command_may_follow: bool
     sections: Mapping[str, Sequence[str]] = {}
+    may_be_empty: Sequence[str] = ()
 
     @property
     def is_user_defined(self) -> bool:

@@ -18,6 +18,7 @@ from kubedrill._renamed import moved_names
 from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.arguments import convert_positionals_to_flags, has_only_our_tasks, is_our_task
+from kubedrill.cli.empty_values import require_no_empty_values
 from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
 from kubedrill.cli.invoke_flags import RefusedLine
 from kubedrill.cli.task import CommandTask, GateTask
@@ -39,6 +40,7 @@ def _parse_tasks(self: Program) -> None:
             typed, self.collection, self.initial_context
         )
         _original_parse_tasks(self)
+        require_no_empty_values(self)
     except ParseError as error:
         # With --json, even a parse error must be printed as a JSON document.
         if "--json" in typed:

@@ -106,11 +106,14 @@ class CommandTask(Task):  # type: ignore[type-arg]
         run_settings = invoke_context.config.run
         call = inspect.signature(self.body).bind(*args, **kwargs)
         call.apply_defaults()
+        typed_flags = _select_given_flags(call)
         self._fill_in_flags(call, is_echo=run_settings.echo, is_dry=run_settings.dry)
         flags = call.arguments
         # While the command runs, messages can name its cluster and repeat its command line.
         program_name.set_hinted_cluster(flags.get("name") or "")
-        command_line.remember(command_line.CommandLine(self.typed_name, _select_given_flags(call)))
+        given_flags = _select_given_flags(call)
+        is_implied = "name" in given_flags and "name" not in typed_flags
+        command_line.remember(command_line.CommandLine(self.typed_name, given_flags, is_implied))
         try:
             run = functools.partial(super().__call__, *call.args, **call.kwargs)
             if not run_settings.dry:
@@ -205,6 +208,7 @@ def task(
     command_may_follow: bool = False,
     iterable: Sequence[str] = (),
     optional: Sequence[str] = (),
+    may_be_empty: Sequence[str] = (),
     name: str | None = None,
 ) -> Callable[[Callable[..., int | None]], CommandTask]:
     """Declare a command. The parameters of its function are its flags, and it returns its status.
@@ -230,6 +234,8 @@ def task(
             positional argument.
         iterable: flags that may be repeated.
         optional: flags whose value may be left out.
+        may_be_empty: flags for which the manual gives an empty value a meaning. All others refuse
+            it, since an unset shell variable must not count as a flag that was left out.
         name: the command's name, if it differs from the function's.
     """
     declaration = Declaration(
@@ -240,6 +246,7 @@ def task(
         values=values or {},
         command_may_follow=command_may_follow,
         sections=sections or {},
+        may_be_empty=may_be_empty,
     )
 
     def declare(body: Callable[..., int | None]) -> CommandTask:
@@ -287,6 +294,7 @@ def _find_unknown_parameters(
         "cluster": declaration.cluster.by_flag,
         "iterable": command.iterable,
         "optional": command.optional,
+        "may_be_empty": declaration.may_be_empty,
         "klass": [command.word] if command.word else [],
     }
     for option, names in names_by_option.items():

@@ -97,6 +97,12 @@ def test_inputs_stay_text(tmp_path: Path) -> None:
     ]
 
 
+def test_empty_inputs_become_no_words(tmp_path: Path) -> None:
+    assert run("Rehearse", tmp_path, FILENAME="", FLAGS="--config my.yaml").status == 0
+    words = ["rehearse", "--config", "my.yaml", "--out", "."]
+    assert (tmp_path / "arguments").read_text().splitlines() == words
+
+
 def test_the_summary_begins_with_the_rehearsal(tmp_path: Path) -> None:
     for name in ("checkup", "summary"):
         (tmp_path / f"{name}.md").write_text(f"{name}\n")

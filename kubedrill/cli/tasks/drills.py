@@ -75,13 +75,14 @@ def _explain_event() -> str:
     effect=ByFlag("run drills", list=READS_ONLY),
     klass=DrillNames,
     iterable=["drill", "setting", "variable", "group", "accept", "reach", *_REPEATABLE_WATCH_FLAGS],
+    may_be_empty=["answer"],
     help={
         "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
         "list": "list the drills and what they need",
         "name": (
-            "cluster to run on (default: "
-            "$KUBEDRILL_NAME, else one that fits and may be reused, else a new one)"
+            "cluster to run on (default: $KUBEDRILL_NAME, else one that fits and has no pods of "
+            "yours, else a new one; for a drill without a full undo, always a new one)"
         ),
         "from_checkpoint": "restore the cluster of --name to this checkpoint before each drill",
         "fresh": "create a new cluster, even if an existing one fits",
@@ -135,7 +136,7 @@ def _explain_event() -> str:
         ),
         "prepare": "run this playbook or script first, to add what your servers have",
         "ansible": "the runbook's version of ansible-core: 2.16, 2.18 (the default) or 2.22",
-        "answer": "type this text at each prompt of the runbook",
+        "answer": "type this text at each prompt of the runbook; '' presses only Enter",
         "arguments": "for the runbook, as in a shell: --arguments='--tags reboot'",
         "variable": "extra variable of a playbook, or environment variable of a script; repeatable",
         "group": (

@@ -194,7 +194,6 @@ def test_a_mistake_runs_nothing_and_gets_advice(
         ("checkpoint --remove old", "", ["shop"], "lab"),
         ("down", "web", ["lab", "web"], "web"),
         ("down --all", "web", ["web"], None),
-        ("down --name ''", "web", ["lab"], ""),
     ],
 )
 def test_which_cluster(

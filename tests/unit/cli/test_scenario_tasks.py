@@ -211,15 +211,6 @@ def test_a_new_cluster_is_not_the_named_one() -> None:
         drills.scenario(Console(), ["hello"], everything=False, name="mine", flags={"fresh": True})
 
 
-@pytest.mark.parametrize("flag", ["endpoint", "fault"])
-def test_an_empty_value_is_refused(
-    tasks: ModuleType, flag: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    with pytest.raises(SystemExit):
-        tasks.scenario(Context(), ["endpoint-failover"], [], **{flag: ""})
-    assert f"--{flag} is empty" in capsys.readouterr().err
-
-
 @pytest.mark.parametrize(
     ("line", "status"),
     [("scenario drain", 1), ("rehearse", 2), ("measure", 1), ("matrix --run", 1)],
