@@ -43,7 +43,7 @@ class ScenarioFlag:
 
     Args:
         name: the name of its parameter: 'upgrade_to'.
-        may_be_empty: whether `scenario` tells an empty value from a missing flag.
+        may_be_empty: whether an empty value has a meaning.
         refusal: why a file may not have the flag; '' if it may.
     """
 
@@ -309,7 +309,7 @@ class _FileReader:
             yield FlagValue(flag, word == "true", self._find_line(path))
             return
         for item_path, text in self._read_texts(path, value, is_list=flag.is_repeatable):
-            if not text and not flag.may_be_empty:
+            if not text.strip() and not flag.may_be_empty:
                 self._add_problem(item_path, f"{flag.key} has no value")
             yield FlagValue(flag, self._expand(item_path, text), self._find_line(item_path))
 

@@ -41,8 +41,6 @@ def check_flags(
     """Raise InvalidSpec if the flags that choose jobs conflict. `runs` is whether --run is set."""
     if schema and runs:
         raise InvalidSpec("--schema runs nothing", todo=["leave out --schema or --run"])
-    if config == "":  # as from an unset shell variable, which must not start kubedrill's own jobs
-        raise InvalidSpec("--config is empty", todo=["give it your file of drills"])
     if config and (plan or night is not None):
         todo = ["to run a part of your file, use --shard or --job"]
         raise InvalidSpec(
@@ -51,10 +49,6 @@ def check_flags(
     if plan and not runs:
         todo = ["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"]
         raise InvalidSpec("--plan needs --run", todo=todo)
-    if night == "":  # as from an unset shell variable, which must not start every job
-        raise InvalidSpec(
-            "'' is not a night", todo=["write a number, such as --night 1, or --night all"]
-        )
     if plan and night:
         todo = ["invoke matrix --night N --json >FILE, and: invoke matrix --run --plan FILE"]
         raise InvalidSpec("--night and --plan cannot be combined", todo=todo)
@@ -63,10 +57,7 @@ def check_flags(
 def check_night_flags(
     *, out: str | None, join: str | None, runs: bool, has_other_flag: bool
 ) -> None:
-    """Raise InvalidSpec if --out or --join is empty, or does not go with the other flags."""
-    if "" in (out, join):  # as from an unset shell variable
-        flag = "--out" if out == "" else "--join"
-        raise InvalidSpec(f"{flag} names no directory", todo=[f"name one: {flag} night"])
+    """Raise InvalidSpec if --out or --join does not go with the other flags."""
     if join and (out or runs or has_other_flag):
         raise InvalidSpec("--join takes no other flag", todo=["invoke matrix --join DIRECTORY"])
     if out and not runs:

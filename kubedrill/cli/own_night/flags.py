@@ -58,7 +58,7 @@ def list_flags(scenario: CommandTask) -> list[ScenarioFlag]:
             help=help_text() if callable(help_text) else help_text,
             is_switch=isinstance(parameter.default, bool),
             is_repeatable=name in scenario.iterable,
-            may_be_empty=parameter.default is None and name not in scenario.iterable,
+            may_be_empty=name in scenario.declaration.may_be_empty,
             refusal=_explain_refusal(scenario, name),
         )
         flags.append(flag)

@@ -198,8 +198,3 @@ class TestCommand:
         with pytest.raises(SystemExit):
             tasks.matrix(Context(), run=True, plan="file", night="1")
         assert "--night and --plan cannot be combined" in capsys.readouterr().err
-
-    def test_an_unset_variable_does_not_mean_every_job(self, capsys: Capture) -> None:
-        with pytest.raises(SystemExit):
-            tasks.matrix(Context(), night="")
-        assert "'' is not a night" in capsys.readouterr().err

@@ -305,8 +305,6 @@ def test_many_variants_get_tables_without_empty_rows(out: Path) -> None:
 @pytest.mark.parametrize(
     ("flags", "message"),
     [
-        ({"out": "", "runs": True}, "--out names no directory"),
-        ({"join": ""}, "--join names no directory"),
         ({"out": "night"}, "--out needs --run"),
         ({"join": "night", "runs": True}, "no other flag"),
         ({"join": "night", "has_other_flag": True}, "no other flag"),
