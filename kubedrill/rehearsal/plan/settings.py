@@ -158,9 +158,17 @@ def _read_file(path: Path) -> dict[str, Any]:
             values[key] = controller_settings.read_reactions(value or [], location)
         elif key == "controllers":
             values[key] = controller_settings.read_limits(value or {}, location)
-        elif value is not None:
+        else:
+            _require_value(value, f"{location}: {written_key}")
             values[key] = _convert_value(value, _DEFAULTS[key], f"{location}: {written_key}")
     return values | _resolve_paths(values, path.parent)
+
+
+def _require_value(value: object, name: str) -> None:
+    """Raise if the key of a flag, or an item of its list, is empty."""
+    for item in value if isinstance(value, list) else [value]:
+        if item is None or (isinstance(item, str) and not item.strip()):
+            raise InvalidSpec(f"{name} has no value", todo=["give it a value, or leave it out"])
 
 
 def _read_clients(entries: object, where: str) -> tuple[UserClient, ...]:
