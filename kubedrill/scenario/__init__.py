@@ -223,8 +223,9 @@ def scenario(
             the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.
         kernel: the kernel features that the drill's faults need. Without them, it does not start.
-        reuse: whether the drill may take a running cluster that the user has not named. False if it
-            can lose writes, or changes the control plane's settings, as drills of controllers do.
+        reuse: whether the drill has a full undo, and so may take a running cluster without
+            `--name`. False if it can lose writes, or changes the control plane's settings, as
+            drills of controllers do.
         endpoint: whether the drill can run behind the API load balancer that `--endpoint` names.
             Drills of controllers always can.
         runbook: whether the function has a parameter `runbook`. Such a drill runs only if the user

@@ -33,8 +33,8 @@ class Pool:
     since that cannot be undone.
 
     Args:
-        name: use only the cluster of this name; '' for a new one, or any that fits a drill with
-            `reuse`.
+        name: use only the cluster of this name. With '', a drill with `reuse` gets any cluster that
+            fits and has no pod or claim of the user's, and otherwise a new one.
         fresh: create a new cluster for the first drill that needs it, even if an existing one fits.
         keep: do not remove the created clusters at the end.
         checkpoint: restore the named cluster to this checkpoint before each drill; '' for no
@@ -44,6 +44,8 @@ class Pool:
         once_serving: called with the control plane of a new cluster, while its workers still join.
         plane_files: returns further files for the control planes of a new cluster.
         needs_services: whether the drills measure Services that only a cluster of the user's has.
+        has_consent: whether a drill with `reuse` may take a cluster that has the user's pods.
+        measures_urls: whether the drills measure URLs, which a cluster of the user's may serve.
     """
 
     def __init__(
@@ -60,12 +62,16 @@ class Pool:
         once_serving: Callable[[Node], None] | None = None,
         plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
         needs_services: bool = False,
+        has_consent: bool = False,
+        measures_urls: bool = False,
     ) -> None:
         self.console = Console(show_commands=show_commands, verbose=verbose)
         self._fresh_advice = instead
         self._once_serving = once_serving
         self._plane_files = plane_files
         self._needs_services = needs_services
+        self._has_consent = has_consent or bool(name)
+        self._measures_urls = measures_urls
         self._name = name
         self._fresh = fresh
         self._keep = keep
@@ -101,6 +107,7 @@ class Pool:
         self._remove_spent(self._platform)
         self._stop_if_planned_cluster_fits(drill)
         existing, passed_over = self._find_existing(self._platform, drill)
+        self._require_urls_elsewhere(drill, passed_over)
         if existing:
             program_name.set_hinted_cluster(existing.spec.name)
             self._announce(drill, existing.spec.name, passed_over, is_new=False)
@@ -120,9 +127,12 @@ class Pool:
         assert self._platform, "call `cluster` first"
         return self._platform.provider.kept_open()
 
+    def has_created(self, used_cluster: Cluster) -> bool:
+        return used_cluster.spec.name in self._created
+
     def will_remove(self, used_cluster: Cluster) -> bool:
         """Return whether `close` removes a cluster."""
-        return used_cluster.spec.name in self._created and not self._keep
+        return self.has_created(used_cluster) and not self._keep
 
     def close(self) -> None:
         """Remove the created clusters, unless they are to be kept."""
@@ -194,9 +204,20 @@ class Pool:
             return Rejection(name, ["an earlier drill has changed it, and has no undo"])
         if candidate is None:
             return Rejection(name, ["`invoke up` did not create it"])
-        if not (drill.reuse or self._has_named_cluster or name in self._created):
-            return Rejection(name, ["this drill takes a cluster of yours only with --name"])
-        return rejections.examine(drill, candidate)
+        is_own = name in self._created
+        if not (drill.reuse or self._has_named_cluster or is_own):
+            reason = "this drill has no full undo, and takes a cluster of yours only with --name"
+            return Rejection(name, [reason], lacks_consent=True)
+        return rejections.examine(drill, candidate, has_consent=self._has_consent or is_own)
+
+    def _require_urls_elsewhere(self, drill: Scenario, passed_over: Sequence[Rejection]) -> None:
+        """Raise if a spared cluster may serve a measured URL, which would then pass untested."""
+        spared = [rejection.cluster for rejection in passed_over if rejection.lacks_consent]
+        if self._measures_urls and spared:
+            raise MissingPrerequisite(
+                f"your cluster {spared[0]} may serve --url, and {drill.name} would break another",
+                todo=[f"break it: add --name {spared[0]}", "or use a new cluster: add --fresh"],
+            )
 
     def _examine_kernel(
         self, platform: Platform, drill: Scenario, candidate: Cluster

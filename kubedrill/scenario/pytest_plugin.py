@@ -5,8 +5,10 @@ pytest always loads this plugin, so slow modules are imported inside the functio
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -101,8 +103,8 @@ class DrillItem(pytest.Item):
 
     @property
     def pool(self) -> Pool:
-        """The clusters of the session."""
-        return self.session.stash[_POOL]
+        """The clusters of the session that this drill may use."""
+        return self.session.stash[_POOLS][self.request.cluster]
 
     @_inconclusive_if_host_fails()
     def runtest(self) -> None:
@@ -130,6 +132,7 @@ class DrillItem(pytest.Item):
         if self.request.elsewhere:
             return self._run_on_other_cluster(self.request.elsewhere)
         self._choose_endpoint()
+        self._apply_consent()
         with user_data.applying(self.request.data_policy):
             return self._run_on(self._get_cluster())
 
@@ -157,7 +160,6 @@ class DrillItem(pytest.Item):
 
         request = self.request
         drill, settings = self._combine_settings()
-        self._require_name_for_services()
         try:
             runner.build(self.drill, self.pool.console)
         except KubedrillError as error:
@@ -199,8 +201,8 @@ class DrillItem(pytest.Item):
 
         # Skip the cleanup if the cluster is deleted right after this drill anyway.
         is_only_use = len(self.session.items) == 1 and self.pool.will_remove(cluster)
-        # Refuse destructive faults on the cluster, unless the user has named it.
-        drill = self.drill if self.request.cluster else consent.with_consent_check(self.drill)
+        may_destroy = self.request.has_typed_name or self.pool.has_created(cluster)
+        drill = self.drill if may_destroy else consent.with_consent_check(self.drill)
         try:
             return runner.run(
                 drill,
@@ -229,15 +231,17 @@ class DrillItem(pytest.Item):
         if name:
             self.drill = endpoint_swap.with_endpoint(self.drill, name)
 
-    def _require_name_for_services(self) -> None:
-        """Raise if `--service` is used with a drill that would get a new, empty cluster."""
-        request = self.request
-        gets_unwanted_new_cluster = not (self.drill.reuse or request.cluster or request.fresh)
-        if request.watches_services and gets_unwanted_new_cluster:
-            raise DrillInconclusive(
-                f"{self.drill.name} runs on a cluster of yours only if you name it, and a new "
-                "cluster would lack the Services of --service; add --name CLUSTER"
-            )
+    def _apply_consent(self) -> None:
+        """Keep a drill without a full undo off the cluster of $KUBEDRILL_NAME."""
+        from kubedrill.terminal import command_line
+
+        if not self.drill.reuse:
+            try:
+                self.request = self.request.without_undo()
+            except KubedrillError as error:
+                raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
+        # The report's command to repeat the drill must name no cluster that the drill has spared.
+        command_line.remember(self.request.command_line)
 
     def _run_on_other_cluster(self, other_cluster: Elsewhere) -> tuple[Run, Path]:
         request = self.request
@@ -277,16 +281,28 @@ _OTHER_CLUSTER_OPTIONS = {
     "stop-when": "undo faults when a probe is silent: 'service 10s'",
     "allow": "api, or nodes for drills that break nodes, too",
 }
-_POOL = pytest.StashKey["Pool"]()
+# The pools by the name of their cluster. Drills that ignore $KUBEDRILL_NAME use the pool ''.
+_POOLS = pytest.StashKey[dict[str, "Pool"]]()
 _HOLDS_DRILLS = pytest.StashKey[dict[Path, bool]]()
+
+
+class _StoreUnlessEmpty(argparse.Action):
+    """Stores an option's value. An empty one would silently choose another cluster or test."""
+
+    def __call__(
+        self, parser: argparse.ArgumentParser, namespace: Any, value: Any, option: str | None = None
+    ) -> None:
+        if not value.strip():
+            parser.error(f"{option} is empty; give it a value, or leave it out")
+        setattr(namespace, self.dest, value)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("kubedrill", "drills on real clusters")
-    group.addoption("--drill-cluster", default="", help="run on the cluster of this name")
-    group.addoption(
+    add_text = partial(group.addoption, action=_StoreUnlessEmpty, default="")
+    add_text("--drill-cluster", help="run on the cluster of this name")
+    add_text(
         "--drill-from-checkpoint",
-        default="",
         help="restore --drill-cluster to this checkpoint before each drill",
     )
     group.addoption(
@@ -318,16 +334,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="let drills evict pods that have files in an emptyDir",
     )
     for name, help_text in _OTHER_CLUSTER_OPTIONS.items():
-        group.addoption(f"--drill-{name}", default="", help=help_text)
-    group.addoption("--drill-config", default="", help="file with the settings of new clusters")
-    group.addoption(
-        "--drill-endpoint", default="", help="name or directory of the API's load balancer"
-    )
-    group.addoption("--drill-fault", default="", help="the only fault that endpoint-failover plays")
-    group.addoption("--drill-runbook", default="", help="the user's runbook, as JSON of `Runbook`")
-    group.addoption(
-        "--drill-watching", default="", help="services of the user's, as JSON of `Watching`"
-    )
+        add_text(f"--drill-{name}", help=help_text)
+    add_text("--drill-config", help="file with the settings of new clusters")
+    add_text("--drill-endpoint", help="name or directory of the API's load balancer")
+    add_text("--drill-fault", help="the only fault that endpoint-failover plays")
+    add_text("--drill-runbook", help="the user's runbook, as JSON of `Runbook`")
+    add_text("--drill-watching", help="services of the user's, as JSON of `Watching`")
     group.addoption("--drill", action="append", default=[], help="run only this drill; repeatable")
 
 
@@ -413,18 +425,23 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     gets_audit_log = all_test_controllers and not (request.keep or request.config)
     # The pool's default advice is a whole command, which would lack these flags.
     has_own_files = request.endpoint or request.runbook
-    session.stash[_POOL] = Pool(
+    create_pool = partial(
+        Pool,
         plane_files=audit_log.build_cluster_files if gets_audit_log else None,
-        name=request.cluster,
         fresh=request.fresh,
         keep=request.keep,
         show_commands=request.show_commands,
         verbose=request.verbose,
-        checkpoint=request.checkpoint,
         needs_services=request.needs_users_services,
+        has_consent=request.watches_services,
+        measures_urls=request.watches_urls,
         instead="use a new cluster: write --fresh in place of --name" if has_own_files else "",
     )
-    stack.enter_context(live_line.breaking_silence(session.stash[_POOL].console.say))
+    pool = create_pool(name=request.cluster, checkpoint=request.checkpoint)
+    session.stash[_POOLS] = {request.cluster: pool}
+    if request.cluster and not request.has_typed_name:
+        session.stash[_POOLS][""] = create_pool()
+    stack.enter_context(live_line.breaking_silence(pool.console.say))
 
 
 @pytest.hookimpl(wrapper=True)
@@ -457,8 +474,8 @@ def pytest_runtest_makereport(
 def pytest_sessionfinish(session: pytest.Session) -> Iterator[None]:
     """Remove the created clusters, and set an exit status that tells failed from inconclusive."""
     result = yield
-    if _POOL in session.stash:
-        session.stash[_POOL].close()
+    for pool in session.stash.get(_POOLS, {}).values():
+        pool.close()
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
     is_drill_session = _has_drills(session) or session.config.getoption("--drill")
     if is_drill_session and session.exitstatus == pytest.ExitCode.INTERNAL_ERROR:

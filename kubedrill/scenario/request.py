@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any
 
+from kubedrill.errors import InvalidSpec
 from kubedrill.faults.user_data import DataPolicy
 from kubedrill.probes import own_service
 from kubedrill.runbooks.runbook import Runbook
@@ -68,6 +69,30 @@ class DrillRequest:
         return bool(self.cluster or self.checkpoint or self.elsewhere)
 
     @property
+    def has_typed_name(self) -> bool:
+        """Whether `--name` names the cluster, and not just $KUBEDRILL_NAME."""
+        return bool(self.cluster) and not self.command_line.is_name_implied
+
+    def without_undo(self) -> DrillRequest:
+        """Return the request for a drill without a full undo, which ignores $KUBEDRILL_NAME.
+
+        Raises:
+            InvalidSpec: the flags need a cluster of the user's, and `--name` names none.
+        """
+        if self.has_typed_name or self.elsewhere:
+            return self
+        needs_services = self.needs_users_services and not self.fresh
+        if needs_services or (self.checkpoint and self.cluster):
+            missing = "Services of --service" if needs_services else "checkpoint"
+            raise InvalidSpec(
+                "a drill without a full undo takes a cluster of yours only with --name, "
+                f"and a new cluster would lack the {missing}",
+                todo=[f"add --name {self.cluster or 'CLUSTER'}"],
+            )
+        flags = {name: value for name, value in self.command_line.flags.items() if name != "name"}
+        return replace(self, cluster="", command_line=CommandLine(self.command_line.task, flags))
+
+    @property
     def is_series(self) -> bool:
         """Whether one drill runs several times."""
         return self.repeat is not None or self.compare is not None
@@ -76,6 +101,10 @@ class DrillRequest:
     def watches_services(self) -> bool:
         """Whether the user's Services in the cluster are sampled. A new cluster would lack them."""
         return any(service.inside for service in self.watching.services)
+
+    @property
+    def watches_urls(self) -> bool:
+        return any(not service.inside for service in self.watching.services)
 
     @property
     def needs_users_services(self) -> bool:
@@ -91,7 +120,7 @@ class DrillRequest:
     def data_policy(self) -> DataPolicy:
         """Whether drills may delete emptyDir data, and the advice to give if they may not."""
         flag_advice = "if you do not need the emptyDir files, add --delete-emptydir-data"
-        fresh_flag = "use --fresh instead of --name" if self.cluster else "add --fresh"
+        fresh_flag = "use --fresh instead of --name" if self.has_typed_name else "add --fresh"
         # Suggest a new cluster only if it would help: it would lack the user's application.
         needs_this_cluster = self.watching.services or self.checkpoint or self.elsewhere
         fresh_advice = f"run the drill on a new cluster: {fresh_flag}"

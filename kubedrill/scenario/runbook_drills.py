@@ -23,7 +23,7 @@ def takes_runbook(drill: Scenario) -> bool:
 def with_runbook(drill: Scenario, runbook: Runbook) -> Scenario:
     """Return a copy of a drill that runs this runbook.
 
-    A runbook cannot be undone, so the copy never reuses a cluster that the user has not named.
+    A runbook cannot be undone, so the copy takes a running cluster only with `--name`.
     """
     body: Callable[..., object] = drill.body
     body_with_runbook = wraps(body)(partial(body, runbook=runbook))

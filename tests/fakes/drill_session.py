@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import signal
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -38,15 +39,20 @@ class Fakes:
         self.cleans_up: list[bool] = []
         self.ran: list[tuple[str, bool]] = []
         self.clusters: list[str] = []
+        self.named_clusters: list[str] = []
         self.built: list[tuple[str, int]] = []
 
     def pool(self, **settings: Any) -> Any:
         self.pools.append(settings)
         return SimpleNamespace(
-            cluster=self.cluster, close=self.close, will_remove=self.will_remove, console=Console()
+            cluster=partial(self.cluster, settings.get("name", "")),
+            close=self.close,
+            has_created=lambda _: not settings.get("name"),
+            will_remove=lambda _: not settings.get("name") and not settings["keep"],
+            console=Console(),
         )
 
-    def cluster(self, drill: Scenario) -> str:
+    def cluster(self, name: str, drill: Scenario) -> str:
         """A cluster, unless the title says that there is none."""
         if drill.title == "no cluster":
             raise MissingPrerequisite(
@@ -57,10 +63,8 @@ class Fakes:
                 "not on this host", [Lack("delay", "no NFQUEUE")], todo=["use another"]
             )
         self.clusters.append(drill.name)
+        self.named_clusters.append(name)
         return "the cluster"
-
-    def will_remove(self, cluster: str) -> bool:
-        return not self.pools[-1]["name"] and not self.pools[-1]["keep"]
 
     def build(self, name: str, compiler: str, say: object) -> None:
         if name == "broken":

@@ -35,7 +35,6 @@ from kubedrill.twin.source import saving
 
 def build_request(flags: Mapping[str, Any], line: CommandLine) -> DrillRequest:
     """Return the request for the arguments of the task `scenario`, which `flags` has by name."""
-    require_values({"--endpoint": flags["endpoint"], "--fault": flags["fault"]})
     other_cluster = Elsewhere(*(flags[part.name] for part in fields(Elsewhere)))
     config = flags["config"]
     opened = [f"reach={target}" for target in flags["reach"] or ()]
@@ -117,6 +116,10 @@ def _check_and_run(
 ) -> int:
     """Check the flags against the named drills, run the drills, and return the exit status."""
     drills = _select_drills(request, all_drills)
+    # The checks must see the cluster that the drills will get. If only some drills lack an undo,
+    # the child process decides for each.
+    if request.runbook or not any(drill.reuse for drill in drills):
+        request = request.without_undo()
     check_flags(request, all_drills, console.say)
     check_plugin(request, drills[0])
     if request.checkpoint:
@@ -170,13 +173,6 @@ def check_flags(
     """
     _check_cluster_flags(request, _select_drills(request, all_drills), say)
     _check_drill_flags(request, all_drills)
-
-
-def require_values(flags: Mapping[str, str | None]) -> None:
-    """Raise InvalidSpec if a flag has an empty value, as from an unset shell variable."""
-    for flag, value in flags.items():
-        if value == "":
-            raise InvalidSpec(f"{flag} is empty", todo=["give it a value, or leave it out"])
 
 
 def choose_other_cluster(flags: Elsewhere) -> Elsewhere | None:

@@ -7,12 +7,16 @@ from dataclasses import dataclass, replace
 
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.data import belongings
+from kubedrill.clusters.data.belongings import Belongings
 from kubedrill.clusters.health import status
 from kubedrill.errors import Busy
 from kubedrill.faults.undo.journal import Journal
+from kubedrill.kube.client import Kube
 from kubedrill.kube.snapshots import NodeSnapshot
 from kubedrill.scenario import Scenario
 from kubedrill.system.locks import lock_cluster
+from kubedrill.terminal.console import join_first
 
 
 @dataclass(frozen=True)
@@ -21,17 +25,22 @@ class Rejection:
 
     Args:
         remedies: advice that makes this very cluster fit.
+        lacks_consent: whether the cluster is spared only because the user has not named it.
     """
 
     cluster: str
     reasons: Sequence[str]
     remedies: Sequence[str] = ()
     is_twin: bool = False
+    lacks_consent: bool = False
 
 
-def examine(drill: Scenario, candidate: Cluster) -> Rejection | None:
-    """Return None if the cluster has the drill's settings, is free and healthy, and takes pods."""
-    rejection = _examine_settings(drill, candidate) or _examine_state(drill, candidate)
+def examine(drill: Scenario, candidate: Cluster, *, has_consent: bool) -> Rejection | None:
+    """Return None if the cluster has the drill's settings, is free and healthy, and takes pods.
+
+    Without the user's consent, the cluster must also have no pod or claim of the user's.
+    """
+    rejection = _examine_settings(drill, candidate) or _examine_state(drill, candidate, has_consent)
     return rejection and replace(rejection, is_twin=bool(candidate.spec.imported.like))
 
 
@@ -50,22 +59,42 @@ def _examine_settings(drill: Scenario, candidate: Cluster) -> Rejection | None:
     return Rejection(spec.name, misfits, remedies)
 
 
-def _examine_state(drill: Scenario, candidate: Cluster) -> Rejection | None:
+def _examine_state(drill: Scenario, candidate: Cluster, has_consent: bool) -> Rejection | None:
     name = candidate.spec.name
     nodes: list[NodeSnapshot] = []
+    at_stake: Belongings | None = None
+
+    def read_more(api: Kube) -> None:
+        nonlocal at_stake
+        nodes.extend(api.nodes())
+        if not has_consent:
+            at_stake = belongings.read(api, candidate.spec)
+
     try:
         with lock_cluster(name):
             unfinished_work = _find_unfinished_work(candidate)
             if unfinished_work:
                 return Rejection(name, [unfinished_work])
-            health = status.cluster_status(candidate, also=lambda api: nodes.extend(api.nodes()))
+            health = status.cluster_status(candidate, also=read_more)
     except Busy as error:
         return Rejection(name, [error.what], ["wait until that has ended, and run this again"])
     if not health.healthy:
         return Rejection(name, [f"the cluster is not healthy: {health.summary}"])
     if health.waits:
         return Rejection(name, [health.waits])
-    return _examine_nodes(drill, name, nodes)
+    rejection = None if has_consent else _examine_belongings(name, at_stake)
+    return rejection or _examine_nodes(drill, name, nodes)
+
+
+def _examine_belongings(name: str, at_stake: Belongings | None) -> Rejection | None:
+    """Reject a cluster that has pods or claims of the user's. None means that they are unknown."""
+    if at_stake is None:
+        reason = "its pods and claims could not be read"
+    elif objects := at_stake.describe():
+        reason = f"it has your {join_first(objects, 1)}"
+    else:
+        return None
+    return Rejection(name, [f"{reason}; to break it anyway, add --name {name}"], lacks_consent=True)
 
 
 def _find_unfinished_work(candidate: Cluster) -> str:

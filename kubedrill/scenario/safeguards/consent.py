@@ -1,4 +1,4 @@
-"""Refuse destructive faults on a cluster of the user's, unless the user has named that cluster.
+"""Refuse destructive faults on a cluster of the user's, unless `--name` names that cluster.
 
 A drill whose faults are marked `needs_consent` should declare `reuse=False`, to get a new cluster.
 This is the safety net for a drill that does not: it stops the drill just before the fault.
@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING
 
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import ClusterUndo, Fault
-from kubedrill.scenario import Scenario, pool
+from kubedrill.scenario import Scenario
 
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
 
 
 def with_consent_check(drill: Scenario) -> Scenario:
-    """Return a copy of a drill that refuses destructive faults. Use it if no cluster was named."""
+    """Return a copy of a drill that refuses destructive faults."""
 
     def body(lab: Lab) -> object:
         # `lab` calls this hook before each fault.
@@ -31,9 +31,8 @@ def with_consent_check(drill: Scenario) -> Scenario:
 
 def _refuse_if_destructive(lab: Lab, change: Fault | ClusterUndo) -> None:
     name = lab.cluster.spec.name
-    # Clusters that were created just for drills need no consent.
-    if getattr(change, "needs_consent", False) and not pool.is_for_drills(name):
+    if getattr(change, "needs_consent", False):
         raise FaultRefused(
-            f"the drill would {change}, and you have not named the cluster {name}",
+            f"the drill would {change}, and --name does not name the cluster {name}",
             todo=[f"allow it: --name {name}", "or use a new cluster: --fresh"],
         )

@@ -14,7 +14,7 @@ SPEC = {"workers": 3, "nodes": {"worker-1": {"taints": ["dedicated=db:NoSchedule
 
 
 def test_drain_passes_and_leaves_the_tainted_worker_alone(lab: Cluster, console: Console) -> None:
-    assert rejections.examine(DRILLS["drain"], lab) is None
+    assert rejections.examine(DRILLS["drain"], lab, has_consent=True) is None
     run = passes(lab, console, "drain")
     tainted_worker = lab.node("worker-1").name
     assert run.faults[0].name == "drain"

@@ -40,7 +40,7 @@ def shop(lab: Cluster) -> Cluster:
 
 
 def passes(cluster: Cluster, console: Console, name: str) -> Run:
-    assert rejections.examine(DRILLS[name], cluster) is None
+    assert rejections.examine(DRILLS[name], cluster, has_consent=True) is None
     run, _ = runner.run(DRILLS[name], cluster, console, watching=WATCHING)
     demand(run, "passed")
     samples = {figures.lane: figures.samples for figures in run.figures}

@@ -29,6 +29,9 @@ class Pool:
     def cluster(self, drill):
         return None
 
+    def has_created(self, cluster):
+        return True
+
     def will_remove(self, cluster):
         return True
 

@@ -39,6 +39,9 @@ class Pool:
         if drill.name == "homeless":
             raise MissingPrerequisite("mine cannot be used")
 
+    def has_created(self, cluster):
+        return True
+
     def will_remove(self, cluster):
         return True
 

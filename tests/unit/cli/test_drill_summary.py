@@ -48,6 +48,9 @@ class Pool:
         if drill.title == "no cluster":
             raise MissingPrerequisite("mine cannot be used", evidence=["too small"], todo=["see `invoke status`"])
 
+    def has_created(self, cluster):
+        return True
+
     def will_remove(self, cluster):
         return True
 

@@ -42,7 +42,9 @@ def play(cluster: str, change: Any) -> None:
 def test_it_is_refused_on_a_cluster_of_the_user(change: Any) -> None:
     with pytest.raises(api.FaultRefused, match=r"(?s)--name lab.*--fresh"):
         play("lab", change)
-    play("drill-4711-1", change)
+    # A kept cluster of an earlier run is the user's, too.
+    with pytest.raises(api.FaultRefused):
+        play("drill-4711-1", change)
 
 
 def test_other_faults_run_there_as_before() -> None:

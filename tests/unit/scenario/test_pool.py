@@ -4,6 +4,7 @@ and what is taken down.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 from collections.abc import Callable
@@ -20,6 +21,7 @@ from kubedrill.config.spec import ClusterSpec, valid_name
 from kubedrill.errors import KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults.model import ShrinkBack
 from kubedrill.faults.undo.journal import Journal
+from kubedrill.kube.client import ApiUnavailable
 from kubedrill.loading.spec_loader import load
 from kubedrill.scenario import Scenario, discovery, pool, scenario
 from kubedrill.scenario.fitting import pod_nodes, rejections
@@ -50,6 +52,8 @@ class Machine:
         self.foreign: set[str] = set()
         self.ups: list[tuple[str, bool]] = []
         self.downs: list[str] = []
+        self.pods: dict[str, list[str]] = {}
+        self.unreadable: set[str] = set()
         self.labs = 0
         self.cannot = ""
         self.installing = ""
@@ -99,7 +103,15 @@ class Machine:
             replace(node, unschedulable=node.name in self.cordoned)
             for node in pod_nodes.predict_nodes(found.spec)
         ]
-        also(SimpleNamespace(nodes=lambda: nodes))
+
+        def items(path: str) -> list[dict[str, Any]]:
+            if found.spec.name in self.unreadable:
+                raise ApiUnavailable("no response")
+            names = self.pods.get(found.spec.name, []) if path == "/api/v1/pods" else []
+            return [{"metadata": {"namespace": "shop", "name": name}} for name in names]
+
+        with contextlib.suppress(ApiUnavailable):
+            also(SimpleNamespace(nodes=lambda: nodes, items=items))
         healthy, waits = (
             found.spec.name not in self.sick,
             "install one" if found.spec.network == "none" else "",
@@ -135,6 +147,55 @@ def refuse(clusters: Pool, drill: Scenario) -> MissingPrerequisite:
 
 
 class TestUnasked:
+    def test_a_cluster_with_pods_of_the_user_is_spared(
+        self, machine: Machine, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        machine.has("lab")
+        machine.pods["lab"] = ["web", "db"]
+        name = Pool().cluster(DRILLS.small).spec.name
+        assert read_lines(capsys)[:2] == [
+            f"drill small runs on the temporary cluster {name}",
+            "not on your cluster lab: it has your pod shop/web and 1 more; "
+            "to break it anyway, add --name lab",
+        ]
+
+    def test_so_is_one_whose_pods_cannot_be_read(self, machine: Machine) -> None:
+        machine.has("a-lab")
+        machine.has("b-lab")
+        machine.unreadable = {"a-lab"}
+        assert Pool().cluster(DRILLS.small).spec.name == "b-lab"
+
+    def test_so_is_a_kept_one_of_an_earlier_run(
+        self, machine: Machine, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(pool.locks, "is_running", lambda _: False)
+        machine.has("drill-7-1")
+        machine.pods["drill-7-1"] = ["web"]
+        assert Pool().cluster(DRILLS.small).spec.name != "drill-7-1"
+
+    @pytest.mark.parametrize("consent", [{"name": "lab"}, {"has_consent": True}])
+    def test_consent_needs_no_look_at_the_pods(
+        self, machine: Machine, consent: dict[str, Any]
+    ) -> None:
+        machine.has("lab")
+        machine.pods["lab"] = ["web"]
+        machine.unreadable = {"lab"}
+        assert Pool(**consent).cluster(DRILLS.small).spec.name == "lab"
+
+    def test_the_pools_own_cluster_needs_no_consent(self, machine: Machine) -> None:
+        clusters = Pool()
+        name = clusters.cluster(DRILLS.small).spec.name
+        machine.pods[name] = ["left-by-the-first-drill"]
+        assert clusters.cluster(DRILLS.small).spec.name == name
+
+    def test_a_url_does_not_pass_because_its_cluster_was_spared(self, machine: Machine) -> None:
+        machine.has("lab")
+        machine.pods["lab"] = ["web"]
+        error = refuse(Pool(measures_urls=True), DRILLS.small)
+        assert error.todo == ("break it: add --name lab", "or use a new cluster: add --fresh")
+        assert machine.ups == []
+        assert Pool(measures_urls=True, fresh=True).cluster(DRILLS.small).spec.name != "lab"
+
     def test_a_drill_without_reuse_leaves_running_clusters_alone(
         self, machine: Machine, capsys: pytest.CaptureFixture[str]
     ) -> None:
@@ -144,8 +205,9 @@ class TestUnasked:
         clusters.cluster(DRILLS.small)
         taken = [clusters.cluster(drill).spec.name for _ in range(2)]
         assert taken == [f"drill-{os.getpid()}-1"] * 2
-        reason = "not on your cluster lab: this drill takes a cluster of yours only with --name"
-        assert reason in read_lines(capsys)
+        reason = "this drill has no full undo, and takes a cluster of yours only with --name"
+        assert f"not on your cluster lab: {reason}" in read_lines(capsys)
+        assert Pool(has_consent=True).cluster(drill).spec.name != "lab"
         assert Pool(name="lab").cluster(drill).spec.name == "lab"
 
     def test_a_drill_of_controllers_cannot_reuse_a_cluster(self) -> None:
@@ -158,7 +220,7 @@ class TestUnasked:
             if not drill.reuse
         }
         manual = (paths.repository() / "docs" / "drill-reference.md").read_text()
-        listed = manual.partition("unless you name one:\n")[2].partition("\n\n")[0]
+        listed = manual.partition("These drills have no full undo:\n")[2].partition("\n\n")[0]
         assert set(re.findall("`(.*?)`", listed)) == creating
 
 

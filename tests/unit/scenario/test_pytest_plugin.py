@@ -483,6 +483,7 @@ class TestPool:
             "checkpoint": "",
             "needs_services": False,
         }
+        usual |= {"has_consent": False, "measures_urls": False}
         assert fakes.pools == [{**usual, "instead": "", "plane_files": None, **settings}]
         assert fakes.closed == 1
 
@@ -496,7 +497,7 @@ class Watch:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        self.stash.append(pytest_plugin._POOL in session.stash)
+        self.stash.append(pytest_plugin._POOLS in session.stash)
         self.drills = sum(isinstance(item, DrillItem) for item in session.items)
 
 

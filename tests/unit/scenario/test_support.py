@@ -67,7 +67,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.setattr(pool.cluster, "local_platform", lambda _: place)
     monkeypatch.setattr(pool.cluster, "attach", lambda _, name: made.clusters[name])
     monkeypatch.setattr(pool, "up", made)
-    monkeypatch.setattr(pool.rejections, "examine", lambda *_: None)
+    monkeypatch.setattr(pool.rejections, "examine", lambda *_, **__: None)
     monkeypatch.setattr(
         support, "surroundings", mock.Mock(read_docker_host=lambda *_: made.computer)
     )
