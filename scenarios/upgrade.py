@@ -57,7 +57,8 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     assume_safe_checkpoint(lab, platform)
     with lab.way_back(PutBack(CHECKPOINT), lambda: _restore_checkpoint(lab, platform, console)):
         lab.command(f"invoke checkpoint {CHECKPOINT} --name {lab.cluster.spec.name}")
-        checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console)
+        # As with a killed node, the loss of memory is part of the drill.
+        checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console, delete_data=True)
         try:
             upgrade_under_load(lab, platform, console, replicas, linger)
         finally:

@@ -12,7 +12,7 @@ from kubedrill._renamed import old_parameters
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import fault_journals, lifecycle, publishing
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.clusters.data import volatile
+from kubedrill.clusters.data import node_data, volatile
 from kubedrill.clusters.health import status
 from kubedrill.config.spec import MAX_NAME
 from kubedrill.errors import USE_CONTAINERS_HINT, InvalidSpec, KubedrillError, NotFound
@@ -41,13 +41,17 @@ def valid_name(name: str) -> str:
     return name
 
 
-def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -> Checkpoint:
+def create(
+    provider: Provider, cluster: Cluster, name: str, console: Reporter, *, delete_data: bool = False
+) -> Checkpoint:
     """Save a cluster as a checkpoint. A running cluster is stopped for that, and started again.
 
     Args:
         cluster: must be healthy or stopped.
+        delete_data: whether the stop may lose files that are only in memory.
 
     Raises:
+        DataInTheWay: there are such files, and `delete_data` is False.
         InvalidSpec: the name is not valid, or another checkpoint has it.
         KubedrillError: the nodes are pods, or the cluster is not healthy, or could not be saved. If
             it was running, it is running again.
@@ -61,8 +65,14 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
     require_no_unfinished_restore(cluster_name, cluster.restoring)
     if was_running:
         _require_healthy(cluster)
-    # Tell the user what the checkpoint will lack: data in memory, and directories of the host.
-    volatile.warn_about_losses(cluster, console.say)
+    node_data.require_allowed(
+        volatile.list_losses(cluster),
+        "stopping the nodes",
+        f"invoke checkpoint {name} --name {cluster_name}",
+        console,
+        allowed=delete_data,
+        todo=["a checkpoint has only disks: first copy what you need out of memory"],
+    )
     for mount in volatile.describe_host_mounts(cluster.spec):
         console.say(f"not in the checkpoint: {mount}")
     details = ["it would stop the cluster, and start it again"] if was_running else []

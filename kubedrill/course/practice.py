@@ -351,7 +351,8 @@ def _create_checkpoint(cluster: Cluster, lab_name: str, console: Reporter) -> No
     restore_checkpoint = PutBack(checkpoint)
     journal.write(journal.entry(mark, f"the lab {lab_name}", "", (), (), restore_checkpoint))
     provider = clusters.local_platform(console).provider
-    checkpoints.create(provider, cluster, checkpoint, console)
+    # No lab starts beside pods of the user's, so none has files in memory.
+    checkpoints.create(provider, cluster, checkpoint, console, delete_data=True)
 
 
 def _await_symptom(cluster: Cluster, lab: CourseLab) -> None:

@@ -27,7 +27,8 @@ from kubedrill.terminal.console import Console, several
 
 def stop(console: Console, name: str) -> None:
     with lock_cluster(console, name) as (_, target):
-        volatile.warn_about_losses(target, console.say)
+        for loss in volatile.list_losses(target):
+            console.say(f"stopping the nodes deletes: {loss}")
         has_changed = lifecycle.stop(target, console)
     state = "stopped" if has_changed else "already stopped"
     console.say(f"{name} is {state}; start it with: invoke start --name {name}")
@@ -71,7 +72,13 @@ def _describe_access(target: Cluster) -> str:
 
 
 def checkpoint(
-    console: Console, checkpoint: str | None, name: str, *, listing: bool, remove: str
+    console: Console,
+    checkpoint: str | None,
+    name: str,
+    *,
+    listing: bool,
+    remove: str,
+    delete_data: bool = False,
 ) -> None:
     """Create a checkpoint of a cluster, list its checkpoints, or remove one."""
     mode_count = sum([bool(checkpoint), listing, bool(remove)])
@@ -89,13 +96,15 @@ def checkpoint(
     elif remove:
         _remove_checkpoint(console, remove, name)
     elif checkpoint:
-        _create_checkpoint(console, checkpoint, name)
+        _create_checkpoint(console, checkpoint, name, delete_data=delete_data)
 
 
-def _create_checkpoint(console: Console, checkpoint: str, name: str) -> None:
+def _create_checkpoint(console: Console, checkpoint: str, name: str, *, delete_data: bool) -> None:
     with lock_cluster(console, name) as (platform, target):
         require_healed(name)
-        created = checkpoints.create(platform.provider, target, checkpoint, console)
+        created = checkpoints.create(
+            platform.provider, target, checkpoint, console, delete_data=delete_data
+        )
     nodes = several(len(created.nodes), "node")
     console.say(f"checkpoint {created.name}: {nodes}, {created.mebibytes} MiB")
     console.line(f"invoke restore {created.name} --name {name}    # undoes all changes from now on")

@@ -167,6 +167,7 @@ def resume(_: Context, name: str = UNNAMED) -> None:
         "list": "list the cluster's checkpoints",
         "remove": "delete this checkpoint; the cluster is never guessed",
         "name": NAME_HELP,
+        "delete_data": "stop the nodes even if they have files in memory, which are then lost",
     },
     values={"remove": "CHECKPOINT"},
 )
@@ -176,6 +177,7 @@ def checkpoint(
     list: bool = False,
     remove: str = "",
     name: str = UNNAMED,
+    delete_data: bool = False,
 ) -> None:
     """Save a whole cluster as a checkpoint.
 
@@ -187,7 +189,9 @@ def checkpoint(
     """
     from kubedrill.cli.commands import operations
 
-    operations.checkpoint(console(), checkpoint, name, listing=list, remove=remove)
+    operations.checkpoint(
+        console(), checkpoint, name, listing=list, remove=remove, delete_data=delete_data
+    )
 
 
 @task(

@@ -1,14 +1,16 @@
-"""Warn about data that is lost when nodes stop, and about data that a checkpoint lacks.
+"""Find the data that is lost when nodes stop, and the data that a checkpoint lacks.
 
 Data in memory (tmpfs, or an emptyDir with medium Memory) does not survive a stop.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from kubedrill.application import volumes as pod_volumes
+from kubedrill.clusters.data import belongings
+from kubedrill.clusters.data.node_data import Data
 from kubedrill.config import node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
@@ -23,7 +25,8 @@ _TMP = "/tmp"
 # {path: owner} of paths that are examined even if no pod mounts them, because the pod that wrote
 # there may be gone.
 _ALWAYS_EXAMINED = {_TMP: "files", "/dev/shm": "files"}
-# Losing this directory is harmless: flannel writes its files again at each start.
+# Losing this directory is harmless: flannel writes its files again at each start, also one that the
+# user has installed.
 _FLANNEL_DIRECTORY = "/run/flannel"
 # Shell script that takes paths as arguments, and prints the index (from 0) of each path with data
 # that a reboot would erase. Such a path is on a tmpfs, or below a /tmp that systemd empties at
@@ -40,32 +43,29 @@ for path; do
 done
 """  # noqa: E501
 _TIMEOUT_SECONDS = 20
+_NOT_EXAMINED = "any files in /run, in /dev/shm, and in emptyDir with medium Memory (not examined)"
 
 
-def warn_about_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
-    """Print a line for each piece of data that stopping the nodes will lose.
+def list_losses(cluster: Cluster) -> list[Data]:
+    """Return the user's data that stopping the nodes will lose.
 
-    If the API or a node does not respond, print a general warning instead of raising.
+    If the API or a node does not respond, one entry stands for whatever could not be examined.
     """
     states = {node.name: node.state() for node in filter_by_role(cluster.nodes, *KUBERNETES_ROLES)}
     if all(state == "stopped" for state in states.values()):
-        return
+        return []
     running = [node for node in cluster.nodes if states.get(node.name) == "running"]
     # Do not call the API if a node is paused, because the request might hang.
     api_objects = None if "paused" in states.values() else _read_pods_and_volumes(cluster)
     pods, volumes = api_objects or ((), ())
     reports = parallel.each(lambda node: _describe_losses(cluster, node, pods, volumes), running)
-    for report in reports:
-        for line in report or ():
-            say(line)
+    losses = [Data(line) for report in reports for line in report or ()]
 
     is_api_down = api_objects is None and not cluster.awaits_manual_install
     has_silent_node = None in reports
     if is_api_down or has_silent_node:
-        say(
-            "not examined, and lost when nodes stop: "
-            "data in /run, in /dev/shm, and in emptyDir with medium Memory"
-        )
+        losses.append(Data(_NOT_EXAMINED))
+    return losses
 
 
 def describe_host_mounts(spec: ClusterSpec) -> list[str]:
@@ -126,10 +126,10 @@ def _list_pod_paths(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 def _read_pods_and_volumes(
     cluster: Cluster,
 ) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mapping[str, Any]]] | None:
-    """Return all pods and PersistentVolumes; None if the API does not respond."""
+    """Return the user's pods, and all PersistentVolumes; None if the API does not respond."""
     try:
-        api = cluster.open_api(2)
-        return api.items("/api/v1/pods", patience=3), api.items("/api/v1/persistentvolumes")
+        api = cluster.open_api(6)
+        return belongings.read(api, cluster.spec).pods, api.items("/api/v1/persistentvolumes")
     except KubedrillError:
         return None
 
@@ -170,7 +170,7 @@ def _describe_losses(
         # specific.
         holds_volume = any(node_paths.is_within(volume_path, path) for volume_path in volume_paths)
         if path in volume_paths or not holds_volume:
-            lines.append(f"lost when {node.name} stops: {owners[path]} ({_explain_loss(path)})")
+            lines.append(f"{owners[path]} on {node.name} ({_explain_loss(path)})")
     return lines
 
 

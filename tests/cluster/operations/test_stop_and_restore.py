@@ -14,7 +14,7 @@ from verdicts import demand
 
 from kubedrill.clusters import checkpoints, cluster, down, lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.clusters.data import volatile
+from kubedrill.clusters.data.node_data import DataInTheWay
 from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks, client
@@ -98,10 +98,11 @@ def cordoned(lab: Cluster) -> Iterator[str]:
 def test_stop_and_up_again(lab: Cluster, place: Platform, console: Console) -> None:
     put(lab, "stopped", "kept")
     uids, addresses = two_pods(lab, 0), [node.address for node in lab.nodes]
-    worker, said = lab.node("worker-1"), list[str]()
+    worker = lab.node("worker-1")
     worker.run(["sh", "-c", "echo kept | tee /tmp/stopped /var/tmp/stopped /dev/shm/stopped"])
-    volatile.warn_about_losses(lab, said.append)
-    assert said == [f"lost when {worker.name} stops: files (/dev/shm is in memory)"]
+    with pytest.raises(DataInTheWay) as caught:
+        checkpoints.create(place.provider, lab, "refused", console)
+    assert list(caught.value.evidence) == [f"files on {worker.name} (/dev/shm is in memory)"]
     lifecycle.stop(lab, console)
     found = status.cluster_status(lab)
     assert {node.state for node in found.nodes} == {"stopped"}

@@ -13,7 +13,9 @@ from fake_node import Call, FakeNode
 from whole_world import World
 
 from kubedrill.cli.commands import operations
+from kubedrill.clusters import checkpoints
 from kubedrill.clusters.data import volatile
+from kubedrill.clusters.data.node_data import DataInTheWay
 from kubedrill.loading import spec_loader
 from kubedrill.providers import record
 from kubedrill.system import shell
@@ -60,22 +62,34 @@ def test_each_loss_is_named_with_its_owner(world: World) -> None:
     volume = {"metadata": {"name": "old"}, "spec": {"hostPath": {"path": "/tmp/data"}}}
     world.objects = {"/api/v1/pods": [POD], "/api/v1/persistentvolumes": [volume]}
     world.provider.script = full
-    said: list[str] = []
-    volatile.warn_about_losses(world.cluster, said.append)
-    assert [line.removeprefix("lost when lab-worker-1 stops: ") for line in said] == [
-        "PersistentVolume old (/tmp/data; this node keeps nothing in /tmp)",
-        "volume run of pod shop/db (/run/app is in memory)",
-        "volume cache of pod shop/db (an emptyDir in memory)",
+    assert [str(loss) for loss in volatile.list_losses(world.cluster)] == [
+        "PersistentVolume old on lab-worker-1 (/tmp/data; this node keeps nothing in /tmp)",
+        "volume run of pod shop/db on lab-worker-1 (/run/app is in memory)",
+        "volume cache of pod shop/db on lab-worker-1 (an emptyDir in memory)",
     ]
 
 
-def test_nothing_is_said_without_a_loss_and_a_silent_api_is_admitted(world: World) -> None:
-    said: list[str] = []
-    volatile.warn_about_losses(world.cluster, said.append)
-    assert said == []
+def test_nothing_is_named_without_a_loss_and_a_silent_api_is_admitted(world: World) -> None:
+    assert volatile.list_losses(world.cluster) == []
     world.seen = None
-    volatile.warn_about_losses(world.cluster, said.append)
-    assert [line.startswith("not examined") for line in said] == [True]
+    assert ["not examined" in str(loss) for loss in volatile.list_losses(world.cluster)] == [True]
+
+
+def test_the_memory_of_the_clusters_own_pods_is_no_loss(world: World) -> None:
+    owners = [{"kind": "DaemonSet", "name": "kube-proxy"}]
+    metadata = {"name": "a", "namespace": "kube-system", "uid": "0a", "ownerReferences": owners}
+    world.objects, world.provider.script = {"/api/v1/pods": [POD | {"metadata": metadata}]}, full
+    assert not any("volume" in str(loss) for loss in volatile.list_losses(world.cluster))
+
+
+def test_a_checkpoint_refuses_to_lose_files_in_memory(world: World) -> None:
+    world.objects, world.provider.script = {"/api/v1/pods": [POD]}, full
+    with pytest.raises(DataInTheWay) as caught:
+        operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
+    assert "volume cache of pod shop/db" in str(caught.value)
+    assert caught.value.todo[-1].endswith("invoke checkpoint clean --name lab --delete-data")
+    assert {node.state() for node in world.nodes} == {"running"}
+    assert not checkpoints.listed(world.provider, "lab")
 
 
 def test_checkpoint_and_restore_name_what_they_leave_out(
@@ -86,7 +100,7 @@ def test_checkpoint_and_restore_name_what_they_leave_out(
         "lab", {**record.stored(world.provider, "lab"), "spec": mounted.to_json()}
     )
     world.objects, world.provider.script = {"/api/v1/pods": [POD]}, full
-    operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
+    operations.checkpoint(Console(), "clean", "lab", listing=False, remove="", delete_data=True)
     world.provider.create_node(
         "lab", replace(world.nodes[-1].spec, name="lab-worker-3", address="172.28.0.103")
     )
