@@ -184,7 +184,9 @@ def list_versions(console: Console) -> None:
     console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
 
 
-def pod_image(console: Console, kubernetes: str | None, source: str, target: str) -> None:
+def pod_image(
+    console: Console, kubernetes: str | None, source: str, target: str, *, overwrite: bool
+) -> None:
     """Build the image for nodes that run as pods, and send it to `target`: a file or registry."""
     wanted_spec = spec_loader.load(None, {"kubernetes": kubernetes})
 
@@ -202,7 +204,7 @@ def pod_image(console: Console, kubernetes: str | None, source: str, target: str
         with file.open("wb") as sink:
             sink.writelines(platform.docker.export_image(image_name))
 
-    pushed_name = push.deliver(target, write_archive, console.say)
+    pushed_name = push.deliver(target, write_archive, console.say, overwrite=overwrite)
     if pushed_name:
         command = f"invoke up --provider {PODS} --context CTX --image {pushed_name}"
         console.say(f"pushed {pushed_name}; use it with: {command}")

@@ -27,7 +27,7 @@ from kubedrill.terminal.console import Console
 EXIT_STATUS_BY_VERDICT = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
-def export_probe_image(console: Console, target: str) -> None:
+def export_probe_image(console: Console, target: str, *, overwrite: bool) -> None:
     """Export the image of the probe pods to `target`: an archive file, or a name in a registry."""
 
     def write_archive(file: Path) -> None:
@@ -38,7 +38,7 @@ def export_probe_image(console: Console, target: str) -> None:
         with cache.locked_temporary_directory(paths.cache()) as directory:
             shutil.copyfile(bundle.archive(HELLO, directory), file)
 
-    pushed_name = push.deliver(target, write_archive, console.say)
+    pushed_name = push.deliver(target, write_archive, console.say, overwrite=overwrite)
     if pushed_name:
         command = f"invoke measure --context NAME --image {pushed_name}"
         console.say(f"pushed {pushed_name}; use it with: {command}")

@@ -145,7 +145,7 @@ def doctor(
             "install a saved build instead of building: "
             "FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]"
         ),
-        "overwrite": "with --save: replace the file or tag if it exists",
+        "overwrite": "with --save, --image or --pod-image: replace the file or tag if it exists",
         "extras": (
             "also build what is otherwise built at first use, such as MetalLB and metrics-server"
         ),
@@ -197,11 +197,11 @@ def build(
     elif list:
         host.list_versions(console())
     elif pod_image:
-        host.pod_image(console(), kubernetes, source, pod_image)
+        host.pod_image(console(), kubernetes, source, pod_image, overwrite=overwrite)
     elif image:
         from kubedrill.cli.commands import remote
 
-        remote.export_probe_image(console(), image)
+        remote.export_probe_image(console(), image, overwrite=overwrite)
     else:
         host.build(console(), kubernetes, source, box=box, extras=extras)
 

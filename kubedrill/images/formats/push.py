@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from kubedrill.errors import InvalidSpec
+from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError
 from kubedrill.host import cache
 from kubedrill.host.docker import engine
 from kubedrill.images.formats import oci
@@ -32,6 +32,9 @@ _PATH = re.compile(
 )
 _HOST = re.compile(r"[a-z0-9][a-z0-9.-]*(?::[0-9]+)?")
 _TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
+# A registry's response for a name that it lacks. Some deny access instead; if that is the truth,
+# they deny the push, too.
+_ABSENT = re.compile(r"MANIFEST_UNKNOWN|NAME_UNKNOWN|NOT_FOUND|status code 404|DENIED|UNAUTHORIZED")
 
 
 @dataclass(frozen=True)
@@ -120,15 +123,16 @@ def push(
 
 
 def deliver(
-    target: str, write: Callable[[Path], None], say: Callable[[str], None]
+    target: str, write: Callable[[Path], None], say: Callable[[str], None], *, overwrite: bool
 ) -> Reference | None:
     """Write an image to a file, or push it to a registry and return its name there.
 
-    An existing file or tag is replaced. For a file, the result is None.
+    For a file, the result is None.
 
     Args:
         target: a file that ends with .tar, or the name that the image gets in a registry.
         write: writes the image's archive to a file. Called only if the target is valid.
+        overwrite: whether to replace a file or a tag that exists.
     """
 
     def write_unless_dry(file: Path, change: str) -> None:
@@ -138,15 +142,36 @@ def deliver(
             dry_run.stop_before_change()
 
     if target.endswith(".tar"):
-        with new_file.writing(Path(target), overwrite=True) as file:
+        with new_file.writing(Path(target), overwrite=overwrite) as file:
             write_unless_dry(file, f"write the image to {target}")
         return None
     name = Reference.of(target)
+    change = f"push the image to {name}"
+    if not overwrite:
+        with dry_run.preparing(lambda: (change, ())):  # crane may have to be built
+            _require_free_tag(name, say)
     with cache.locked_temporary_directory(paths.cache()) as directory:
         archive = directory / "image.tar"
-        write_unless_dry(archive, f"push the image to {name}")
+        write_unless_dry(archive, change)
+        if not overwrite:  # again, since the build may have taken minutes
+            _require_free_tag(name, say)
         push(archive, f"https://{name.host}", name.path, name.tag, say)
     return name
+
+
+def _require_free_tag(name: Reference, say: Callable[[str], None]) -> None:
+    """Raise unless the registry says that it has no image of this name."""
+    try:
+        _run_crane(say, "manifest", str(name), proxy="")
+    except CommandFailed as error:
+        if _ABSENT.search(error.output):
+            return
+        raise KubedrillError(
+            f"cannot tell whether {name} exists; nothing was changed",
+            evidence=error.output.strip().splitlines()[-3:],
+            todo=["check the registry's address, and your login"],
+        ) from error
+    raise new_file.exists_error(name)
 
 
 def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:

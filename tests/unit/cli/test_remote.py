@@ -80,7 +80,7 @@ def test_the_image_goes_to_a_registry_or_a_file(
     monkeypatch.setattr(
         remote.push, "push", lambda file, *told: pushed.append((file.read_text(), *told[:3]))
     )
-    remote.export_probe_image(Console(), target)
+    remote.export_probe_image(Console(), target, overwrite=True)
     if target.endswith(".tar"):
         assert (tmp_path / target).read_text() == "an archive"
         assert pushed == []

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import tarfile
 from pathlib import Path
 
 import pytest
 from saved_images import Built, of_docker_24
 from tars import tar_of_texts
 
-from kubedrill.errors import InvalidSpec
+from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.formats import oci, push
 from kubedrill.images.formats.push import Reference
 from kubedrill.system.shell import Result
@@ -156,3 +157,51 @@ class TestCrane:
     def test_what_a_registry_holds(self, asked: list[list[str]], tmp_path: Path) -> None:
         assert push.catalog("http://172.28.0.2:5000", str) == ["a", "b/c"]
         assert asked == [[f"{tmp_path}/registry/crane", "catalog", "172.28.0.2:5000", "--insecure"]]
+
+
+class TestTag:
+    """`deliver` replaces a tag in a registry only if it is told to."""
+
+    @pytest.fixture
+    def calls(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+        """The log of a fake crane, whose `manifest` runs the script `lookup`."""
+        crane = tmp_path / "crane"
+        crane.write_text(
+            f'#!/bin/sh\ncd {tmp_path}; echo "$1" >>calls; [ "$1" = push ] || . ./lookup\n'
+        )
+        crane.chmod(0o755)
+        monkeypatch.setattr(push, "program", lambda *_: crane)
+        monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+        return tmp_path / "calls"
+
+    def deliver(self, calls: Path, lookup: str, *, overwrite: bool = False) -> None:
+        calls.with_name("lookup").write_text(lookup)
+
+        def write(file: Path) -> None:
+            calls.with_name("built").touch()
+            with tarfile.open(file, "w") as tar:
+                tar.addfile(tarfile.TarInfo("manifest.json"))
+
+        push.deliver("registry.example/shop:1", write, print, overwrite=overwrite)
+
+    @pytest.mark.parametrize(
+        ("lookup", "problem"),
+        [
+            ("echo {}", "already exists"),
+            ("[ -e built ] || { echo MANIFEST_UNKNOWN >&2; exit 1; }", "already exists"),
+            ("echo unexpected status code 503 >&2; exit 1", "cannot tell whether"),
+        ],
+        ids=["exists", "appears during the build", "unknown"],
+    )
+    def test_it_stays(self, calls: Path, lookup: str, problem: str) -> None:
+        with pytest.raises(KubedrillError, match=problem):
+            self.deliver(calls, lookup)
+        assert "push" not in calls.read_text()
+
+    def test_a_new_one_is_pushed(self, calls: Path) -> None:
+        self.deliver(calls, "echo NAME_UNKNOWN: repository name not known >&2; exit 1")
+        assert calls.read_text().split()[-1] == "push"
+
+    def test_overwrite_does_not_look(self, calls: Path) -> None:
+        self.deliver(calls, "echo {}", overwrite=True)
+        assert calls.read_text().split() == ["push"]

@@ -369,9 +369,12 @@ class TestNewFile:
         self.deliver(lambda file: file.write_text("second"), overwrite=True)
         assert self.contents() == {"image.tar": "second"}
 
-    def test_build_image_can_run_twice_as_in_released_scripts(self) -> None:
-        push.deliver("out/image.tar", lambda file: file.write_text("first"), print)
-        push.deliver("out/image.tar", lambda file: file.write_text("second"), print)
+    def test_build_image_replaces_a_file_only_if_asked(self) -> None:
+        Path("out/image.tar").write_text("the user's")
+        with pytest.raises(InvalidSpec, match="already exists"):
+            push.deliver("out/image.tar", never, print, overwrite=False)
+        assert self.contents() == {"image.tar": "the user's"}
+        push.deliver("out/image.tar", lambda file: file.write_text("second"), print, overwrite=True)
         assert self.contents() == {"image.tar": "second"}
 
     def test_a_file_that_appears_meanwhile_stays(self) -> None:
