@@ -100,6 +100,11 @@ def _require_writable(file: Path) -> None:
         raise compare.build_unwritable_error(file, "its directory cannot be written to")
     if file.is_dir():
         raise compare.build_unwritable_error(file, "it is a directory")
+    if file.is_file() and file.stat().st_size:
+        try:
+            compare.load(file)
+        except KubedrillError:
+            raise compare.build_unwritable_error(file, "it has other content") from None
 
 
 class Sheet:

@@ -15,6 +15,8 @@ from kubedrill.providers import files
 from kubedrill.providers.base import Node
 from kubedrill.system import dry_run, parallel, writable
 
+_JOURNAL_FILE = "journal.txt"
+_CONSOLE_FILE = "console.txt"
 # The trees to copy. /etc/kubernetes/pki and the kubeconfigs are left out, because they hold keys.
 _TREES = (
     "/var/log/pods",
@@ -47,6 +49,8 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
     """
     try:
         writable.require_directory(folder)
+        for node in nodes:
+            _require_only_logs(folder / node.name)
         dry_run.stop_before_change(details=[f"the directory would be {folder}"])
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
@@ -57,6 +61,13 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
         ) from error
     problems = parallel.each(lambda node: _collect(node, folder / node.name), nodes, limit=4)
     return list(itertools.chain.from_iterable(problems))
+
+
+def _require_only_logs(directory: Path) -> None:
+    """Raise OSError if a node's directory has files, and no earlier `collect` has written it."""
+    names = {entry.name for entry in directory.iterdir()} if directory.exists() else set()
+    if names and not names & {_JOURNAL_FILE, _CONSOLE_FILE}:
+        raise FileExistsError(f"{directory} has other content")
 
 
 def _collect(node: Node, directory: Path) -> list[str]:
@@ -73,7 +84,7 @@ def _collect(node: Node, directory: Path) -> list[str]:
 def _save_system_logs(node: Node, directory: Path) -> list[str]:
     """Save a node's systemd journal and console output, and return the problems."""
     problems = []
-    for name, read in (("journal.txt", node.journal), ("console.txt", node.console)):
+    for name, read in ((_JOURNAL_FILE, node.journal), (_CONSOLE_FILE, node.console)):
         try:
             (directory / name).write_text(read())
         except KubedrillError as error:

@@ -164,6 +164,15 @@ class TestCommand:
     ) -> int:
         return command.bench(Console(), runs=runs, only=only, json_file=json_file, against=against)
 
+    def test_only_a_file_of_figures_is_replaced(self, measured: Place, tmp_path: Path) -> None:
+        file = tmp_path / "package.json"
+        file.write_text('{"name": "shop"}')
+        with pytest.raises(KubedrillError, match="it has other content"):
+            self.bench(json_file=str(file))
+        assert file.read_text() == '{"name": "shop"}'
+        for _ in range(2):
+            assert self.bench(json_file=str(tmp_path / "figures.json")) == 0
+
     def test_measured_kept_and_compared(
         self, measured: Place, tmp_path: Path, capsys: Capture
     ) -> None:

@@ -8,6 +8,8 @@ import io
 import sys
 import tarfile
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 from fake_node import Call, FakeNode
@@ -17,7 +19,7 @@ from tars import tar_bytes, tar_of_texts
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
-from kubedrill.system import shell
+from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result
 
 
@@ -218,3 +220,17 @@ def test_other_users_cannot_read_the_logs(tmp_path: Path) -> None:
     assert [
         one.stat().st_mode & 0o777 for one in tmp_path.iterdir() if one.name.startswith("lab-")
     ] == [0o700]
+
+
+def test_only_earlier_logs_are_replaced(tmp_path: Path) -> None:
+    node: Any = SimpleNamespace(name="web")
+    own_file = tmp_path / "web" / "pods" / "notes.txt"
+    own_file.parent.mkdir(parents=True)
+    own_file.write_text("mine")
+    with pytest.raises(KubedrillError, match="web has other content"):
+        logs.collect([node], tmp_path)
+    assert below(tmp_path) == ["web", "web/pods", "web/pods/notes.txt"]
+
+    (tmp_path / "web" / "journal.txt").touch()
+    with dry_run.enabled(), pytest.raises(dry_run.Stopped):
+        logs.collect([node], tmp_path)
