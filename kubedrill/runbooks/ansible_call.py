@@ -46,10 +46,13 @@ _SPELLINGS = {
     "-e": "-e --e[xtra-vars]",
     "-l": "-l --lim[it]",
     "--vault-id": "--vault-i[d] --vault-p[assword-file] --vault-p[ass-file]",
+    # Also the password of the connection: kubedrill treats both alike.
+    "--become-password-file": "--become-p[assword-file] --become-p[ass-file] "
+    "--connection-[password-file] --conn-[pass-file]",
     "--private-key": "--p[rivate-key] --k[ey-file]",
     "--ask-pass": "-k -K -J --ask-p[ass] --ask-b[ecome-pass] --ask-v[ault-password]",
 }
-_CREDENTIAL_OPTIONS = ("--vault-id", "--private-key", "--ask-pass")
+_CREDENTIAL_OPTIONS = ("--vault-id", "--become-password-file", "--private-key", "--ask-pass")
 # Short options without a value, to which another option is joined, as in -bi.
 _JOINED_OPTIONS = re.compile(r"(?s)-([vbCDkKJ]+)([ielkKJ].*)")
 
@@ -89,12 +92,12 @@ def _read_options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:
             raise InvalidSpec(f"in --arguments, {flag} lacks a value", todo=["correct --arguments"])
 
 
-def list_vault_passwords(arguments: Sequence[str]) -> list[str]:
-    """Return the values of the options that name a vault's password. Any words are accepted."""
+def list_values(arguments: Sequence[str], option: str) -> list[str]:
+    """Return the values of a long option, in all its spellings. Any words are accepted."""
     values = []
     for word, following in zip(arguments, [*arguments[1:], ""], strict=False):
         flag, equals, value = word.partition("=")
-        if _find_option(flag) == "--vault-id":
+        if _find_option(flag) == option:
             values.append(value if equals else following)
     return values
 

@@ -1,6 +1,6 @@
 """Collect a runbook's directory and the files that it names elsewhere, leaving out secrets.
 
-Private keys, kubeconfigs, vault passwords and hidden files are not copied, so that the runbook
+Private keys, kubeconfigs, password files and hidden files are not copied, so that the runbook
 cannot get into production.
 """
 
@@ -18,7 +18,8 @@ from pathlib import Path
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks import ansible_call
-from kubedrill.runbooks.layouts import roles, script_syntax, sourced_files, vault_passwords
+from kubedrill.runbooks.layouts import password_files, roles, script_syntax, sourced_files
+from kubedrill.runbooks.layouts.password_files import LOGIN, VAULT
 from kubedrill.runbooks.runbook import SEE_THE_GUIDE, Runbook
 from kubedrill.system.paths import expand_home
 
@@ -46,7 +47,9 @@ _KEY_FILE_SUFFIXES = (".key", ".p12", ".pfx", ".jks")
 _BINARY_KEY = re.compile(rb"(?s)\x30(\x82..|\x81.|.)\x02\x01[\x00\x01\x03]")
 # Modules of Ansible collections are not searched: their examples show keys and kubeconfigs.
 _MODULE_SUFFIX = ".py"
-_VAULT_PASSWORD = "the password of a vault"
+# The content that replaces a password for ssh or sudo, so that a command which reads the file still
+# works. The nodes ask for no password.
+_DUMMY_PASSWORD = b"unused\n"
 # A shorter password may be a common word, so it is not searched for within other files.
 _MIN_SEARCHED_PASSWORD = 12
 # Directories that are marked by one of these entries stay behind.
@@ -117,12 +120,13 @@ class RunbookFiles:
         """Return a tar archive of the files and links. `below` is a prefix for their paths."""
         buffer = io.BytesIO()
         start = self.locate(below=below)
+        logins = [path for path, reason in self.left_out.items() if reason == LOGIN.description]
         with tarfile.open(fileobj=buffer, mode="w") as tar:
-            for path, content in self.contents.items():
+            for path, content in (self.contents | dict.fromkeys(logins, _DUMMY_PASSWORD)).items():
                 entry = tarfile.TarInfo(posixpath.normpath(f"{start}/{path}").lstrip("/"))
                 is_executable = path == self.main or os.access(self.directory / path, os.X_OK)
                 entry.size = len(content)
-                entry.mode = 0o755 if is_executable else 0o644
+                entry.mode = 0o755 if is_executable and path not in logins else 0o644
                 tar.addfile(entry, io.BytesIO(content))
             for path, target in self.links.items():
                 entry = tarfile.TarInfo(posixpath.normpath(f"{start}/{path}").lstrip("/"))
@@ -133,7 +137,7 @@ class RunbookFiles:
 
 
 def collect(runbook: Runbook, beside: tuple[Runbook, RunbookFiles] | None = None) -> RunbookFiles:
-    """Return the files to copy. The vault passwords that `beside` names stay behind, too."""
+    """Return the files to copy. The password files that `beside` names stay behind, too."""
     try:
         file = runbook.file.resolve()
         roles.require_no_role(file)
@@ -150,6 +154,9 @@ def collect(runbook: Runbook, beside: tuple[Runbook, RunbookFiles] | None = None
             other, other_files = beside
             passwords |= _read_passwords(other, other_files, other_files.directory)
         _keep_back(passwords, files)
+        for path, content in files.contents.items():
+            if path.endswith(".cfg"):
+                files.contents[path] = password_files.drop_login_settings(content)
     except (OSError, RuntimeError) as error:
         # Path.resolve() raises RuntimeError for a loop of symbolic links.
         message = f"cannot read {runbook.file}"
@@ -165,9 +172,14 @@ def collect(runbook: Runbook, beside: tuple[Runbook, RunbookFiles] | None = None
     return files
 
 
-def _read_passwords(runbook: Runbook, files: RunbookFiles, directory: Path) -> set[bytes]:
+def _read_passwords(runbook: Runbook, files: RunbookFiles, directory: Path) -> dict[bytes, str]:
+    """Return each password that a runbook names, with the description of its kind."""
     texts = {files.directory / path: content for path, content in files.contents.items()}
-    return vault_passwords.read(runbook.arguments, runbook.variables, directory, texts)
+    passwords = {}
+    for kind in (VAULT, LOGIN):
+        found = password_files.read(kind, runbook.arguments, runbook.variables, directory, texts)
+        passwords |= dict.fromkeys(found, kind.description)
+    return passwords
 
 
 def _collect_for_playbook(runbook: Runbook, file: Path, directory: Path) -> RunbookFiles:
@@ -387,8 +399,8 @@ def _find_largest(weights: dict[str, int]) -> str:
     return str(max(heavy, key=lambda part: len(part.parts), default=totals.most_common(1)[0][0]))
 
 
-def _keep_back(passwords: set[bytes], files: RunbookFiles) -> None:
-    """Remove each file that is a vault's password, and raise if another file contains one.
+def _keep_back(passwords: dict[bytes, str], files: RunbookFiles) -> None:
+    """Remove each file that is a password, and raise if another file contains one.
 
     This is the last step, and it compares contents. So neither the way by which a file came in, nor
     a link or a second copy, can get a password past it.
@@ -397,10 +409,12 @@ def _keep_back(passwords: set[bytes], files: RunbookFiles) -> None:
     for path, content in list(files.contents.items()):
         if content.strip() in passwords:
             del files.contents[path]
-            files.left_out[path] = _VAULT_PASSWORD
-        elif any(password in content for password in searched):
+            files.left_out[path] = passwords[content.strip()]
+            continue
+        contained = [password for password in searched if password in content]
+        if contained:
             todo = ["use a copy of the runbook's directory in which that file lacks the password"]
-            raise InvalidSpec(f"{path} contains {_VAULT_PASSWORD}", todo=todo)
+            raise InvalidSpec(f"{path} contains {passwords[contained[0]]}", todo=todo)
 
 
 def _find_secret(file: Path) -> str:

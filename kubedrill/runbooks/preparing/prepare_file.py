@@ -104,10 +104,10 @@ def _place(own: RunbookFiles, base: RunbookFiles) -> tuple[RunbookFiles, Runbook
 
 
 def _require_no_password_in(runbook_files: RunbookFiles, safe_files: RunbookFiles) -> None:
-    """Raise if only the preparation reveals that a file of the runbook is a vault's password."""
+    """Raise if only the preparation reveals that a file of the runbook is a password."""
     for path in runbook_files.contents.keys() - safe_files.contents.keys():
         todo = ["move that file out of the runbook's directory"]
-        raise InvalidSpec(f"it names {path} as the password of a vault", todo=todo)
+        raise InvalidSpec(f"it names {path} as {safe_files.left_out[path]}", todo=todo)
 
 
 def _link_variables(placed: RunbookFiles, runbook_main: str) -> RunbookFiles:

@@ -11,7 +11,7 @@ import pytest
 from kubedrill.errors import InvalidSpec
 from kubedrill.providers.docker.docker_client import TEMPORARY_LABEL, Docker
 from kubedrill.providers.files import tar_of
-from kubedrill.runbooks import ansible_image, files, loading, work
+from kubedrill.runbooks import ansible_call, ansible_image, files, loading, work
 from kubedrill.runbooks.assets import read_asset
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.preparation import HOME
@@ -197,3 +197,30 @@ def test_tasks_and_retries_are_known_while_they_run() -> None:
     tasks, _, output = result.output.partition("\n")
     assert running_tasks.parse(tasks) == {"Retry {{ secret }}": ["anna"], "Sleep": ["bert"]}, output
     assert "RETRYING" in output
+
+
+@pytest.mark.parametrize(
+    ("setting", "arguments"),
+    [
+        ("become_password_file = pass\nconnection_password_file = ~/missing", ()),
+        ("", ("--become-password-file", "pass", "--conn-pass-file=~/missing")),
+    ],
+)
+def test_a_playbook_runs_without_its_password_files(
+    tmp_path: Path, setting: str, arguments: tuple[str, ...]
+) -> None:
+    play = "- {hosts: localhost, gather_facts: false, tasks: [command: cat pass]}"
+    texts = {"a.yml": play, "ansible.cfg": f"[defaults]\n{setting}\n", "pass": "s3same\n"}
+    loaded = load(tmp_path, texts, arguments=arguments)
+    generated = {path: (text.encode(), 0o644) for path, text in loaded.texts.items()}
+    command = ["env", f"--chdir={loaded.files.locate()}", *ansible_call.ENVIRONMENT]
+    docker = Docker()
+    result, _ = docker.run_once(
+        ansible_image.ensure(docker, print),
+        [*command, "ansible-playbook", "--verbose", *loaded.arguments],
+        host={"cap_drop": ["ALL"]},
+        labels={TEMPORARY_LABEL: "test"},
+        archives=[*loaded.archives, ("/", tar_of(generated))],
+    )
+    assert result.status == 0, result.output
+    assert '"stdout": "unused"' in result.output

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import configparser
 import io
 import shutil
 import tarfile
@@ -117,6 +118,52 @@ def test_no_spelling_copies_the_password_of_a_vault(
         monkeypatch.setenv(variable, "pass")
     assert list_packed(runbook) == {"a.yml", "ansible.cfg"}
     assert ansible_call.split_arguments(runbook.arguments) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("text", "arguments", "variable"),
+    [
+        ("become_password_file = pass", "", ""),
+        ("connection_password_file: ~/link", "", ""),
+        ("", "--become-password-file pass", ""),
+        ("", "--become-pass-file=../link", ""),
+        ("", "--connection-password-file pass", ""),
+        ("", "--conn-pass pass", ""),
+        ("", "", "ANSIBLE_BECOME_PASSWORD_FILE"),
+        ("", "", "ANSIBLE_CONNECTION_PASSWORD_FILE"),
+        ("", "", "SUDO_ASKPASS"),
+        ("export SSH_ASKPASS=$HERE/pass", "", ""),
+        ("ansible-playbook --become-pass-file 'pass' a.yml", "", ""),
+        ("sshpass -f pass ssh anna", "", ""),
+        ("ansible_become_pass: {{ lookup('file', 'pass') }}", "", ""),
+        ("ansible_password: {{ lookup('ansible.builtin.file', playbook_dir + '/pass') }}", "", ""),
+    ],
+)
+def test_a_dummy_replaces_the_password_of_a_login(
+    monkeypatch: pytest.MonkeyPatch, text: str, arguments: str, variable: str
+) -> None:
+    runbook = write({"a.yml": PLAY, "ansible.cfg": text, "pass": "s3same\n"}, *arguments.split())
+    Path("../link").symlink_to("ops/pass")
+    if variable:
+        monkeypatch.setenv(variable, "pass")
+    found = files.collect(runbook)
+    assert found.left_out == {"pass": "a password for ssh or sudo"}
+    assert b"s3same" not in found.pack()
+    assert "pass" in list_packed(runbook)
+    assert ansible_call.split_arguments(runbook.arguments) == ([], [])
+
+
+def test_other_options_for_logins_are_passed_on() -> None:
+    arguments = ["--become", "--become-user", "etcd", "--connection", "ssh", "--conn=ssh"]
+    assert ansible_call.split_arguments(arguments) == ([], arguments)
+
+
+def test_ansible_looks_for_no_password_of_a_login() -> None:
+    settings = "[defaults]\nbecome_password_file = ~/a\nforks = 3\nCONNECTION_PASSWORD_FILE: ~/b\n"
+    found = files.collect(write({"a.yml": PLAY, "ansible.cfg": settings}))
+    copy = configparser.ConfigParser()
+    copy.read_string(found.contents["ansible.cfg"].decode())
+    assert dict(copy["defaults"]) == {"forks": "3"}
 
 
 def test_a_script_names_a_password_and_no_other_file() -> None:

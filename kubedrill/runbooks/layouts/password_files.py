@@ -1,4 +1,4 @@
-"""Find the files that hold the password of an Ansible vault: vaults hold production's secrets.
+"""Find the files that hold a password: of an Ansible vault, or of a login with ssh or sudo.
 
 The search is generous. A name counts wherever it stands, and relative to each directory that it
 could mean, since one file too many on the list costs less than one too few.
@@ -9,22 +9,56 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.runbooks import ansible_call
 from kubedrill.system.paths import expand_home
 
-_VARIABLES = ("ANSIBLE_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_IDENTITY_LIST")
-# A setting of ansible.cfg, or its environment variable. A list may go on in indented lines.
-_SETTING = re.compile(
-    r"(?i)vault_(?:password_file|identity_list)[ \t]*[=:]((?:\s*\n[ \t])?(?:.*,\s*\n[ \t])*.*)"
-)
-# A flag in a script or a Makefile.
-_FLAG = re.compile(r"""--vault-[pi][a-z-]*[= \t]+("[^"\n]*"|'[^'\n]*'|\S+)""")
 _MAX_BYTES = 65_536
+# The value of a setting. A list may go on in indented lines.
+_VALUE = r"[ \t]*[=:]((?:\s*\n[ \t])?(?:.*,\s*\n[ \t])*.*)"
+_SHELL_WORD = r"""("[^"\n]*"|'[^'\n]*'|\S+)"""
+_LOGIN_SETTING = "(?:become|connection)_password_file"
+
+
+@dataclass(frozen=True)
+class PasswordKind:
+    """The ways to name a file with one kind of password.
+
+    Args:
+        option: the option of `ansible-playbook`.
+        patterns: for settings, variables and flags in any text. Group 1 is the file.
+    """
+
+    description: str
+    option: str
+    patterns: tuple[str, ...]
+
+
+VAULT = PasswordKind(
+    "the password of a vault",
+    "--vault-id",
+    (
+        rf"vault_(?:password_file|identity_list){_VALUE}",
+        rf"--vault-[pi][a-z-]*[= \t]+{_SHELL_WORD}",
+    ),
+)
+LOGIN = PasswordKind(
+    "a password for ssh or sudo",
+    "--become-password-file",
+    (
+        rf"(?:{_LOGIN_SETTING}|(?:ssh|sudo)_askpass){_VALUE}",
+        rf"--(?:become-p|conn-|connection-)[a-z-]*[= \t]+{_SHELL_WORD}",
+        rf"\bsshpass[ \t]+(?:-v[ \t]+)?-f[ \t]*{_SHELL_WORD}",
+        # ansible_become_password: "{{ lookup('file', 'FILE') }}"
+        r"""ansible_(?:[a-z]+_)?pass(?:word)?\b.{0,60}?\bfile['"]\s*,[^'"\n]*['"]([^'"\n]+)""",
+    ),
+)
 
 
 def read(
+    kind: PasswordKind,
     arguments: Sequence[str],
     variables: Mapping[str, str],
     directory: Path,
@@ -32,9 +66,11 @@ def read(
 ) -> set[bytes]:
     """Return the content of each password file, without the white space around it."""
     bases = [Path.cwd(), directory]
-    values = ansible_call.list_vault_passwords(arguments)
-    for name in _VARIABLES:
-        values += [os.environ.get(name, ""), variables.get(name, "")]
+    values = ansible_call.list_values(arguments, kind.option)
+    for name, value in (*os.environ.items(), *variables.items()):
+        values += _find_names(kind, f"{name}={value}")
+    for argument in arguments:
+        values += _find_names(kind, argument)
     files = set(_list_paths(values, bases))
 
     configurations = {file: _read_small_file(file) for file in _list_configurations(directory)}
@@ -42,9 +78,25 @@ def read(
         # The examples of a collection name no file of the user's.
         if "ansible_collections" not in file.parts:
             text = content.replace(b"\0", b"").decode(errors="replace")
-            values = [*_SETTING.findall(text), *_FLAG.findall(text)]
-            files.update(_list_paths(values, [*bases, file.parent]))
+            # In group_vars, `lookup` starts from the directory of the playbook.
+            nearby = [parent for parent in file.parents if parent.is_relative_to(directory)]
+            files.update(_list_paths(_find_names(kind, text), [*bases, file.parent, *nearby]))
     return {_read_small_file(file).strip() for file in files} - {b""}
+
+
+def drop_login_settings(configuration: bytes) -> bytes:
+    """Return an ansible.cfg in which the password files for ssh and sudo are commented out.
+
+    Ansible does not start if such a file is missing, and an environment variable cannot unset it.
+    """
+    return re.sub(rf"(?im)^(?=[ \t]*{_LOGIN_SETTING}\b)".encode(), b"# ", configuration)
+
+
+def _find_names(kind: PasswordKind, text: str) -> list[str]:
+    names = []
+    for pattern in kind.patterns:
+        names += re.findall(pattern, text, flags=re.IGNORECASE)
+    return names
 
 
 def _list_configurations(directory: Path) -> list[Path]:
@@ -69,6 +121,8 @@ def _list_paths(values: Iterable[str], bases: Sequence[Path]) -> Iterator[Path]:
                 # An unknown variable at the start, as in $HERE/pass, mostly means one of `bases`.
                 name = re.sub(r"^\$(\(.*\)|[^/]*)/", "", name)
                 yield from (base / name for base in bases)
+                # As in `playbook_dir + '/pass'`.
+                yield from (base / name.lstrip("/") for base in bases)
 
 
 def _read_small_file(file: Path) -> bytes:
