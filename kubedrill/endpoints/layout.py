@@ -19,7 +19,7 @@ from kubedrill._renamed import OldName
 from kubedrill.endpoints import proxies, syntax, vrrp
 from kubedrill.endpoints.directory import SetUp
 from kubedrill.endpoints.proxies import Proxy
-from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, Files
+from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES, ConfigSource, Files
 from kubedrill.endpoints.vrrp import IPV4, Instance, TrackedScript
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT, Addresses
@@ -47,6 +47,15 @@ _WORD = re.compile(
 )
 
 
+class ChangedWord(NamedTuple):
+    """An address, a host name, a port or an interface that the mapping replaced in a file."""
+
+    path: str
+    line: int
+    old: str
+    new: str
+
+
 @dataclass(frozen=True)
 class Host:
     """A cluster node that runs programs of the set-up.
@@ -60,6 +69,7 @@ class Host:
     node: str
     files: Files
     instance: Instance | None
+    changes: tuple[ChangedWord, ...] = ()
 
     @property
     def programs(self) -> list[str]:
@@ -440,34 +450,38 @@ class _AddressMapper:
         addresses = {name: target.address for name, target in targets.items()}
         own_addresses = addresses | self._swap_own_address(host, nodes, binds)
         files = {}
+        changes: list[ChangedWord] = []
         for name, source in host.files.items():
-            text = self._rewrite_file(source.text, addresses, own_addresses, replaced_words)
+            text, changed = self._rewrite_file(source, addresses, own_addresses, replaced_words)
             files[name] = replace(source, text=text)
-        return replace(host, files=files)
+            changes += changed
+        return replace(host, files=files, changes=tuple(changes))
 
     def _rewrite_file(
         self,
-        text: str,
+        source: ConfigSource,
         server_addresses: Mapping[str, str],
         own_addresses: Mapping[str, str],
         words: Mapping[str, str],
-    ) -> str:
+    ) -> tuple[str, list[ChangedWord]]:
         """Rewrite `server` directives with `server_addresses`, and the rest with `own_addresses`.
 
         The directives must name the same machines on every node. Elsewhere, an address may mean
         "this node".
         """
-        # Splitting alternates between other text and a `server` directive.
-        pieces = _SERVER.split(text)
-        other_text = slice(0, None, 2)
-        directives = slice(1, None, 2)
-        pieces[other_text] = [
-            self._rewrite(piece, own_addresses, words) for piece in pieces[other_text]
-        ]
-        pieces[directives] = [
-            self._rewrite(piece, server_addresses, words) for piece in pieces[directives]
-        ]
-        return "".join(pieces)
+        directives = [range(*match.span()) for match in _SERVER.finditer(source.text)]
+        changes = []
+
+        def substitute(match: re.Match[str]) -> str:
+            is_server = any(match.start() in directive for directive in directives)
+            new = self._map_word(match, server_addresses if is_server else own_addresses, words)
+            if new != match[0]:
+                line = source.text.count("\n", 0, match.start()) + 1
+                changes.append(ChangedWord(source.path, line, match[0], new))
+            return new
+
+        # A single pass over whole words, so that no replacement is replaced again.
+        return _WORD.sub(substitute, source.text), changes
 
     def _choose_targets(
         self,
@@ -546,30 +560,25 @@ class _AddressMapper:
         targets[api_address] = self._api_replacement
         return targets
 
-    def _rewrite(self, text: str, hosts: Mapping[str, str], words: Mapping[str, str]) -> str:
-        """Replace the `hosts` and the other `words` in a text.
-
-        This is a single pass over whole words, so that no replacement is replaced again.
-        """
-
-        def substitute(match: re.Match[str]) -> str:
-            word = match["word"].replace("\\", "")  # a pattern of grep may escape the dots
-            prefix = match["prefix"] or ""
-            # A subnet of the user's machines becomes the cluster's subnet.
-            if word not in hosts and _subnet_contains_host(word + prefix, hosts):
-                self._record_line(f"{word}{prefix} -> {self._addresses.subnet}")
-                return str(self._addresses.subnet)
-            if word not in hosts and IPV4.fullmatch(word) and not _SPECIAL_ADDRESS.match(word):
-                self.unmapped.add(word + prefix)
-            # Replace a host name without dots only if a port follows. Otherwise it may be just the
-            # label of a server or a backend.
-            has_port = re.match(r":[\d$]", text[match.end() : match.end() + 2])
-            names_host = word in hosts and ("." in word or has_port)
-            if not names_host:
-                return words.get(word, match["word"]) + prefix
-            # A floating address with the prefix length of the user's subnet gets the cluster's.
-            if word in self.floating and prefix not in ("", "/32"):
-                prefix = f"/{self._addresses.subnet.prefixlen}"
-            return hosts[word] + prefix
-
-        return _WORD.sub(substitute, text)
+    def _map_word(
+        self, match: re.Match[str], hosts: Mapping[str, str], words: Mapping[str, str]
+    ) -> str:
+        """Return what stands in place of a match of _WORD: one of `hosts` or `words`, or itself."""
+        word = match["word"].replace("\\", "")  # a pattern of grep may escape the dots
+        prefix = match["prefix"] or ""
+        # A subnet of the user's machines becomes the cluster's subnet.
+        if word not in hosts and _subnet_contains_host(word + prefix, hosts):
+            self._record_line(f"{word}{prefix} -> {self._addresses.subnet}")
+            return str(self._addresses.subnet)
+        if word not in hosts and IPV4.fullmatch(word) and not _SPECIAL_ADDRESS.match(word):
+            self.unmapped.add(word + prefix)
+        # Replace a host name without dots only if a port follows. Otherwise it may be just the
+        # label of a server or a backend.
+        has_port = re.match(r":[\d$]", match.string[match.end() : match.end() + 2])
+        names_host = word in hosts and ("." in word or has_port)
+        if not names_host:
+            return words.get(word, match["word"]) + prefix
+        # A floating address with the prefix length of the user's subnet gets the cluster's.
+        if word in self.floating and prefix not in ("", "/32"):
+            prefix = f"/{self._addresses.subnet.prefixlen}"
+        return hosts[word] + prefix

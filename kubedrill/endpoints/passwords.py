@@ -1,6 +1,6 @@
-"""Hide passwords and private keys in the user's load balancer files, before they are shown.
+"""Find the passwords and tokens in the user's load balancer files, and hide them in output.
 
-These files and the programs' output appear in reports and error messages, which users share.
+kubedrill never shows these files. But a program or a script may quote them in an error.
 """
 
 from __future__ import annotations
@@ -8,7 +8,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from kubedrill.system import redaction
+
 _HIDDEN = "***"
+# A shorter secret is hidden only as a whole word, since it may be part of an ordinary one.
+_MIN_UNIQUE_LENGTH = 10
 # Patterns for the text that directly precedes a password.
 _PASSWORD_PREFIXES = (
     r"\bauth_pass[ \t]+",  # keepalived
@@ -18,30 +22,38 @@ _PASSWORD_PREFIXES = (
     r"(?:\b|_)(?:pass|pwd|key)=",
     r"\s(?:-u|--user)[ =]?[\"']?[^\s:]+:",  # curl -u USER:PASSWORD
     r"\bsshpass[ \t]+-p[ \t]*",
+    r"\s-p(?=\S{4})",  # mysql -pPASSWORD
+    r"\b(?:redis-cli\b.*?\s-a|snmp\w+\b.*?\s-c)[ \t]+",
+    r"-(?:auth|key|signature)(?::\\?[ \t]*|[ \t]+)",  # a header such as X-Auth-Key
     r"://[^\s:/@]+:(?=[^\s@/]+@)",  # a URL with USER:PASSWORD@HOST
 )
 # Group 1 is the prefix, and group 2 the password, with or without quotes.
 _PASSWORD = re.compile(rf"""(?i)({"|".join(_PASSWORD_PREFIXES)})("[^"\n]*"|'[^'\n]*'|[^\s"']+)""")
-# Matches a private key in PEM format. Group 1 is its BEGIN line.
-_PRIVATE_KEY = re.compile(r"(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(?=-----END|\Z)")
+_URL = re.compile(r"""\bhttps?://[^\s"';]+""")
+# A token that no name gives away: a long word with letters and digits, or a line of a key.
+_RANDOM_WORD = re.compile(r"(?=[A-Za-z+]*\d)(?=\d*[A-Za-z])[A-Za-z\d+]{10,}")
 
 
-def hide_in_file(text: str) -> str:
-    """Return a configuration or a script without its passwords and keys."""
-    keep_only_prefix = rf"\1{_HIDDEN}"
-    without_keys = _PRIVATE_KEY.sub(keep_only_prefix, text)
-    return _PASSWORD.sub(keep_only_prefix, without_keys)
-
-
-def hide_in_output(output: str, texts: Iterable[str]) -> str:
-    """Return a program's output without the passwords that occur in the files' `texts`."""
-    passwords = set()
+def list_secrets(texts: Iterable[str]) -> set[str]:
+    """Return what may be secret in configurations and scripts."""
+    secrets = set()
     for text in texts:
         for match in _PASSWORD.finditer(text):
             password = match[2].strip("\"'")
             # In a URL, the match includes "@HOST", so also hide the part before the "@".
-            passwords |= {password, password.partition("@")[0]}
-    # Longest first, so that a password which contains another one is hidden completely.
-    for password in sorted(passwords - {""}, key=len, reverse=True):
-        output = re.sub(rf"(?<![\w.]){re.escape(password)}(?!\w)", _HIDDEN, output)
+            secrets |= {password, password.partition("@")[0]}
+        for url in _URL.findall(text):
+            secrets |= redaction.list_url_secrets(url, headers=())
+        secrets.update(_RANDOM_WORD.findall(text))
+    return secrets - {""}
+
+
+def hide_in_output(output: str, texts: Iterable[str]) -> str:
+    """Return a program's output without the secrets that occur in the files' `texts`."""
+    # Longest first, so that a secret which contains another one is hidden completely.
+    for secret in sorted(list_secrets(texts), key=len, reverse=True):
+        pattern = re.escape(secret)
+        if len(secret) < _MIN_UNIQUE_LENGTH:
+            pattern = rf"(?:(?<![\w.])|(?<=-p)){pattern}(?!\w)"
+        output = re.sub(pattern, _HIDDEN, output)
     return output

@@ -29,7 +29,7 @@ _API_NAME = re.compile(r"(?i)apiserver|kube|k[38]s|master|control")
 # A host name or an IPv4 address.
 _PLAIN_HOST = re.compile(r"[\w.-]+")
 # The group is the host in a URL, in syslog:server=HOST, or in a plain HOST:PORT.
-_NGINX_TARGET_HOST = re.compile(r"(?:://|server=|^(?=\S+:\d))([\w-]+[.:][\w.:-]+)")
+_NGINX_TARGET_HOST = re.compile(r"(?:://(?:[^/@]*@)?+|server=|^(?=[^/]+:\d))([\w-]+[.:][\w.:-]+)")
 
 
 @dataclass(frozen=True)

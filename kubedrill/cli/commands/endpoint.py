@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.endpoints import causes, directory, install, layout, passwords
+from kubedrill.endpoints import causes, directory, install, layout
 from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario, endpoint_swap
@@ -63,24 +63,30 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
 
 
 def describe(name: str) -> list[str]:
-    """Return lines with a set-up's files (passwords hidden), its mapping, and predicted outages."""
+    """Return lines with the changes to a set-up's files, its mapping, and predicted outages."""
     setup = directory.read(name)
     setup_layout = layout.arrange(setup)
     lines = [
-        f"the files in {setup.directory}, "
-        f"as they would be in a new cluster in {setup_layout.addresses.subnet}:"
+        f"what would change in the files of {setup.directory}, "
+        f"for a new cluster in {setup_layout.addresses.subnet}:",
+        *_describe_changes(setup_layout),
     ]
-    # Print a file only once if several nodes get the same text.
-    nodes_by_file: dict[tuple[str, str], list[str]] = {}
-    for host in setup_layout.hosts:
-        for source in host.files.values():
-            nodes_by_file.setdefault((source.path, source.text), []).append(host.node)
-    for (path, text), nodes in nodes_by_file.items():
-        lines += ["", f"--- {path} on {', '.join(nodes)}"]
-        lines += passwords.hide_in_file(text).expandtabs().splitlines()
     lines += ["", "the mapping:", *(f"  {line}" for line in setup_layout.mapping)]
     lines += ["", *_describe_predictions(setup_layout)]
     return [printable(line) for line in lines]
+
+
+def _describe_changes(setup_layout: Layout) -> list[str]:
+    """Return a line for each replaced word. Any other text of a file may be a token."""
+    nodes_by_change: dict[layout.ChangedWord, list[str]] = {}
+    for host in setup_layout.hosts:
+        for change in dict.fromkeys(host.changes):
+            nodes_by_change.setdefault(change, []).append(host.node)
+    lines = []
+    for (path, line, old, new), nodes in sorted(nodes_by_change.items()):
+        where = "" if len(nodes) == len(setup_layout.hosts) else f" (on {', '.join(nodes)})"
+        lines.append(f"  {path}:{line}: {old} -> {new}{where}")
+    return lines or ["  nothing"]
 
 
 def _describe_predictions(setup_layout: Layout) -> list[str]:

@@ -89,7 +89,8 @@ vrrp_instance api {{
 }}
 """,
     # No reader of the file could know this address.
-    "call.sh": "#!/bin/sh\ncurl --max-time 0.2 198.51.100.$((4 + 4)); touch /tmp/called\n",
+    "call.sh": "#!/bin/sh\ncurl --max-time 0.2 198.51.100.$((4 + 4)); touch /tmp/called\n"
+    f"curl --max-time 0.2 -H 'X-Auth-Key: {PASSWORD}' http://198.51.100.9/{PASSWORD}; true\n",
 }
 
 

@@ -332,13 +332,38 @@ def test_the_shipped_default_is_tuned_like_a_clusters_own() -> None:
         "curl -u admin:s3same",
         "curl https://admin:s3same@example.invalid/",
         "API_TOKEN='s3same'",
+        "curl https://chat.example.invalid/hooks/s3same",
+        "curl -H 'X-Auth-Key: s3same'",
+        "http-check send hdr X-Auth-Key s3same",
+        "mysql -ps3same",
+        "redis-cli -h db -a s3same",
+        "/opt/notify.sh s3sameQ7x9Lw",
     ],
 )
-def test_passwords_are_hidden(line: str, tmp_path: Path) -> None:
-    assert passwords.hide_in_output("cannot read 's3same'", [line]) == "cannot read '***'"
-    shown = "\n".join(endpoint.describe(written(tmp_path, {"keepalived.conf": keepalived(line)})))
-    assert "***" in shown
-    assert "s3same" not in shown
+def test_output_that_quotes_a_line_has_no_secret(line: str) -> None:
+    output = passwords.hide_in_output(f"cannot run: {line}", [line])
+    assert output.startswith(f"cannot run: {line[:4]}")
+    assert "s3same" not in output
+
+
+def test_a_dry_run_shows_only_the_words_that_change(tmp_path: Path) -> None:
+    files = {
+        "keepalived.conf": keepalived('notify "/etc/keepalived/notify.sh opensesame"'),
+        "notify.sh": "#!/bin/sh\nlogin opensesame\nlogin 192.0.2.200 opensesame\n",
+        "nginx.conf": """\
+stream { upstream api { server 192.0.2.1:6443; } server { listen 8443; proxy_pass api; } }
+http { server { location / { proxy_pass https://opensesame.1@chat.invalid/opensesame; } } }
+""",
+    }
+    lines = endpoint.describe(written(tmp_path, files))
+    assert lines[1 : lines.index("")] == [
+        "  keepalived.conf:3: ens3 -> eth0",
+        "  keepalived.conf:5: 192.0.2.200 -> 172.28.0.40",
+        "  nginx.conf:1: 192.0.2.1 -> 172.28.0.11",
+        "  nginx.conf:2: chat.invalid -> 172.28.0.9",
+        "  notify.sh:3: 192.0.2.200 -> 172.28.0.40",
+    ]
+    assert "opensesame" not in "\n".join(lines)
 
 
 def test_a_programs_words_name_the_users_file() -> None:
