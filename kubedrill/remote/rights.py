@@ -10,7 +10,8 @@ from typing import Any, Protocol
 
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.network import to_yaml
-from kubedrill.probes import manifest
+from kubedrill.probes import in_pod, manifest
+from kubedrill.probes.own_service import UserService
 from kubedrill.system import parallel
 from kubedrill.system.shell import Result
 
@@ -130,8 +131,11 @@ OPTIONAL = (
         ("mutatingwebhookconfigurations", "validatingwebhookconfigurations"),
         _READ_VERBS,
     ),
+)
+# For the Secret with those requests of probe pods that may hold a token.
+PROBE_SECRET_RULES = (
     Rule("", ("secrets",), ("create",), manifest.NAMESPACE),
-    Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, ("probe-requests",)),
+    Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, (in_pod.SECRET,)),
 )
 # The permissions for each fault that needs only the API. Cordoning just patches nodes.
 FAULTS: Mapping[str, tuple[Rule, ...]] = {
@@ -195,6 +199,18 @@ def require(kubectl: Kubectl, drill: str) -> None:
                 "print them for an administrator: "
                 f"invoke doctor --context NAME --allow {level} --rbac"
             ],
+        )
+
+
+def require_probe_secret(kubectl: Kubectl, services: Iterable[UserService]) -> None:
+    """Raise if a probe pod needs a Secret for a request, and the user may not manage it."""
+    names = [service.name for service in services if service.inside and service.confidential]
+    lacking = list_missing(kubectl, PROBE_SECRET_RULES) if names else []
+    if lacking:
+        raise KubedrillError(
+            f"requests to {names[0]} need permissions that you lack: {describe_rights(lacking)}",
+            evidence=["their headers, body or path may hold a token, so pods get them in a Secret"],
+            todo=["print the rules for an administrator: invoke doctor --context NAME --rbac"],
         )
 
 

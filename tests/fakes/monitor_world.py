@@ -130,11 +130,14 @@ class ProbeBench:
         return monitor
 
     def create_remote_monitor(
-        self, api: object, kubectl: Callable[..., object] = lambda *_, **__: None
+        self,
+        api: object,
+        kubectl: Callable[..., object] = lambda *_, **__: None,
+        login: FakeLogin | None = None,
     ) -> RemoteMonitor:
         """Return the monitor of a shared cluster, whose API client is `api`."""
         environment = Environment(lambda *_, **__: api, self.clock)
-        cluster = replace(foreign(FakeLogin()), environment=environment)
+        cluster = replace(foreign(login or FakeLogin()), environment=environment)
         monitor = RemoteMonitor(
             cluster,
             "a-run",

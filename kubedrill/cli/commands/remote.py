@@ -15,6 +15,7 @@ from kubedrill.images.formats import push
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
+from kubedrill.remote import rights
 from kubedrill.remote.login import Login
 from kubedrill.scenario import measure as measuring
 from kubedrill.scenario import runner
@@ -84,6 +85,8 @@ def measure(
         # lock it, and `invoke upgrade` could then not change it during the measurement.
         context = f"{PREFIX}{name or 'lab'}"
     remote_cluster = foreign.attach(Login.of(context, kubeconfig), image or HELLO, pull_secret)
+    if watching:
+        rights.require_probe_secret(remote_cluster.login.kubectl, watching.services)
     run, directory = runner.run(
         drill,
         remote_cluster,

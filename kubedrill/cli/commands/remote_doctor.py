@@ -80,7 +80,8 @@ def print_rbac(
             context.
         hosting_labs: print the permissions to run nodes as pods of this cluster instead.
     """
-    rules_by_purpose = {**rights.drills(allow), "optional": rights.OPTIONAL}
+    optional_rules = (*rights.OPTIONAL, *rights.PROBE_SECRET_RULES)
+    rules_by_purpose = {**rights.drills(allow), "optional": optional_rules}
     kubectl = None
     # The cluster is needed to look up the current user, and to tailor the rules for hosting. If the
     # user is given and the context does not exist, the generic rules are enough.

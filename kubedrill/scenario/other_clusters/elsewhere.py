@@ -77,6 +77,7 @@ class Elsewhere:
         services = watching.services if watching else ()
         limit = Limit.parse_outage(self.stop_when, services) if self.stop_when else None
         cluster = self._attach_for(drill)
+        rights.require_probe_secret(cluster.login.kubectl, services)
         # Tell the runner to use its classes for shared clusters, with the limit on outages.
         parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
         flags = result_screen.cluster_flags("", self.context, self.kubeconfig)

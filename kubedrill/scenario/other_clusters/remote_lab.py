@@ -191,12 +191,6 @@ class RemoteLab(Lab):
             self._waiter.awaited_workloads.add(POD)
             return self.api.pods(NAMESPACE, f"app={LABEL}")
 
-        if isinstance(self.monitor, RemoteMonitor) and self.monitor.without_secret:
-            self.say(
-                f"you may not create Secrets in {NAMESPACE}, "
-                "so headers and URLs stand in the probe pods there"
-            )
-
         def has_started(pods: tuple[PodSnapshot, ...]) -> tuple[bool, str]:
             return any(pod.started for pod in pods), "none has started"
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Any
 
 from kubedrill.errors import CommandFailed, KubedrillError
@@ -21,6 +20,7 @@ from kubedrill.probes import in_pod, manifest
 from kubedrill.probes.access import Access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.pod_logs import STOP_DELAY_SECONDS, PodLogs
+from kubedrill.remote import rights
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.objects import adapt_object
 from kubedrill.scenario.sampling.monitor import INTERVAL, POD, Monitor
@@ -39,8 +39,6 @@ class RemoteMonitor(Monitor):
     """
 
     namespace = manifest.NAMESPACE
-    # Whether the user may not create Secrets, so that headers and URLs are in the pod spec instead.
-    without_secret = False
 
     def __init__(self, cluster: ForeignCluster, *args: Any, **kwargs: Any) -> None:
         super().__init__(cluster, *args, **kwargs)
@@ -94,7 +92,8 @@ class RemoteMonitor(Monitor):
             }
         ]
         if pod:
-            probes = self._create_secret(self._list_pod_probes())
+            probes = self._list_pod_probes()
+            self._create_secret(probes)
             objects.append(_build_deployment(probes, self._timeout))
         self._apply(objects)
 
@@ -102,24 +101,20 @@ class RemoteMonitor(Monitor):
         manifests = [adapt_object(item, self._foreign) for item in objects]
         self._kubectl("apply", "-f", "-", stdin=to_yaml(manifests))
 
-    def _create_secret(self, probes: list[in_pod.PodProbe]) -> list[in_pod.PodProbe]:
-        """Create the Secret that probes need, and return the probes to use.
-
-        If the user may not create it, return probes that do without it.
-        """
+    def _create_secret(self, probes: Sequence[in_pod.PodProbe]) -> None:
+        """Create the Secret that probes need, if any."""
+        secret = in_pod.build_secret(probes)
+        if not secret:
+            return
+        # A drill may have added Services since the command checked those of its flags.
+        rights.require_probe_secret(self._foreign.login.kubectl, self.own_services)
         try:
-            secret = in_pod.build_secret(probes)
-            if secret:
-                self._apply([secret])
-        except CommandFailed as error:
-            if "(Forbidden)" not in error.output:
-                # Drop the original error: kubectl's output may quote the Secret.
-                raise KubedrillError(
-                    f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created"
-                ) from None
-            self.without_secret = True
-            return [replace(probe, confidential=False) for probe in probes]
-        return probes
+            self._apply([secret])
+        except CommandFailed:
+            # Drop the original error: kubectl's output may quote the Secret.
+            raise KubedrillError(
+                f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created"
+            ) from None
 
     def _estimate_cpu_seconds(self, took: float) -> float:
         # The rest of the response time (`took`) is network latency, which costs no CPU.

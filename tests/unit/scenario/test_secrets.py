@@ -12,10 +12,12 @@ import pytest
 import yaml
 from monitor_world import ProbeBench
 from monitor_world import bench as bench
+from remote_world import FakeLogin
 
-from kubedrill.errors import CommandFailed, InvalidSpec
+from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.probes import in_pod
-from kubedrill.probes.own_service import add_service_url, parse_service_flag
+from kubedrill.probes.own_service import add_service_url, parse_service_flag, parse_url_flag
+from kubedrill.remote import rights
 from kubedrill.results.run import ClusterEvent
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.safeguards import kept_secrets
@@ -23,6 +25,7 @@ from kubedrill.scenario.sampling import service_probes
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
 from kubedrill.system.redaction import shorten_url
+from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
 TOKEN = "opensesame"
@@ -96,23 +99,49 @@ def test_the_pod_gets_them_from_a_secret_that_no_log_of_commands_has(tmp_path: P
     assert not [word for word in (TOKEN, "quoted-word", value[:20]) if word in kept]
 
 
-@pytest.mark.parametrize("allowed", [True, False])
-def test_a_user_who_may_not_create_secrets_can_measure(bench: ProbeBench, allowed: bool) -> None:
-    applied: list[str] = []
+def log_in(*, allowed: str) -> FakeLogin:
+    """Return a user for whom the API says whether they may create, get, patch and delete."""
+    return FakeLogin(lambda line: Result(0, allowed, "") if "status.allowed" in line else None)
 
-    def kubectl(*_: str, stdin: str) -> None:
-        if "kind: Secret" in stdin and not allowed:
-            raise CommandFailed(
-                "kubectl apply", 1, "Error from server (Forbidden): secrets is forbidden", "here"
-            )
-        applied.append(stdin)
 
+def start_monitor(bench: ProbeBench, login: FakeLogin, applied: list[str]) -> None:
     api = SimpleNamespace(pods=lambda *_: (), events=lambda *_: (), items=lambda _: [])
-    monitor = bench.create_remote_monitor(api, kubectl)
+    monitor = bench.create_remote_monitor(api, lambda *_, stdin: applied.append(stdin), login)
     monitor.own_services = [CART]
     monitor.start("any")
-    assert ("secretRef" in applied[-1], TOKEN in applied[-1]) == (allowed, not allowed)
-    assert monitor.without_secret != allowed
+
+
+def test_on_a_shared_cluster_the_pods_get_them_from_a_secret(bench: ProbeBench) -> None:
+    applied: list[str] = []
+    start_monitor(bench, log_in(allowed="true true true true"), applied)
+    assert "kind: Secret" in applied[-2]
+    assert "secretRef" in applied[-1]
+    assert TOKEN not in applied[-1]
+
+
+@pytest.mark.parametrize(
+    ("allowed", "missing"),
+    [
+        ("false true true true", "create secrets in kubedrill"),
+        ("true true true false", "delete secrets probe-requests in kubedrill"),
+    ],
+)
+def test_a_user_who_may_not_manage_the_secret_is_refused(
+    bench: ProbeBench, allowed: str, missing: str
+) -> None:
+    applied: list[str] = []
+    with pytest.raises(KubedrillError, match=f"that you lack: {missing}") as caught:
+        start_monitor(bench, log_in(allowed=allowed), applied)
+    assert "--rbac" in caught.value.todo[0]
+    assert TOKEN not in str(caught.value)
+    assert not [text for text in applied if "Secret" in text or "Deployment" in text]
+
+
+def test_a_request_without_a_token_needs_no_permission() -> None:
+    login = log_in(allowed="false false false false")
+    services = [parse_service_flag("shop/cart:80/ready"), parse_url_flag(f"http://a/{TOKEN}")]
+    rights.require_probe_secret(login.kubectl, services)
+    assert login.lines() == []
 
 
 def test_errors_of_the_probe_lose_their_url() -> None:
