@@ -6,12 +6,13 @@ from the container's log files on the node.
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import json
 import math
 import re
 import threading
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -127,17 +128,30 @@ def build_pod(client: UserClient, name: str, node: str) -> dict[str, Any]:
         "name": "client",
         "image": client.image,
         "imagePullPolicy": "IfNotPresent",
-        # Escape '$', because the kubelet expands $(NAME) in a command, and turns $$ into $.
-        "command": [word.replace("$", "$$") for word in client.command],
+        # The command may hold a token, so the kubelet fills it in from the pod's Secret.
+        "command": [f"$({variable})" for variable in _list_command_words(client)],
+        "envFrom": [{"secretRef": {"name": name}}],
         # The user's command may start a JVM.
         "resources": build_resources(mebibytes=512, is_busy=True),
     }
-    if client.secret:
-        container["envFrom"] = [{"secretRef": {"name": name}}]
     pod = adjustments.build_helper_pod(name, node, container)
     pod["spec"]["restartPolicy"] = "Never"
     pod["spec"]["dnsConfig"] = {"searches": [f"{namespace}.svc.cluster.local"]}
     return pod
+
+
+def build_secret(client: UserClient, name: str, data: Mapping[str, str]) -> dict[str, Any]:
+    """Return the Secret of a client's pod: its command, and the `data` of the user's Secret."""
+    words = {
+        variable: base64.b64encode(word.encode()).decode()
+        for variable, word in _list_command_words(client).items()
+    }
+    metadata = {"name": name, "namespace": manifest.NAMESPACE}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {**data, **words}}
+
+
+def _list_command_words(client: UserClient) -> dict[str, str]:
+    return {f"KUBEDRILL_WORD_{index}": word for index, word in enumerate(client.command)}
 
 
 class _RunningClient:
@@ -227,9 +241,10 @@ def run(
         Inconclusive: the client's Secret is missing, or it fails even before any fault.
     """
     name = f"client-{number}"
-    added = [build_pod(client, name, adjustments.find_undisturbed_node(lab).name)]
-    if client.secret:
-        added.insert(0, _copy_secret(lab, client, name))
+    added = [
+        build_secret(client, name, _read_secret(lab, client) if client.secret else {}),
+        build_pod(client, name, adjustments.find_undisturbed_node(lab).name),
+    ]
     with adjustments.add_objects(lab, site.console, added):
         source = _RunningClient(lab, row, name, secrets)
         try:
@@ -253,13 +268,11 @@ def _keep_saving(source: _RunningClient, stop: threading.Event) -> None:
             source.save()
 
 
-def _copy_secret(lab: Lab, client: UserClient, name: str) -> dict[str, Any]:
-    """Return a copy of the client's Secret for the namespace in which the client's pod runs."""
+def _read_secret(lab: Lab, client: UserClient) -> dict[str, str]:
+    """Return the data of the Secret that a client names."""
     namespace = client.service.partition("/")[0]
     arguments = ("get", f"--namespace={namespace}", "--output=json", "secret", "--", client.secret)
     result = lab.kubectl(*arguments, check=False)
     if result.status:
         raise Inconclusive(f"the client of {client.service} lacks the Secret {client.secret}")
-    metadata = {"name": name, "namespace": manifest.NAMESPACE}
-    data = json.loads(result.stdout).get("data", {})
-    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}
+    return dict(json.loads(result.stdout).get("data", {}))

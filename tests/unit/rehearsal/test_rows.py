@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 from dataclasses import replace
 from pathlib import Path
@@ -194,9 +195,12 @@ def test_a_request_that_works_only_for_the_kubelet_gives_way_to_a_connection(
     assert (run.rehearsal.cells[0].request, len(run.notes)) == (request_text, int(status == "400"))
 
 
-def test_a_clients_command_reaches_its_shell_unchanged() -> None:
+def test_a_clients_command_comes_unchanged_from_a_secret() -> None:
     (container,) = clients.build_pod(CLIENT, "client-1", "plane")["spec"]["containers"]
-    assert container["command"] == ["sh", "-c", "echo $$(date) $$$$"]
+    secret = clients.build_secret(CLIENT, "client-1", {})
+    assert container["envFrom"] == [{"secretRef": {"name": secret["metadata"]["name"]}}]
+    words = {f"$({key})": base64.b64decode(text).decode() for key, text in secret["data"].items()}
+    assert [words[word] for word in container["command"]] == ["sh", "-c", "echo $(date) $$"]
 
 
 def results(*lines: tuple[float, str], now: float = 0) -> list[Sample]:
