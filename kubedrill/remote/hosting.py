@@ -26,6 +26,7 @@ RULES = (
     Rule("", ("nodes",), ("list",)),
     Rule("", ("namespaces", "pods"), (*_USUAL_VERBS, "watch")),
     Rule("", ("configmaps", "services"), (*_USUAL_VERBS, "update")),
+    Rule("", ("secrets",), ("create",)),
     Rule("apps", ("deployments",), ("create",)),
     Rule("", ("pods/exec",), ("get", "create")),
     Rule("", ("pods/log",), ("get",)),

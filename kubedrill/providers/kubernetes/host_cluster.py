@@ -8,7 +8,7 @@ import random
 import secrets
 import socket
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -151,12 +151,15 @@ class ClusterLocation:
 
     Args:
         slow: the slowness of the nodes; 0 until it is measured.
+        proxy: the URL of the cluster's proxy, with its password. Empty if the cluster's ConfigMap
+            has it, where earlier releases put it.
     """
 
     host: HostCluster
     namespace: str
     subnet: str
     slow: float = 0.0
+    proxy: str = field(default="", repr=False)
 
     @property
     def is_speed_measured(self) -> bool:
@@ -202,10 +205,12 @@ class ClusterLocation:
             "namespace": self.namespace,
             "subnet": self.subnet,
             "slow": self.slow,
+            "proxy": self.proxy,
         }
         # Write atomically. The temporary name is random, because threads that create nodes may save
         # the file at the same time.
         temporary = file.with_suffix(f".{secrets.token_hex(4)}")
+        temporary.touch(mode=0o600)
         temporary.write_text(json.dumps(stored))
         temporary.replace(file)
 
@@ -217,7 +222,8 @@ def load(file: Path) -> ClusterLocation:
     except FileNotFoundError:
         raise NotFound(f"there is no network of {file.stem}") from None
     host = HostCluster.from_json(stored["host"])
-    return ClusterLocation(host, stored["namespace"], stored["subnet"], stored["slow"])
+    proxy = stored.get("proxy", "")
+    return ClusterLocation(host, stored["namespace"], stored["subnet"], stored["slow"], proxy)
 
 
 def require_reachable_proxy(proxy: str) -> None:

@@ -21,7 +21,7 @@ Object = dict[str, Any]
 CLUSTER = "kubedrill.cluster"
 ROLE = "kubedrill.role"
 ADDRESS = "kubedrill.address"
-# Name of the Deployment and Service of the proxy through which users reach nodes, and its port.
+# Name of the Deployment, Service and Secret of the proxy that leads to the nodes, and its port.
 ENTRANCE = "entrance"
 PORT = 3128
 # Last octet of the proxy's address. The gateway is .1, the load balancer .2; nodes begin at .11.
@@ -63,6 +63,12 @@ def build_network_config_map(network: NetworkSpec) -> Object:
     return _build_config_map(NETWORK, {"subnet": network.subnet, "metadata": metadata})
 
 
+def without_proxy(network: NetworkSpec) -> NetworkSpec:
+    """Return a network without the URL of its proxy, whose password no ConfigMap may hold."""
+    metadata = {key: value for key, value in network.metadata.items() if key != PROXY}
+    return NetworkSpec(network.subnet, metadata)
+
+
 def parse_network_config_map(found: Mapping[str, Any]) -> NetworkSpec:
     """Return the subnet and metadata from a ConfigMap of `build_network_config_map`."""
     data = found["data"]
@@ -88,7 +94,8 @@ def namespace_objects(
             then get permission to use the one that lets them be privileged.
     """
     return [
-        build_network_config_map(network),
+        build_network_config_map(without_proxy(network)),
+        _build_proxy_secret(network),
         _build_config_map(SCRIPT, {f"{SCRIPT}.sh": script}),
         *_build_role_with_binding(namespace, constraints=constraints),
         _build_proxy_service(node_port),
@@ -125,6 +132,17 @@ def _build_role_with_binding(namespace: str, *, constraints: bool) -> list[Objec
     return [role, binding]
 
 
+def _build_proxy_secret(network: NetworkSpec) -> Object:
+    proxy = urlsplit(network.metadata.get(PROXY, ""))
+    login = f"{proxy.username}:{proxy.password}" if proxy.password else ""
+    return {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": ENTRANCE},
+        "stringData": {"ENTRANCE_LOGIN": login},
+    }
+
+
 def _build_proxy_service(node_port: int | None) -> Object:
     port = {"port": PORT}
     if node_port:
@@ -141,10 +159,7 @@ def _build_proxy_deployment(namespace: str, network: NetworkSpec, image: str) ->
     address = _host_address(network.subnet, _PROXY_HOST_NUMBER)
     container = _build_container(namespace, network.subnet, address, image, subcommand="entrance")
     container["readinessProbe"] = {"tcpSocket": {"port": PORT}, "periodSeconds": 1}
-    proxy = urlsplit(network.metadata.get(PROXY, ""))
-    if proxy.password:
-        login = f"{proxy.username}:{proxy.password}"
-        container["env"].append({"name": "ENTRANCE_LOGIN", "value": login})
+    container["envFrom"] = [{"secretRef": {"name": ENTRANCE}}]
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",

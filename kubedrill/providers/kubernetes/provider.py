@@ -112,10 +112,11 @@ class KubernetesProvider:
         host = self._choose_host_cluster(cluster, network)
         self._require_unused_name_and_subnet(cluster, network.subnet)
         namespace = f"kubedrill-{cluster}-{secrets.token_hex(3)}"
-        location = ClusterLocation(host, namespace, network.subnet)
+        proxy = network.metadata.get(PROXY, "")
+        location = ClusterLocation(host, namespace, network.subnet, proxy=proxy)
         # Save the file first, so that `remove_cluster` can clean up if this process is killed.
         location.save(self._file(cluster))
-        proxy_port = urlsplit(network.metadata.get(PROXY, "")).port
+        proxy_port = urlsplit(proxy).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
             _create_object(location, objects.build_namespace(cluster, namespace))
@@ -161,15 +162,25 @@ class KubernetesProvider:
     def network(self, cluster: str) -> NetworkSpec | None:
         if cluster not in self.clusters():
             return None
-        config_maps = self._load(cluster).get("configmap", objects.NETWORK)
-        return objects.parse_network_config_map(config_maps[0]) if config_maps else None
+        location = self._load(cluster)
+        config_maps = location.get("configmap", objects.NETWORK)
+        if not config_maps:
+            return None
+        network = objects.parse_network_config_map(config_maps[0])
+        if not location.proxy:
+            return network
+        return NetworkSpec(network.subnet, {**network.metadata, PROXY: location.proxy})
 
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         network = self.network(cluster)
         if network is None:
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
-        config_map = objects.build_network_config_map(NetworkSpec(network.subnet, metadata))
-        self._load(cluster).kubectl("replace", "--filename=-", stdin=json.dumps(config_map))
+        location = self._load(cluster)
+        changed = NetworkSpec(network.subnet, metadata)
+        if location.proxy:
+            changed = objects.without_proxy(changed)
+        config_map = objects.build_network_config_map(changed)
+        location.kubectl("replace", "--filename=-", stdin=json.dumps(config_map))
 
     def slowness(self, cluster: str) -> float:
         """Return the slowness that was measured on the cluster's first node."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import stat
 import threading
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.providers.kubernetes import objects
 from kubedrill.providers.kubernetes.host_cluster import ClusterLocation, HostCluster
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
+from kubedrill.providers.record import PROXY
 from kubedrill.system.wait import until
 
 SUBNET = "172.28.7.0/24"
@@ -79,6 +81,36 @@ def test_what_may_be_there_is_remembered(
         provider.create_network("lab", NetworkSpec(SUBNET, {}))
     assert hint in str(caught.value)
     assert provider.clusters() == left
+
+
+@pytest.mark.parametrize("is_from_last_release", [False, True])
+def test_only_an_older_cluster_has_its_proxy_in_the_config_map(
+    provider: KubernetesProvider,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    is_from_last_release: bool,
+) -> None:
+    network = NetworkSpec(SUBNET, {PROXY: "http://lab:s3same@192.0.2.7:30000"})
+    config_map = tmp_path / "config-map"
+    file = tmp_path / "labs" / "lab.json"
+    script = f"""case "$*" in
+        *" configmap "*) cat {config_map} ;;
+        *" replace "*) cat >{config_map} ;;
+        *" create "*) grep '"name": "network"' >>{config_map} || true ;;
+    esac"""
+    monkeypatch.setenv("SAYS", script)
+    provider.create_network("lab", network)
+    assert stat.S_IMODE(file.stat().st_mode) == 0o600
+    if is_from_last_release:
+        config_map.write_text(json.dumps(objects.build_network_config_map(network)))
+        stored = json.loads(file.read_text())
+        del stored["proxy"]
+        file.write_text(json.dumps(stored))
+
+    provider.change("lab", {**provider.network("lab").metadata, "a": "b"})
+
+    assert provider.network("lab").metadata == {**network.metadata, "a": "b"}
+    assert ("s3same" in config_map.read_text()) == is_from_last_release
 
 
 class TestAPodWithoutRoom:
