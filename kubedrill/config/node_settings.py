@@ -186,15 +186,15 @@ class PortMapping(Frozen):
     """Port of a node that is published on Docker's host.
 
     Args:
-        listen_address: 127.0.0.1 binds the port to the loopback address even if Docker's host is
-            another machine. It is not serialized with the other settings, because earlier releases
-            refuse unknown keys; the provider stores it separately.
+        listen_address: 0.0.0.0 opens the port on a host that is reached by tcp://. 127.0.0.1 keeps
+            it from other containers if kubedrill runs in one. It is not serialized with the other
+            settings, because earlier releases refuse unknown keys; the provider stores it.
     """
 
     node_port: Annotated[Number, AfterValidator(_check_port)] = Field(alias="nodePort")
     host_port: Annotated[Number, AfterValidator(_check_port)] = Field(alias="hostPort")
     protocol: Annotated[Literal["tcp", "udp"], Word] = "tcp"
-    listen_address: Literal["", "127.0.0.1"] = Field(
+    listen_address: Literal["", "127.0.0.1", "0.0.0.0"] = Field(
         default="", alias="listenAddress", exclude=True
     )
 

@@ -316,13 +316,14 @@ class Translation:
 
         Args:
             mapping: the nodePort, hostPort and protocol.
-            address: the listen address in the file. A loopback address is kept even if Docker runs
-                on another machine.
+            address: the listen address in the file. Only a loopback address and 0.0.0.0 are kept.
         """
         if self.is_ipv6_only():
             self.leave_out(origin, "published ports are forwarded over IPv4; use ipFamily: dual")
             return
         listen = {"listenAddress": "127.0.0.1"} if address in _LOOPBACK_ADDRESSES else {}
+        if address == "0.0.0.0":
+            listen = {"listenAddress": address}
         self.add(("nodes", node, "ports"), {**mapping, **listen}, origin)
         self.warn_if_public(address, origin)
 
