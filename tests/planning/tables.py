@@ -173,7 +173,11 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/terminal/": ("test_manual.py",),
     "kubedrill/report/": ("browser/test_page.py",),
     "kubedrill/remote/": ("test_minikube.py",),
-    "kubedrill/providers/docker/": ("contract/*[docker", "test_other_computer.py"),
+    "kubedrill/providers/docker/": (
+        "contract/*[docker",
+        "test_other_computer.py",
+        "test_docker_over_tls.py",
+    ),
     "kubedrill/providers/kubernetes/": ("test_in_pods.py", "contract/*[kubernetes"),
     "kubedrill/providers/vagrant/": ("contract/*[vagrant",),
     "kubedrill/inspect/": ("test_components_of_nodes.py",),

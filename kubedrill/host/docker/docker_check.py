@@ -72,6 +72,11 @@ class DockerLocation:
         return bool(self.host)
 
     @property
+    def needs_tls(self) -> bool:
+        """Whether this process reaches published ports only over a network that others share."""
+        return self.publish == _ALL_ADDRESSES
+
+    @property
     def uses_ssh_tunnel(self) -> bool:
         """Whether published ports must be forwarded to this machine through ssh."""
         return bool(self.ssh)

@@ -88,7 +88,7 @@ def open_relay(address: str, certificates: Path | None = None, verify: bool = Tr
         # A request to skip the verification implies TLS, even without certificates.
         uses_tls = certificates or url.scheme == "https" or not verify
         tls = _tls_context(certificates, verify) if uses_tls else None
-        serve(path, lambda: _connect(target, tls))
+        serve(path, lambda: connect_to(target, tls))
     else:
         raise _build_error(f"{address} is no unix://, tcp:// or ssh:// address")
     return path
@@ -185,10 +185,12 @@ def _receive(source: socket.socket) -> bytes | None:
         return b""
 
 
-def _connect(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.socket:
+def connect_to(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.socket:
+    """Open a connection that ends by itself if the other host is switched off."""
     host, port = target
     try:
         connection = socket.create_connection(target, timeout=_CONNECT_SECONDS)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             connection = tls.wrap_socket(connection, server_hostname=host)
     except OSError as error:

@@ -12,7 +12,7 @@ from kubedrill._renamed import old_parameters
 from kubedrill.config import ipv6, node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host.docker import docker_check, engine, ssh_ports
+from kubedrill.host.docker import docker_check, engine, ssh_ports, tls_tunnel
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers import speed
 from kubedrill.providers.base import (
@@ -103,10 +103,9 @@ class DockerProvider:
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return the metadata of a new cluster: IPv6, and a proxy if this machine needs one."""
-        metadata = {}
+        metadata: dict[str, str] = {}
         location = daemon_host.locate(self._docker)
         if location.is_remote:
-            metadata[PROXY] = entrance.generate_url(location)
             metadata |= ports.build_metadata(spec, location)
         if spec.ip_family != "ipv4":
             metadata[IPV6] = "yes"
@@ -169,7 +168,7 @@ class DockerProvider:
         if network is None:
             return None
         if PROXY in network.metadata:
-            entrance.restart_if_stopped(self._docker, cluster)
+            entrance.reopen(self._docker, cluster, network.metadata)
             ports.forward(daemon_host.locate(self._docker), cluster, network.metadata)
         self._slowness[cluster] = float(network.metadata.get(SLOWNESS, 1))
         return network
@@ -271,8 +270,9 @@ class DockerProvider:
                 return {}
             if PROXY in network.metadata:
                 location = ports.locate_cluster(daemon_host.locate(self._docker), network.metadata)
-                proxy = network.metadata[PROXY]
-                entrance.ensure(self._docker, cluster, network.subnet, proxy, image, location)
+                entrance.ensure(
+                    self._docker, cluster, network.subnet, network.metadata, image, location
+                )
             return network.metadata
 
     def nodes(self, cluster: str) -> Sequence[Node]:
@@ -302,9 +302,11 @@ class DockerProvider:
             every=0.3,
             what=f"the removal of {cluster}",
         )
-        ssh_address = daemon_host.locate(self._docker).ssh
-        if ssh_address:
-            ssh_ports.stop_tunnel(ssh_address, cluster)
+        location = daemon_host.locate(self._docker)
+        if location.uses_ssh_tunnel:
+            ssh_ports.stop_tunnel(location.ssh, cluster)
+        if location.needs_tls:
+            tls_tunnel.stop(cluster, location.host)
         users_by_volume = {}
         for volume in docker_labels.volume_names(self._docker, cluster):
             users = guests.find_volume_users(self._docker, cluster, volume)

@@ -124,7 +124,7 @@ def test_much_at_once_in_both_directions_and_an_answer_after_the_end(
 def test_an_engine_that_is_gone_ends_the_connection() -> None:
     """One whose computer was switched off closes nothing."""
     with socket.create_server(("127.0.0.1", 0)) as listening:
-        opened = relay._connect(listening.getsockname(), None)
+        opened = relay.connect_to(listening.getsockname(), None)
         with opened:
             assert opened.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
             silent = opened.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT) * opened.getsockopt(

@@ -17,7 +17,7 @@ from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.loading import spec_loader
 from kubedrill.providers import way
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.providers.docker import entrance, ports
+from kubedrill.providers.docker import ports
 from kubedrill.providers.kubernetes import host_cluster, objects
 from kubedrill.providers.record import PROXY, SPEC
 from kubedrill.system import shell
@@ -27,7 +27,7 @@ nodes:
 - extraPortMappings:
   - {containerPort: 80, hostPort: 8080}
   - {containerPort: 81, hostPort: 8081, listenAddress: 127.0.0.1}
-  - {containerPort: 53, hostPort: 8053, protocol: UDP}
+  - {containerPort: 53, hostPort: 8053, protocol: UDP, listenAddress: 0.0.0.0}
 """
 
 
@@ -42,27 +42,38 @@ def created(
 ) -> tuple[DockerLocation, dict[str, str]]:
     monkeypatch.setenv("DOCKER_HOST", address)
     place = docker_check.locate({}, [], mine=lambda _: False, host="big")
-    return place, {
-        SPEC: asked.to_json(),
-        PROXY: entrance.generate_url(place),
-        **ports.build_metadata(asked, place),
-    }
+    return place, {SPEC: asked.to_json(), **ports.build_metadata(asked, place)}
 
 
-def test_with_tcp_the_real_address_is_told(
+def list_addresses(place: DockerLocation, metadata: dict[str, str]) -> list[str]:
+    published = [(8080, "tcp"), (8081, "tcp"), (8053, "udp")]
+    return [ports.choose_listen_address(place, metadata, *port) for port in published]
+
+
+def test_with_tcp_a_port_is_open_only_on_request_and_the_proxy_has_tls(
     asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place, metadata = created("tcp://big:2376", asked, monkeypatch)
-    assert [ports.choose_listen_address(place, metadata, port, "tcp") for port in (8080, 8081)] == [
-        "0.0.0.0",
-        "127.0.0.1",
-    ]
-    wide, kept, _, proxy = ports.describe(place, metadata, asked)
-    assert "big:8080, open to everybody" in wide
-    assert "127.0.0.1:8081 of Docker's host, which this machine does not reach" in kept
-    assert "unencrypted" in proxy
-    assert str(urlsplit(metadata[PROXY]).password) not in proxy
+    assert list_addresses(place, metadata) == ["127.0.0.1", "127.0.0.1", "0.0.0.0"]
+    url = urlsplit(metadata[PROXY])
+    tunnel = ports.find_tls_tunnel("lab", metadata)
+    assert (url.hostname, url.port, tunnel.host) == ("127.0.0.1", tunnel.local_port, "big")
+    closed, kept, wide, proxy = ports.describe(place, metadata, asked)
+    assert closed.endswith("listenAddress: 0.0.0.0 opens it to everybody")
+    assert kept.endswith("127.0.0.1:8081 of Docker's host, which this machine does not reach")
+    assert "big:8053, open to everybody" in wide
+    assert f"tls://big:{tunnel.port}" in proxy
     assert "listenAddress" not in metadata[SPEC], "released versions would refuse the cluster"
+
+
+def test_an_older_cluster_behind_tcp_is_reached_as_before(
+    asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    place, _ = created("tcp://big:2376", asked, monkeypatch)
+    metadata = {PROXY: "http://lab:secret@big:4000", "loopback-ports": "8081/tcp"}
+    assert ports.find_tls_tunnel("lab", metadata) is None
+    assert list_addresses(place, metadata) == ["0.0.0.0", "127.0.0.1", "0.0.0.0"]
+    assert ports.describe(place, metadata, asked)[-1].endswith("again to get TLS")
 
 
 def test_with_ssh_ports_stay_on_loopback(
@@ -119,11 +130,16 @@ def test_the_proxy_of_a_cluster_in_pods_gets_a_password(monkeypatch: pytest.Monk
     password = urlsplit(url).password
     assert password
     assert password not in another
-    deployment = objects.namespace_objects(
+    manifests = objects.namespace_objects(
         "lab", NetworkSpec("172.28.0.0/24", {PROXY: url}), "", "an image", None
-    )[-1]
-    (container,) = deployment["spec"]["template"]["spec"]["containers"]
-    assert {"name": "ENTRANCE_LOGIN", "value": f"lab:{password}"} in container["env"]
+    )
+    (secret,) = [manifest for manifest in manifests if password in str(manifest)]
+    assert (secret["kind"], secret["stringData"]) == (
+        "Secret",
+        {"ENTRANCE_LOGIN": f"lab:{password}"},
+    )
+    (container,) = manifests[-1]["spec"]["template"]["spec"]["containers"]
+    assert container["envFrom"] == [{"secretRef": secret["metadata"]}]
 
 
 @pytest.mark.parametrize(("status", "is_open"), [(405, True), (407, False)])
