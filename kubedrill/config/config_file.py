@@ -16,7 +16,7 @@ from typing import Any
 
 import yaml
 
-from kubedrill.config import file_kinds
+from kubedrill.config import file_kinds, yaml_errors
 from kubedrill.errors import InvalidSpec
 from kubedrill.system.paths import expand_home
 
@@ -366,7 +366,7 @@ def _explain_syntax_error(error: Exception, text: str, *, is_secret: bool = Fals
     is_tab_indented = wrong_line.strip(" ").startswith("\t")
     problem = "indent with spaces, not with a tab" if is_tab_indented else error.problem
     if is_secret or not wrong_line.strip():
-        return [f"line {index + 1}: {problem}"]
+        return [yaml_errors.hide_values(f"line {index + 1}: {problem}")]
     return [f"line {index + 1}: {problem}: {wrong_line.strip()}"]
 
 

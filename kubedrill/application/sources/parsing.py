@@ -133,7 +133,9 @@ class _Tree:
 
     def add_alias(self, anchor: str | None, line: int) -> None:
         if anchor not in self._anchors:
-            raise Unreadable(line, f"the alias *{anchor} has no complete anchor before it")
+            # Do not name the alias: it may be an unquoted password.
+            problem = "an alias has no complete anchor before it"
+            raise Unreadable(line, f"{problem}; quote a value that begins with *")
         self._enforce_limits(self._anchors[anchor], line)
         self._attach(self._anchors[anchor], None)
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from kubedrill.application.sources import parsing
-from kubedrill.config import versions
+from kubedrill.config import versions, yaml_errors
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
 from kubedrill.kube.objects import Object
 from kubedrill.system import shell
@@ -269,7 +269,8 @@ def _run_tool(
     except CommandFailed as error:
         raise InvalidSpec(what, evidence=[f"it did not end within {timeout:g} s"]) from error
     if result.status:
-        lines = [line for line in result.stderr.splitlines() if line.strip()]
+        errors = yaml_errors.hide_values(result.stderr)
+        lines = [line for line in errors.splitlines() if line.strip()]
         lines = [line for line in lines if not line.startswith(_REMARKS_ON_FLAGS)]
         raise InvalidSpec(what, evidence=lines[-_QUOTED_LINES:])
     return result.stdout

@@ -14,6 +14,7 @@ from typing import cast
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
+from kubedrill.config import yaml_errors
 from kubedrill.config.config_file import only_document
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
@@ -79,7 +80,8 @@ def _compose_or_raise(text: str) -> Node | None:
         # str(error) would quote the line, which may hold a token.
         mark = error.problem_mark
         place = f" in line {mark.line + 1}, column {mark.column + 1}" if mark else ""
-        raise _broken_error(f"it is not YAML: {error.problem}{place}") from None
+        reason = yaml_errors.hide_values(f"it is not YAML: {error.problem}{place}")
+        raise _broken_error(reason) from None
     except yaml.YAMLError as error:
         raise _broken_error(f"it is not YAML: {str(error).splitlines()[0]}") from None
 

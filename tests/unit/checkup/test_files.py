@@ -166,7 +166,7 @@ def test_the_exit_status(run: Run, words: tuple[str, ...], status: int) -> None:
         (
             "  template:\n",
             "  x: &x [*x]\n  template:\n",
-            "line 19: the alias *x has no complete anchor",
+            "line 19: an alias has no complete anchor",
         ),
         ("  ports: [{port: 80}]", "\tports: []", "line 7: not YAML"),
     ],
