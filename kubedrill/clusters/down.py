@@ -52,16 +52,16 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
         if not quiet:
             for part in removed_parts:
                 console.say(f"removed {part}")
-        was_published = _remove_from_kubeconfig(name)
+        was_published = _remove_from_kubeconfig(name, console)
     if disks_in_use:
         raise disks_in_use
     return bool(removed_parts) or was_published
 
 
-def _remove_from_kubeconfig(name: str) -> bool:
+def _remove_from_kubeconfig(name: str, console: Reporter) -> bool:
     """Remove a cluster's entry from the user's kubeconfig, and return whether there was one."""
     try:
-        return publishing.remove(name)
+        return publishing.remove(name, console.say)
     except KubedrillError as error:
         raise KubedrillError(
             f"the nodes of {name} are removed, but not its kubeconfig entry: {error.what}",

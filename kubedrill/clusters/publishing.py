@@ -118,17 +118,26 @@ def _has_outdated_url(path: Path, cluster: Cluster) -> bool:
     return bool(stored_url) and stored_url != cluster.server
 
 
-def remove(name: str) -> bool:
+def remove(name: str, say: Callable[[str], None]) -> bool:
     """Remove a cluster from the user's kubeconfig.
 
-    If the cluster's context is current, switch back to the context that was current before it.
+    If the cluster's context is current, switch back to the context that was current before it. Say
+    so, since the user's next kubectl command may then reach production.
 
     Returns:
         Whether the kubeconfig had the cluster.
     """
     paths = kubeconfig_files.list_paths()
     previous_context = kubeconfig.find_previous_context(paths, name)
+    was_current = kubeconfig.current_context(paths) == kubeconfig.PREFIX + name
     were_removed = [kubeconfig.remove_from(path, name, previous_context) for path in paths]
+    if was_current:
+        # Without a previous context, a later file of $KUBECONFIG may name one.
+        context = kubeconfig.current_context(paths)
+        if context:
+            say(f"kubectl's current context is {context} again")
+        else:
+            say("kubectl has no current context now")
     return any(were_removed)
 
 

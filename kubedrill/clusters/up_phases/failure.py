@@ -38,7 +38,7 @@ def clean_up(
             console.say(f"the nodes were kept; remove them with: invoke down --name {name}")
             return
         provider.remove_cluster(name)
-        publishing.remove(name)
+        publishing.remove(name, console.say)
         console.say(f"the nodes of {name} were removed (to keep them, use --keep)")
     except KubedrillError as problem:
         console.say(f"could not remove all of {name}: {problem}")

@@ -5,6 +5,7 @@ and files that cannot be changed.
 from __future__ import annotations
 
 import math
+import re
 from pathlib import Path
 from typing import Any
 
@@ -57,11 +58,11 @@ class TestSeveralFiles:
         assert names(first.read_text(), "contexts") == ["home", "kubedrill-lab"]
         assert read(first.read_text())["current-context"] == "kubedrill-lab"
         assert publishing.list_published() == ["lab"]
-        assert publishing.remove("lab") is True
+        assert publishing.remove("lab", print) is True
         assert read(first.read_text())["current-context"] == "work", "a context of the second file"
         assert "kubedrill" not in first.read_text()
         assert second.read_text() == before
-        assert publishing.remove("lab") is False
+        assert publishing.remove("lab", print) is False
 
     def test_an_entry_is_changed_in_the_file_that_has_it(self, two: tuple[Path, Path]) -> None:
         first, second = two
@@ -74,14 +75,14 @@ class TestSeveralFiles:
         assert read(second.read_text())["current-context"] == "other"
         assert names(first.read_text(), "contexts") == ["home"]
         assert read(first.read_text())["current-context"] == "kubedrill-lab"
-        publishing.remove("lab")
+        publishing.remove("lab", print)
         assert [read(path.read_text())["current-context"] for path in two] == ["work", "other"]
         assert [names(path.read_text(), "contexts") for path in two] == [["home"], ["work"]]
 
     def test_a_cluster_is_removed_from_all_files(self, two: tuple[Path, Path]) -> None:
         for path in two:
             kubeconfig.merge_into(path, "lab", ADMIN, SERVER)
-        publishing.remove("lab")
+        publishing.remove("lab", print)
         assert [kubeconfig.list_clusters(path) for path in two] == [[], []]
 
     def test_a_file_without_the_cluster_may_be_locked(self, two: tuple[Path, Path]) -> None:
@@ -89,7 +90,7 @@ class TestSeveralFiles:
         publishing.add("lab", ADMIN, SERVER)
         second.with_name("second.lock").touch()
         publishing.require_writable("lab")
-        assert publishing.remove("lab") is True
+        assert publishing.remove("lab", print) is True
         assert kubeconfig.list_clusters(first) == []
 
 
@@ -112,12 +113,15 @@ class TestUp:
         assert caught.value.todo[-1] == "then: invoke kubeconfig --merge --name lab"
         assert len(world.provider.names()) == 3
 
-    def test_a_failed_one_gives_the_context_back(self, world: World) -> None:
+    def test_a_failed_one_gives_the_context_back(
+        self, world: World, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         (world.folder / "kubeconfig").write_text(of_user("work", "work"))
         world.breaks("kubeadm join")
         with pytest.raises(KubedrillError):
             world.up()
         assert read((world.folder / "kubeconfig").read_text())["current-context"] == "work"
+        assert "kubectl's current context is work again" in capsys.readouterr().out
 
 
 class TestDown:
@@ -128,6 +132,31 @@ class TestDown:
         assert read(config.read_text())["current-context"] == "kubedrill-lab"
         down.down(world.provider, "lab", world.console)
         assert read(config.read_text())["current-context"] == "work"
+
+    @pytest.mark.parametrize(
+        ("before", "after_up", "told"),
+        [
+            ("work", "kubedrill-lab", ["kubectl's current context is work again"]),
+            ("", "kubedrill-lab", ["kubectl has no current context now"]),
+            ("", "work", []),
+        ],
+    )
+    def test_a_change_of_the_context_is_told(
+        self,
+        world: World,
+        capsys: pytest.CaptureFixture[str],
+        before: str,
+        after_up: str,
+        told: list[str],
+    ) -> None:
+        config = world.folder / "kubeconfig"
+        config.write_text(of_user("work", before))
+        world.up()
+        ours = "current-context: kubedrill-lab"
+        config.write_text(config.read_text().replace(ours, f"current-context: {after_up}"))
+        capsys.readouterr()
+        down.down(world.provider, "lab", world.console)
+        assert re.findall("kubectl.*", capsys.readouterr().out) == told
 
     def test_a_locked_kubeconfig_keeps_no_node(self, world: World, lock: Path) -> None:
         world.up()

@@ -86,5 +86,5 @@ def test_the_kubeconfig_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
 
     publishing.add("lab", ADMIN, "https://127.0.0.1:1")
     with dry_run.enabled(), pytest.raises(dry_run.MissingStop):
-        publishing.remove("lab")
+        publishing.remove("lab", print)
     assert publishing.list_published() == ["lab"]
