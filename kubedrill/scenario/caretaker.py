@@ -31,6 +31,7 @@ from kubedrill.results.run import Run
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.safeguards import other_runs
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.system import parallel
 from kubedrill.terminal.console import Console
@@ -57,7 +58,7 @@ class Caretaker:
         self.console = console
         # The namespaces that `clear` may delete. Empty until `prepare` has checked their labels.
         self._own_namespaces: list[str] = []
-        self._is_cleanup_stuck = False
+        self._skips_cleanup = False
         # The user's network plugin with its version, once `prepare` has found one.
         self.plugin = ""
         # As in `DrillRequest`.
@@ -108,6 +109,7 @@ class Caretaker:
             KubedrillError: the user has a namespace with the name of the drill's, or the API does
                 not respond.
             NamespaceStuck: a namespace of an earlier run stays Terminating.
+            Busy: another run is measuring the cluster.
         """
         self._report_imported_settings(lab)
         if not self.cluster.spec.has_flannel:
@@ -152,7 +154,7 @@ class Caretaker:
 
     def clear(self, lab: Lab) -> None:
         """Remove everything that a drill created, so that the next drill finds nothing of it."""
-        if self._is_cleanup_stuck:
+        if self._skips_cleanup:
             return
         try:
             self._remove_objects(lab)
@@ -162,15 +164,16 @@ class Caretaker:
     def _clear_leftovers(self, lab: Lab, namespaces: Sequence[str]) -> None:
         """Wait for terminating namespaces to disappear, and remove what earlier runs left.
 
-        If this raises, `_is_cleanup_stuck` stays set. `clear` then does nothing, since it would
-        only run into the same timeout.
+        If this raises, `clear` does nothing: it would run into the same timeout, or remove the
+        objects of another run.
         """
-        self._is_cleanup_stuck = True
+        self._skips_cleanup = True
+        other_runs.require_none(lab.kubectl, self.cluster.clock)
         if namespaces:
             with contextlib.suppress(CommandFailed):  # the user may lack the permission to look
                 self._make_remover(lab).await_deletions(*namespaces)
         self._remove_objects(lab)
-        self._is_cleanup_stuck = False
+        self._skips_cleanup = False
 
     def _make_remover(self, lab: Lab) -> NamespaceRemover:
         return NamespaceRemover(lab.kubectl, self.console.say, lab.patience, self.cluster.clock)
