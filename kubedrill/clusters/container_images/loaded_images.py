@@ -11,6 +11,7 @@ Here an image is the list of its names in containerd.
 from __future__ import annotations
 
 import contextlib
+import json
 import re
 import shlex
 import time
@@ -41,6 +42,15 @@ _PRELOADED_IMAGE = re.compile(
 )
 # Reading a file from a node holds it in memory, so a large archive is split into pieces.
 _PIECE_SIZE = "128M"
+# The API's lists of objects that name images. A Deployment names them in its ReplicaSets, too.
+_IMAGE_USERS = (
+    "/api/v1/pods",
+    "/apis/apps/v1/replicasets",
+    "/apis/apps/v1/statefulsets",
+    "/apis/apps/v1/daemonsets",
+    "/apis/batch/v1/jobs",
+    "/apis/batch/v1/cronjobs",
+)
 
 
 @dataclass(frozen=True)
@@ -108,11 +118,12 @@ def copy_to_new_nodes(
 def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> None:
     """Remove loaded images that have lost their tag, and layers that nothing uses any more.
 
-    An image stays while any node has a container of it. The caller must hold the cluster's lock.
+    An image stays while any node has a container of it, or a pod or a workload names its digest.
+    The caller must hold the cluster's lock.
     """
     kubernetes_nodes = filter_by_role(cluster.nodes, *KUBERNETES_ROLES)
     try:
-        _remove_untagged_images(kubernetes_nodes)
+        _remove_untagged_images(cluster, kubernetes_nodes)
         # Remove shared layers only if all nodes can be asked. The disk that a missing node has left
         # may link to any layer.
         has_all_nodes = len(kubernetes_nodes) == cluster.spec.control_planes + cluster.spec.workers
@@ -122,14 +133,15 @@ def remove_replaced(provider: Provider, cluster: Cluster, console: Reporter) -> 
         console.say(f"replaced images stay in the nodes for now: {error.what}")
 
 
-def _remove_untagged_images(nodes: Sequence[Node]) -> None:
+def _remove_untagged_images(cluster: Cluster, nodes: Sequence[Node]) -> None:
     replaced_by_node = _read_from_each(nodes, _list_replaced)
     if not any(replaced_by_node.values()):
         return
-    containers_json = "".join(parallel.each(_describe_containers, nodes, limit=8))
+    uses = "".join(parallel.each(_describe_containers, nodes, limit=8))
+    uses += _describe_workloads(cluster)
 
     def remove_from(node: Node) -> None:
-        _remove_unused(node, replaced_by_node[node.name], containers_json)
+        _remove_unused(node, replaced_by_node[node.name], uses)
 
     parallel.each(remove_from, nodes, limit=8)
 
@@ -166,9 +178,20 @@ def _describe_containers(node: Node) -> str:
     return node.run(["crictl", "ps", "--all", "--output", "json"], show=False, timeout=60).stdout
 
 
-def _remove_unused(node: Node, images: Sequence[Sequence[str]], containers: str) -> None:
-    """Delete the images none of whose names occurs in `containers`, the JSON of `crictl ps`."""
-    unused = [image for image in images if not any(name in containers for name in image)]
+def _describe_workloads(cluster: Cluster) -> str:
+    api = cluster.open_api(5)
+    return json.dumps([item["spec"] for path in _IMAGE_USERS for item in api.items(path)])
+
+
+def _remove_unused(node: Node, images: Sequence[Sequence[str]], uses: str) -> None:
+    """Delete the images none of whose digests occurs in the text `uses`."""
+
+    def is_used(name: str) -> bool:
+        # A pod may write the repository in another way, or add a tag.
+        _repository, _, digest = name.rpartition("@")
+        return digest in uses
+
+    unused = [image for image in images if not any(map(is_used, image))]
     if unused:
         all_names = [name for image in unused for name in image]
         node.run([*load.CTR_IMAGES, "delete", "--sync", *all_names], show=False, timeout=120)

@@ -1,14 +1,17 @@
-"""Which images a new node gets from an older one."""
+"""Which images a new node gets from an older one, and which ones a later load removes."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
 
 import pytest
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
+from lab_world import World
 
-from kubedrill.clusters.container_images import loaded_images
+from kubedrill.clusters.container_images import load, loaded_images
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, names
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
@@ -46,3 +49,43 @@ def test_only_the_users_image_is_copied(
     new = provider.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.21", "node"))
     loaded_images.copy_to_new_nodes("lab", [old, new], [new], Console())
     assert copied == [(OF_USER, ["lab-worker-1"])]
+
+
+def build_pod_spec(image: str) -> dict[str, Any]:
+    return {"containers": [{"name": "app", "image": image}]}
+
+
+@pytest.mark.parametrize(
+    ("path", "spec"),
+    [
+        ("/api/v1/pods", build_pod_spec("me/app@sha256:aa")),
+        ("/apis/apps/v1/replicasets", {"template": {"spec": build_pod_spec("me/app:1@sha256:aa")}}),
+        (
+            "/apis/batch/v1/cronjobs",
+            {"jobTemplate": {"spec": {"template": {"spec": build_pod_spec("me/app@sha256:aa")}}}},
+        ),
+    ],
+)
+def test_a_replaced_image_stays_while_an_object_names_its_digest(
+    tmp_path: Path, path: str, spec: dict[str, Any]
+) -> None:
+    """No container has the image, and no registry from which a node could pull it again."""
+    named, unnamed = "docker.io/me/app@sha256:aa", "docker.io/me/app@sha256:bb"
+    deleted = []
+
+    def respond(call: Call) -> Result | None:
+        if call.argv[0] == "ctr" and "delete" in call.argv:
+            deleted.append(call.argv[call.argv.index("--sync") + 1 :])
+        if call.argv[0] == "ctr" and "list" in call.argv:
+            rows = [
+                f"{name} type {name.partition('@')[2]} {load.LABEL}={load.BY_TAG}\n"
+                for name in (named, unnamed)
+            ]
+            return Result(0, "".join(rows), "")
+        return Result(1, "", "") if call.argv[0] == "test" else None
+
+    world = World(tmp_path, workers=0)
+    world.broken = respond
+    world.api.objects[path] = [{"spec": spec}]
+    loaded_images.remove_replaced(world.provider, world.lab.cluster, Console())
+    assert deleted == [(unnamed,)]
