@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import ANY, Mock
 
 import pytest
 
@@ -98,7 +98,7 @@ def test_down_finishes_the_rest_if_it_mounts_a_disk(monkeypatch: pytest.MonkeyPa
     with pytest.raises(DisksInUse, match="disk: mounted by db"):
         down.down(DockerProvider(engine, frozenset()), "lab", Console())
     engine.remove_volume.assert_called_once_with("other")
-    unpublish.assert_called_once_with("lab")
+    unpublish.assert_called_once_with("lab", ANY)
 
 
 def test_an_image_that_the_user_committed_from_a_node_stays() -> None:
