@@ -6,6 +6,7 @@ not as Python values, so that a name like `123` or `no` keeps its exact text.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 from collections.abc import Sequence
@@ -16,7 +17,7 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kubedrill.config.spec import did_you_mean
-from kubedrill.errors import BrokenKubeconfig, KubedrillError, NotFound
+from kubedrill.errors import BrokenKubeconfig, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
 from kubedrill.kube.access import kubeconfig, kubeconfig_files, kubeconfig_yaml
@@ -95,19 +96,32 @@ class Login:
         The plugin caches its credentials. Later calls of kubectl have no terminal, so a plugin that
         needs a code or a browser would hang silently.
 
+        kubectl also comes first without a terminal: only it knows whether the user's kuberc forbids
+        the plugin, which kubedrill's own client would run.
+
         Raises:
-            KubedrillError: kubectl cannot log in or reach the API. It has told the user why.
+            KubedrillError: kubectl cannot log in or reach the API.
         """
-        if not sys.stdin.isatty() or not self._has_plugin():
+        if not self._has_plugin():
+            return
+        if not sys.stdin.isatty():
+            with contextlib.suppress(MissingPrerequisite):  # no kubectl, so no policy
+                result = self.kubectl("get", "--raw", "/version", check=False)
+                if result.status != 0:
+                    raise self._build_login_error(result.stderr.splitlines()[-3:])
             return
         variables = [f"{key}={value}" for key, value in kubectl.environment(self.files).items()]
         request = [kubectl.program(), f"--context={self.context}", "get", "--raw", "/version"]
         quiet_request = ["sh", "-c", 'exec "$@" >/dev/null', "sh", *request]
         if shell.interactive(["env", *variables, *quiet_request]) != 0:
-            raise KubedrillError(
-                f"kubectl cannot log in to {self.context}, or does not reach it",
-                todo=[f"see: kubectl --context {self.context} auth whoami"],
-            )
+            raise self._build_login_error([])  # kubectl has told the user why
+
+    def _build_login_error(self, evidence: Sequence[str]) -> KubedrillError:
+        return KubedrillError(
+            f"kubectl cannot log in to {self.context}, or does not reach it",
+            evidence=evidence,
+            todo=[f"see: kubectl --context {self.context} auth whoami"],
+        )
 
     def _has_plugin(self) -> bool:
         users = yaml.safe_load(self.kubeconfig).get("users") or []

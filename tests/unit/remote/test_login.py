@@ -182,7 +182,7 @@ def test_a_plugin_may_ask_the_user_on_a_terminal(
         files[0].write_text(
             EKS.partition("users:")[0] + "users: [{name: me, user: {token: abc}}]\n"
         )
-    monkeypatch.setattr(login.kubectl, "program", lambda: "kubectl")
+    monkeypatch.setattr(login.kubectl, "program", lambda: "true")
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: terminal))
     monkeypatch.setattr(login.shell, "interactive", lambda argv: ran.append(list(argv)) or 0)
     Login.of().begin()
@@ -192,6 +192,23 @@ def test_a_plugin_may_ask_the_user_on_a_terminal(
     if asked:
         with pytest.raises(KubedrillError, match="kubectl cannot log in to shop"):
             Login.of().begin()
+
+
+@pytest.mark.usefixtures("files")
+def test_a_plugin_that_kubectl_forbids_is_refused_without_a_terminal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Only kubectl knows the credentialPluginPolicy of the user's kuberc."""
+    program = tmp_path / "kubectl"
+    program.write_text("#!/bin/sh\necho 'plugin not allowed' >&2\nexit 1\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(KubedrillError, match="kubectl cannot log in to shop") as caught:
+        Login.of().begin()
+    assert list(caught.value.evidence) == ["plugin not allowed"]
+
+    program.unlink()
+    Login.of().begin()  # without a kubectl, there is no policy
 
 
 def test_without_a_kubectl_the_newest_that_was_built_runs(
