@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import grp
 import os
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import facts, kernel
+from kubedrill.host import bridge_filter, facts, kernel
 from kubedrill.host.capacity import RECOMMENDED_INOTIFY, at_least_recommended, is_too_low
 from kubedrill.host.docker import capabilities, docker_socket, dockerd, engine
 from kubedrill.host.docker.docker_check import (
@@ -168,7 +169,7 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
         steps.append(SetupStep("inotify", "all nodes share these limits", (command,)))
     if machine.load_bridge_filter:
         why = "kube-proxy must see packets that cross a bridge"
-        steps.append(SetupStep("bridge", why, ("modprobe", "br_netfilter")))
+        steps.append(SetupStep("bridge", why, (shlex.join(bridge_filter.LOAD),)))
     steps += _plan_docker_steps(machine)
     return tuple(steps)
 
@@ -321,7 +322,7 @@ def _perform(
             f"and {RECOMMENDED_INOTIFY.watches}, for later boots too"
         )
     if step.kind == "bridge":
-        if run(list(step.argv), check=False, timeout=30).status == 0:
+        if run(list(bridge_filter.LOAD), check=False, timeout=30).status == 0:
             return "loaded br_netfilter"
         return "br_netfilter could not be loaded: see invoke doctor"
     run_apt(step.argv, run)
@@ -379,10 +380,8 @@ def _should_load_bridge_filter() -> bool:
     has_all_capabilities = capabilities.missing_docker_capabilities() == ()  # None means unknown
     if has_all_capabilities:
         return False
-    bridge_filter = next(
-        feature for feature in kernel.kernel_features() if feature.name == "br_netfilter"
-    )
-    return bridge_filter.state == "present"
+    module = next(feature for feature in kernel.kernel_features() if feature.name == "br_netfilter")
+    return module.state == "present"
 
 
 def _apt_offers(package: str) -> bool:

@@ -7,6 +7,7 @@ some faults show only once in a boot.
 from __future__ import annotations
 
 import re
+import shlex
 from pathlib import Path
 
 import debian_13
@@ -16,6 +17,7 @@ import tiny_inputs
 from stock_kernel import URL, WWW, Machine
 from tiny_inputs import NAME, below
 
+from kubedrill.host import bridge_filter
 from kubedrill.images.prebuilt import debian_programs
 from kubedrill.images.saved import saving
 from kubedrill.system import paths
@@ -165,3 +167,19 @@ def test_pack_a_node(machine: Machine) -> None:
         tar --list --file /packed/tar ./usr/bin/tar
     """
     assert run(machine, script, files)[-1] == "./usr/bin/tar"
+
+
+@pytest.mark.parametrize(
+    ("before", "on_the_host"),
+    [("", "0 0 0"), ("modprobe br_netfilter", "1 1 1")],
+    ids=["loaded by us", "loaded by somebody else"],
+)
+def test_only_nodes_filter_their_bridges(machine: Machine, before: str, on_the_host: str) -> None:
+    show = f"cat {bridge_filter.SWITCHES}/bridge-nf-call-* | xargs"
+    script = f"""
+        {before}
+        {shlex.join(bridge_filter.LOAD)}
+        {show}
+        unshare --net sh -c '{show}'
+    """
+    assert run(machine, script, machine.list_bridge_filter_files()) == [on_the_host, "1 1 1"]

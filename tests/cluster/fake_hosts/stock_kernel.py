@@ -25,8 +25,13 @@ from kubedrill.system import shell
 WWW, URL = "/test/www", "http://127.0.0.1"
 # The kernel of Debian's cloud images. It lacks most drivers, so it is a third of the size.
 _BOOT_PACKAGES = ("linux-image-cloud-amd64", "busybox-static")
-_BOOT_FILES = r"boot/vmlinuz-.*|usr/bin/busybox|usr/lib/modules/.*/(virtio\w*|overlay)\.ko\.xz"
+_BOOT_FILES = (
+    r"boot/vmlinuz-.*|usr/bin/busybox"
+    r"|usr/lib/modules/.*/(virtio\w*|overlay|llc|stp|bridge|br_netfilter)\.ko\.xz"
+)
 _MODULES = ("virtio_pci", "virtio_blk", "overlay")
+# A modprobe that loads br_netfilter, whatever its arguments are.
+_MODPROBE = b'#!/bin/sh -e\nfor module in /modules/*; do /busybox insmod "$module"; done\n'
 # In addition to a minimal system, such as Debian's image.
 _IMAGE_PACKAGES = ("curl",)
 _FORMAT = """
@@ -63,6 +68,15 @@ class Machine:
         found = re.search(r"BEGIN OF OUTPUT\n(.*)EXIT STATUS (\d+)\n", console, flags=re.DOTALL)
         assert found, f"the VM ended before the script did:\n{console}"
         return shell.Result(int(found[2]), found[1], "")
+
+    def list_bridge_filter_files(self) -> dict[str, bytes]:
+        """Return the files for `run` with which a script can `modprobe br_netfilter`."""
+        modules = (self.boot / "bridge-filter").iterdir()
+        return {
+            **{f"/modules/{module.name}": module.read_bytes() for module in modules},
+            "/busybox": (self.boot / "initrd" / "busybox").read_bytes(),
+            "/usr/sbin/modprobe": _MODPROBE,
+        }
 
     def _write_initrd(self, files: Mapping[str, bytes], work: Path) -> None:
         root = shutil.copytree(self.boot / "initrd", work / "root")
@@ -112,6 +126,8 @@ def _make_boot_files(target: Path) -> None:
     (unpacked / "busybox").rename(target / "initrd" / "busybox")
     for name in _MODULES:
         _add_module(name, unpacked, modules)
+    (target / "bridge-filter").mkdir()
+    _add_module("br_netfilter", unpacked, target / "bridge-filter")
 
 
 def _add_module(name: str, unpacked: Path, modules: Path) -> None:

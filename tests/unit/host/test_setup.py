@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import shlex
 import signal
 from collections.abc import Callable
 from dataclasses import replace
@@ -15,7 +16,7 @@ import pytest
 from lab_world import Clock
 
 from kubedrill.errors import DaemonUnavailable, MissingPrerequisite, TimedOut
-from kubedrill.host import facts, prerequisites, setup
+from kubedrill.host import bridge_filter, facts, prerequisites, setup
 from kubedrill.host.docker import capabilities, docker_socket, dockerd
 from kubedrill.host.go.go_toolchain import Choice, Toolchain
 from kubedrill.host.setup import Machine
@@ -55,6 +56,11 @@ NEED = (1, 26, 6)
 )
 def test_plan(machine: Machine, kinds: list[str]) -> None:
     assert [step.kind for step in setup.plan(machine, NEED)] == kinds
+
+
+def test_the_bridge_filter_is_loaded_as_for_nodes() -> None:
+    (step,) = setup.plan(replace(READY, load_bridge_filter=True))
+    assert shlex.split(step.line(root=False)) == ["sudo", *bridge_filter.LOAD]
 
 
 def test_all_packages_are_installed_in_one_go() -> None:
