@@ -17,8 +17,8 @@ from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.host.docker import docker_socket, engine
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
+from kubedrill.providers.docker import host_bridges, refusals
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker import refusals
 from kubedrill.providers.docker.commands import attached
 from kubedrill.providers.docker.commands.shells import Shells
 from kubedrill.providers.docker.commands.stream import KILLED
@@ -213,6 +213,7 @@ class DockerNode(NamedNode):
         container = self._docker.inspect_container(self._name)
         mounts_by_node = {self._name: mounts.read_user_mounts(container["HostConfig"])}
         mounts.require_usable(self._docker, mounts_by_node, "the node was not started")
+        host_bridges.protect(self._docker, container["Image"])
         try:
             self._docker.act("start", self._name)
         except (NotFound, DaemonUnavailable):

@@ -24,7 +24,15 @@ from kubedrill.providers.base import (
     Observer,
     Role,
 )
-from kubedrill.providers.docker import bridges, daemon_host, entrance, guests, ports, refusals
+from kubedrill.providers.docker import (
+    bridges,
+    daemon_host,
+    entrance,
+    guests,
+    host_bridges,
+    ports,
+    refusals,
+)
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.commands.shells import SHELL, Shells
 from kubedrill.providers.docker.docker_client import Docker
@@ -195,6 +203,7 @@ class DockerProvider:
         self._shells.close_shells_of(spec.name)  # an earlier node may have had this name
         mounts.require_usable(self._docker, {spec.name: spec.mounts}, "the node was not created")
         metadata = self._ensure_proxy(cluster, spec.image)
+        host_bridges.protect(self._docker, spec.image)
 
         # An existing disk may hold data that somebody needs. If the node cannot be created, only a
         # new disk is removed.
