@@ -245,6 +245,16 @@ def test_a_line_says_why_containerd_unpacks_an_image(
     ]
 
 
+def test_an_old_build_stays_for_a_workload_without_pods(
+    lab: Cluster, console: Console, tmp_path: Path, shell_layer: list[Entry]
+) -> None:
+    file, tag = tmp_path / "a.tar", "kubedrill.local/idle:1"
+    digest = loaded(lab, console, file, tag, shell_layer, [entry("version", data=b"old")])
+    kubectl(lab, "create", "cronjob", "idle", f"--image={tag}@{digest}", "--schedule=0 0 29 2 *")
+    loaded(lab, console, file, tag, shell_layer, [entry("version", data=b"new")])
+    assert output_of(lab, f"{tag}@{digest}", "cat /version") == "old"
+
+
 def test_old_builds_of_a_tag_go_unless_a_checkpoint_or_a_container_has_them(
     lab: Cluster, place: Platform, console: Console, tmp_path: Path, shell_layer: list[Entry]
 ) -> None:
