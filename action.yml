@@ -29,6 +29,9 @@ inputs:
   join:
     description: If true, makes one page of the shards that earlier jobs ran, and runs nothing.
     default: "false"
+  publish-all:
+    description: With `drills`, if true, the artifact also gets the logs of nodes and pods, and production's host names.
+    default: "false"
   artifact:
     description: Name of the artifact with the report; by default `rehearsal` or `night`. Shards and their join need the same.
     default: ""
@@ -43,12 +46,15 @@ runs:
         DRILLS: ${{ inputs.drills }}
         SHARD: ${{ inputs.shard }}
         JOIN: ${{ inputs.join }}
+        PUBLISH_ALL: ${{ inputs.publish-all }}
         APPLICATION: ${{ inputs.filename }}${{ inputs.chart }}${{ inputs.values }}${{ inputs.checkup }}${{ inputs.rehearse }}
         FROM: ${{ inputs.from }}
         BASE: ${{ github.event.pull_request.base.sha }}
       run: |
         refuse() { echo "::error title=kubedrill::$1"; exit 2; }
         [[ $JOIN =~ ^(true|false|)$ ]] || refuse "'join' must be true or false"
+        [[ $PUBLISH_ALL =~ ^(true|false|)$ ]] || refuse "'publish-all' must be true or false"
+        [ "$PUBLISH_ALL" != true ] || [ -n "$DRILLS" ] || refuse "'publish-all' needs 'drills'"
         [[ $SHARD =~ ^([0-9]+/[0-9]+|)$ ]] || refuse "'shard' must be K/N, such as 1/4"
         if [ "$JOIN" = true ]; then
           [ -z "$DRILLS$SHARD" ] || refuse "'join' runs nothing: give 'drills' and 'shard' to an earlier job"
@@ -272,6 +278,7 @@ runs:
         # With a prefix, since they would hide the user's variables of the same names.
         NIGHT_DRILLS: ${{ inputs.drills }}
         NIGHT_SHARD: ${{ inputs.shard }}
+        NIGHT_PUBLISH_ALL: ${{ inputs.publish-all }}
         NIGHT_OUT: ${{ steps.install.outputs.out }}
         KUBEDRILL_NIGHT_ID: ${{ github.run_id }}
         XDG_CACHE_HOME: ${{ runner.temp }}/kubedrill-cache
@@ -280,7 +287,9 @@ runs:
         # exec: when a job is cancelled, the runner signals only this process.
         [ -n "$NIGHT_DRILLS" ] || exec kubedrill matrix --join "$NIGHT_OUT"
         kubedrill setup
-        exec kubedrill matrix --config="$NIGHT_DRILLS" --run ${NIGHT_SHARD:+--shard "$NIGHT_SHARD"} --out "$NIGHT_OUT"
+        flags=(${NIGHT_SHARD:+--shard "$NIGHT_SHARD"})
+        [ "$NIGHT_PUBLISH_ALL" != true ] || flags+=(--publish-all)
+        exec kubedrill matrix --config="$NIGHT_DRILLS" --run "${flags[@]}" --out "$NIGHT_OUT"
     - name: Upload the page
       if: always() && steps.night.outcome != 'skipped'
       uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0

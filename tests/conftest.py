@@ -18,6 +18,7 @@ from calm_host import CalmHost
 from host.processors import PROCESSORS
 from planning import plugin as planning
 
+from kubedrill.system import masks
 from kubedrill.terminal import program_name
 
 GOLDEN = Path(__file__).parent / "data" / "golden"
@@ -168,6 +169,13 @@ def _usual_signals(request: pytest.FixtureRequest) -> Generator[None, None, None
 def _hints_name_no_cluster() -> None:
     """An earlier test may have run a drill."""
     program_name.set_hinted_cluster("")
+
+
+@pytest.fixture(autouse=True)
+def _nothing_is_masked() -> None:
+    """An earlier test may have registered a secret."""
+    masks.SECRETS.clear()
+    masks.HOSTS.clear()
 
 
 @pytest.fixture

@@ -199,7 +199,7 @@ def announce(self: Joins, leader: Node, joining: Sequence[str]) -> bool:
     try:
         leader.run(["sh", "-c", etcd.add(addresses)], timeout=60)
     except KubedrillError as error:
-        reason = context.console.redacted(" ".join(str(error).split()))
+        reason = " ".join(str(error).split())
         context.console.say(f"members of etcd join one after another: {reason}")
         return False
     return True

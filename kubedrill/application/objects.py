@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
+from kubedrill.application import secret_objects
 from kubedrill.application.metadata import api_group
 from kubedrill.application.omissions import Omission
 from kubedrill.application.sources import files, parsing
@@ -249,6 +250,7 @@ def objects(manifests: Sequence[ManifestFile]) -> list[Located]:
                 item.source = manifest.source
                 item.chart_versions = manifest.chart_versions
                 _fill_object(item, written)
+                secret_objects.register([item])
                 items.append(item)
     return items
 

@@ -15,6 +15,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from kubedrill.system.masks import SECRETS
+
 # Accepts any scalar, and converts it to a string.
 _TEXT = re.compile(r".*", re.DOTALL)
 _NUMBER_OR_PERCENT = re.compile(r"\d{1,9}%?")
@@ -234,4 +236,4 @@ def _require_type(value: Any, wanted: Any, path: str) -> None:
 
 
 def _quote(value: Any) -> str:
-    return repr(str(value)[:_MAX_QUOTED_CHARACTERS])
+    return repr(SECRETS.in_text(str(value))[:_MAX_QUOTED_CHARACTERS])

@@ -38,7 +38,7 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY_MARKER_FILE, has_file
-from kubedrill.system import parallel
+from kubedrill.system import masks, parallel
 from kubedrill.system.parallel import Future
 from kubedrill.terminal.console import Reporter
 
@@ -169,7 +169,8 @@ class BringUp:
             StepFailed: a step failed. The error names the node and the command, and has the end of
                 the output.
         """
-        self.console.redact(self.secrets.token, self.secrets.certificate_key)
+        masks.register(self.secrets.token, "token")
+        masks.register(self.secrets.certificate_key, "key")
         self._context.reset = list(self.reset)
         for name in self.reset:
             self.console.say(f"{name} was reset by `kubeadm reset`: joining it again")

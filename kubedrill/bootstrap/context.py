@@ -19,6 +19,7 @@ from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.system import live_line
+from kubedrill.system.masks import SECRETS
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
@@ -67,7 +68,6 @@ class BringUpContext:
         run_kubeadm(
             node,
             argv,
-            self.console,
             timeout=self.stretch_timeout(KUBEADM_SECONDS),
             name=name,
             part=part,
@@ -126,8 +126,8 @@ class BringUpContext:
             every=every * self.slowdown(),
             what=what,
             transient=transient,
-            # Show the latest state, without secrets, in the terminal's progress line.
-            seen=lambda state: live_line.show_observed_state(self.console.redacted(state)),
+            # Show the latest state in the terminal's progress line.
+            seen=live_line.show_observed_state,
             because=because,
             clock=self.environment.clock,
         )
@@ -160,9 +160,9 @@ class BringUpContext:
         except Hopeless:
             raise
         except KubedrillError as error:
-            raise StepFailed(
-                f"step '{what}' failed", evidence=self.console.redacted(str(error)).splitlines()
-            ) from error
+            # A Python program may print the error itself.
+            evidence = SECRETS.in_text(str(error)).splitlines()
+            raise StepFailed(f"step '{what}' failed", evidence=evidence) from error
 
     # Aliases under the names that earlier releases used.
     joined = OldName("has_joined")

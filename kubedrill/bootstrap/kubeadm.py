@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.providers.base import File, Node
+from kubedrill.system.masks import SECRETS
 from kubedrill.system.shell import Result, format_command_line
 from kubedrill.system.wait import Clock, until
 from kubedrill.terminal.console import Reporter
@@ -20,7 +21,6 @@ _LIST_KUBEADM_PROCESSES = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]
 def run_kubeadm(
     node: Node,
     argv: Sequence[str],
-    console: Reporter,
     *,
     timeout: float,
     name: str = "",
@@ -43,7 +43,7 @@ def run_kubeadm(
         CommandFailed: kubeadm failed. The log is written in any case.
     """
     result = node.run(argv, check=False, timeout=timeout)
-    output = console.redacted(result.output)
+    output = SECRETS.in_text(result.output)
     log_name = name or "-".join(argv[:2])
     # is_needed=False: skip the log, rather than fail, if the user has mounted that directory.
     log = File(f"/var/log/kubedrill/{log_name}{part}.log", output, is_needed=False)

@@ -20,6 +20,7 @@ from kubedrill.results.run import Run
 from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import dry_run, live_line
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.console import Console, several
 
 # The maximum length of a reason in the summary, in characters. The full reason is printed above the
@@ -165,7 +166,9 @@ def format_summary(lines: Sequence[DrillOutcome]) -> list[str]:
 
 def _describe_details(outcome: DrillOutcome) -> str:
     """Return the shortened reason of an outcome, and the path of its report."""
-    reason = textwrap.shorten(outcome.reason, _MAX_REASON_LENGTH, placeholder=" ...")
+    reason = textwrap.shorten(
+        SECRETS.in_text(outcome.reason), _MAX_REASON_LENGTH, placeholder=" ..."
+    )
     report = f"report: {outcome.report}" if outcome.report else ""
     return "; ".join(part for part in (reason, report) if part)
 

@@ -43,8 +43,9 @@ def handle_errors(body: Callable[..., int | None], failed: int = 1) -> Callable[
         # in a checkout would compile its modules again.
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
         from kubedrill.errors import KubedrillError
-        from kubedrill.terminal.console import fail
+        from kubedrill.terminal.console import fail, mask_tracebacks
 
+        mask_tracebacks()
         with endings.raising_interrupts():
             try:
                 with live_line.enabled():

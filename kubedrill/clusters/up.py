@@ -223,7 +223,6 @@ class _UpRun:
                 return self._attach()
             with failure.own_failure_of_twin(
                 users_spec,
-                self.console,
                 is_new=self.existing.is_new,
                 has_manifests=self.user_manifests.has_any,
             ):

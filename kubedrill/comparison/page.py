@@ -13,6 +13,7 @@ from kubedrill.comparison import wording
 from kubedrill.comparison.series import RunSeries
 from kubedrill.judge.ranking import Quantity, Ranking
 from kubedrill.report.page import asset, policy, template
+from kubedrill.results import run_files
 from kubedrill.system import paths
 
 # The version of the JSON format, and the names of the two files.
@@ -36,7 +37,7 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
         "repeat": series.repeat,
         **_as_data(ranking),
     }
-    paths.write_atomically(directory / JSON, json.dumps(content, indent=1, allow_nan=False) + "\n")
+    run_files.write_json(directory / JSON, json.dumps(content, indent=1, allow_nan=False))
 
 
 def _write_page(drill: str, series: RunSeries, ranking: Ranking, file: Path) -> None:

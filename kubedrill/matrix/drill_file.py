@@ -17,7 +17,7 @@ from kubedrill.config import config_file
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import settings as cluster_settings
-from kubedrill.system import redaction
+from kubedrill.system import masks
 from kubedrill.system.paths import expand_home
 from kubedrill.terminal.terminal_text import printable
 
@@ -107,18 +107,12 @@ class DrillFile:
     Args:
         directory: where the file's relative paths begin.
         axes: for each axis, the line of each of its values.
-        variables: the values that were taken from the environment.
     """
 
     name: str
     directory: Path
     axes: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     entries: tuple[FileEntry, ...] = ()
-    variables: frozenset[str] = field(default=frozenset(), repr=False)
-
-    def mask(self, text: str) -> str:
-        """Return a message that is safe to print, without values from the environment."""
-        return printable(redaction.hide_secrets(text, self.variables))
 
     def require_no_problems(self, problems: Sequence[FileProblem]) -> None:
         """Raise InvalidSpec with the problems, in the order of their lines."""
@@ -135,8 +129,8 @@ class DrillFile:
             evidence.append(f"and {len(distinct) - _MAX_PROBLEMS} more")
         raise InvalidSpec(
             f"{self.name} is not valid; no drill has run",
-            evidence=[self.mask(line) for line in evidence],
-            todo=[self.mask(line) for line in dict.fromkeys(todo or [SEE_THE_REFERENCE])],
+            evidence=[printable(line) for line in evidence],
+            todo=[printable(line) for line in dict.fromkeys(todo or [SEE_THE_REFERENCE])],
         ) from None
 
 
@@ -151,8 +145,13 @@ def read(path: Path, flags: Sequence[ScenarioFlag], environment: Mapping[str, st
     reader = _FileReader(source, flags, environment)
     axes = reader.read_axes()
     entries = reader.read_entries(axes)
+    # A night and the history find results by these names, even if a twin's source has the same.
+    for entry in entries:
+        names = [entry.name, entry.drill, *itertools.chain(*entry.axes.values())]
+        masks.keep_readable(names)
+        masks.HOSTS.readable.update(names)
     directory = path.absolute().parent
-    file = DrillFile(source.name, directory, axes, entries, frozenset(reader.variables))
+    file = DrillFile(source.name, directory, axes, entries)
     file.require_no_problems(reader.problems)
     return file
 
@@ -170,7 +169,6 @@ class _FileReader:
         self._flags = {config_file.normalize_key(flag.name): flag for flag in flags}
         self._environment = environment
         self.problems: list[FileProblem] = []
-        self.variables: set[str] = set()
 
     def read_axes(self) -> dict[str, dict[str, int]]:
         axes: dict[str, dict[str, int]] = {}
@@ -343,7 +341,7 @@ class _FileReader:
             if not value:  # CI gives an empty value for a secret that does not exist
                 advice = f"export {name}, or write $${{{name}}} for that very text"
                 self._add_problem(path, f"the variable {name} is not set, or empty", advice)
-            self.variables.add(value)
+            masks.register(value, name)
             return value
 
         return _VARIABLE.sub(look_up, text)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 from kubedrill._renamed import OldName
 from kubedrill.probes.http import LoginRenewed, Unanswered, WrongAnswer
 from kubedrill.results.run import Outcome, ProbeInfo
+from kubedrill.system.masks import SECRETS
 
 # The outcome of a request, and its detail.
 ProbeResult = tuple[Outcome, str]
@@ -79,7 +80,7 @@ def classify_unanswered_read(error: Unanswered) -> ProbeResult:
 
 def shorten_body(body: bytes, limit: int = 120) -> str:
     """Return the beginning of an answer's body, on one line."""
-    beginning = body[: 4 * limit].decode(errors="replace")  # a character has up to 4 bytes
+    beginning = SECRETS.in_bytes(body)[: 4 * limit].decode(errors="replace")  # 4 bytes a character
     return " ".join(beginning.split())[:limit]
 
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import unquote, unquote_plus, urlsplit
 
 from kubedrill._renamed import OldName, old_parameters
 from kubedrill.application.requests import KUBELET_SUCCESS_CODES, Request
@@ -19,7 +19,7 @@ from kubedrill.host import proxy, tls
 from kubedrill.probes.base import Probe, ProbeResult, classify_unanswered_read
 from kubedrill.probes.http import Head, Link, SocketAddress, Unanswered, ask_once, parse_head
 from kubedrill.results.run import USER_PROBE_PREFIX, ProbeInfo
-from kubedrill.system import redaction
+from kubedrill.system import masks, redaction
 from kubedrill.system.redaction import shorten_url
 from kubedrill.system.wait import until
 
@@ -81,6 +81,17 @@ class UserService:
     as_kubelet: bool = False
     held_port: str | None = None
 
+    def __post_init__(self) -> None:
+        address = _SERVICE.fullmatch(self.text)
+        if address:
+            masks.keep_readable(address.group("namespace", "name"))
+        for name, text in redaction.list_url_values(self.text):
+            for form in (text, unquote(text), unquote_plus(text)):
+                masks.register(form, name)
+        for name, text in (*self.headers, ("", self.body)):
+            if name.lower() != "content-type":
+                masks.register(text, name)
+
     @property
     def name(self) -> str:
         """Name for everything that is printed or saved. `text` and `url` may hold a token."""
@@ -91,13 +102,6 @@ class UserService:
     def confidential(self) -> bool:
         """Whether requests may hold a secret."""
         return bool(self.headers or self.body) or shorten_url(self.text) != self.text
-
-    @property
-    def secrets(self) -> set[str]:
-        """The possibly secret parts of the request, in every form that a log might show."""
-        headers = [(name, value) for name, value in self.headers if name.lower() != "content-type"]
-        url_secrets = redaction.list_url_secrets(self.text, headers)
-        return url_secrets | redaction.list_body_secrets(self.body)
 
     @property
     def probe_name(self) -> str:

@@ -20,7 +20,7 @@ from kubedrill.host.cpu import CpuTime
 from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.judge.verdict import Ending
 from kubedrill.rehearsal.event_kinds import EventKind
-from kubedrill.results import old_rehearsals
+from kubedrill.results import old_rehearsals, run_files
 from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.run import Cause, Cell, Requirement, Verdict
 
@@ -444,7 +444,7 @@ class Evidence:
 
 def save(evidence: Evidence, directory: Path) -> None:
     """Write evidence into the directory of its run."""
-    (directory / FILE).write_text(json.dumps(asdict(evidence)) + "\n")
+    run_files.write_json(directory / FILE, json.dumps(asdict(evidence)))
 
 
 def load(directory: Path) -> Evidence:

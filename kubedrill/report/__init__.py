@@ -20,6 +20,7 @@ from kubedrill.report.page import render
 from kubedrill.report.publish import share
 from kubedrill.report.summary import stored
 from kubedrill.results.run import Run, Sample
+from kubedrill.system.masks import SECRETS
 
 __all__ = ["index", "render", "share", "write"]
 
@@ -35,9 +36,10 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
     # Runs saved by older versions have no recovery times, so compute them from the samples.
     if not any(figures.recoveries for figures in run.figures):
         run = recoveries.add_to_run(run, samples)
+    run, samples, context = SECRETS.in_data((run, samples, stored.read(run, folder)))
     (folder / "junit.xml").write_bytes(junit.xml(run))
     page = folder / "index.html"
     # Write bytes, with lone surrogates replaced: a broken character in a pod's message must not
     # prevent the report.
-    page.write_bytes(render(run, samples, stored.read(run, folder)).encode("utf-8", "replace"))
+    page.write_bytes(render(run, samples, context).encode("utf-8", "replace"))
     return page

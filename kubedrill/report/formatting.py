@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from kubedrill.judge import limit_words
+from kubedrill.system.masks import SECRETS
 
 # Shown in place of a missing value.
 NO_VALUE = "–"
@@ -91,6 +92,7 @@ def calendar(started: str) -> str:
 
 def shortened(text: str, limit: int) -> str:
     """Shorten a text to at most `limit` characters, with an ellipsis if something is missing."""
+    text = SECRETS.in_text(text)
     return text if len(text) <= limit else text[: limit - 1].rstrip() + "…"
 
 

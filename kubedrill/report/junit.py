@@ -17,6 +17,7 @@ from kubedrill.results import outcomes
 from kubedrill.results.nights import CellResult
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import CellState, ProbeFigures, Run, Step
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.program_name import adapt_hints
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
@@ -224,5 +225,5 @@ def _format_step(step: Step) -> str:
 
 
 def _clean(text: str) -> str:
-    """Make a text safe for XML, and replace `invoke` in commands by the program's name."""
-    return FORBIDDEN.sub("\ufffd", adapt_hints(text))
+    """Make a text safe for XML, mask secrets, and adapt commands to the program's name."""
+    return FORBIDDEN.sub("\ufffd", SECRETS.in_text(adapt_hints(text)))

@@ -30,6 +30,7 @@ from kubedrill.report.timeline import (
 )
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:
@@ -135,7 +136,7 @@ def _environment() -> Environment:
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        finalize=_adapt_commands,
+        finalize=_finish_text,
     )
     environment.filters |= {
         "seconds": formatting.seconds,
@@ -146,10 +147,10 @@ def _environment() -> Environment:
     return environment
 
 
-def _adapt_commands(value: object) -> object:
-    """Replace `invoke` in suggested commands by the name under which the program was started."""
+def _finish_text(value: object) -> object:
+    """Mask secrets, and adapt suggested commands to the name of the program."""
     # Skip Markup, a subclass of str: it holds scripts, which must match the policy's digests.
-    return adapt_hints(value) if type(value) is str else value
+    return SECRETS.in_text(adapt_hints(value)) if type(value) is str else value
 
 
 def template(name: str) -> Template:

@@ -1,4 +1,4 @@
-"""Shrink the HTML reports in a directory for publishing on a web server.
+"""Prepare reports for a web server: choose a night's files, and shrink the pages.
 
 Each report of a run embeds Plotly's script, about 5 MB, so that it works as a single file. On a
 server, all reports can share one copy.
@@ -10,10 +10,17 @@ import re
 import shutil
 from pathlib import Path
 
-from kubedrill.report.page import library
+from kubedrill.report import junit
+from kubedrill.report.page import library, render
+from kubedrill.report.summary import compose, stored
+from kubedrill.results import run_files
+from kubedrill.results.run_files import samples_file
 from kubedrill.system import paths
+from kubedrill.system.masks import HOSTS
 
 LIBRARY = "plotly.min.js"
+_PUBLIC_JSON_PATTERNS = ("*.json", "samples/*.jsonl")
+_GET_THE_LOGS = b"read the timeline; a night has the logs of nodes and pods only with --publish-all"
 _LINK_TO_OTHER_RUN = re.compile(rb'<a href="\.\./[^"]*">')
 
 
@@ -36,13 +43,41 @@ def write_library(root: Path) -> None:
         paths.write_atomically(root / LIBRARY, library().encode())
 
 
-def copy_run(source: Path, target: Path, root: Path) -> None:
-    """Copy a run's directory to one below `root`, where its page uses `write_library`'s script."""
-    shutil.copytree(source, target, dirs_exist_ok=True)
+def copy_run(source: Path, target: Path, root: Path, *, publishes_all: bool = False) -> None:
+    """Copy a run to a directory below `root`, where its page uses `write_library`'s script.
+
+    Args:
+        publishes_all: also copy logs and commands, and keep production's host names.
+    """
+    if publishes_all:
+        shutil.copytree(source, target, dirs_exist_ok=True)
+    else:
+        _copy_public_files(source, target)
     page = target / "index.html"
     _share_page(page, root)
     # The previous run is not copied, so the link to it would lead nowhere.
     page.write_bytes(_LINK_TO_OTHER_RUN.sub(b"<a>", page.read_bytes()))
+
+
+def _copy_public_files(source: Path, target: Path) -> None:
+    for pattern in _PUBLIC_JSON_PATTERNS:
+        for file in source.glob(pattern):
+            document = HOSTS.in_json(file.read_text(encoding="utf-8"))
+            paths.write_atomically(target / file.relative_to(source), document.encode())
+    page = (source / "index.html").read_bytes()
+    junit_file = (source / "junit.xml").read_bytes()
+    if HOSTS.values:
+        # Write both anew from the data: they shorten and escape names, and the page has scripts.
+        run = run_files.load(source)
+        context = HOSTS.in_data(stored.read(run, source))
+        run = HOSTS.in_data(run)
+        sampled = [probe.name for probe in run.lanes if samples_file(target, probe.name).exists()]
+        samples = {probe: run_files.read_samples(target, probe) for probe in sampled}
+        page = render(run, samples, context).encode("utf-8", "replace")
+        junit_file = junit.xml(run)
+    page = page.replace(compose.READ_THE_LOGS.advice.encode(), _GET_THE_LOGS)
+    paths.write_atomically(target / "index.html", page)
+    paths.write_atomically(target / "junit.xml", junit_file)
 
 
 def _share_page(page: Path, root: Path) -> bool:

@@ -23,6 +23,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.results.run import ProbeFigures, Run, Step, find_longest_window
 from kubedrill.system import paths
+from kubedrill.system.masks import HOSTS, SECRETS
 
 SCHEMA = 1
 # A probe that sent no request for longer than this may have missed an outage, so its figures are
@@ -130,7 +131,9 @@ def file() -> Path:
 
 
 def append(record: Record, target: Path | None = None) -> None:
-    _append_line(json.dumps({"schema": SCHEMA, **asdict(record)}), target or file())
+    line = json.dumps({"schema": SCHEMA, **asdict(record)})
+    # A night publishes its lines, and CI the whole file.
+    _append_line(HOSTS.in_json(SECRETS.in_json(line)), target or file())
 
 
 def format_cell(record: CellRecord) -> str:

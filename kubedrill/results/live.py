@@ -15,8 +15,7 @@ from pathlib import Path
 from typing import NamedTuple, cast
 
 from kubedrill.results.run import ProbeInfo, Step
-from kubedrill.results.run_files import from_json
-from kubedrill.system import paths
+from kubedrill.results.run_files import from_json, write_json
 from kubedrill.system.locks import Owner
 
 FILE = "live.json"
@@ -85,7 +84,7 @@ def publish_progress(
                 steps=tuple(steps[-_MAX_STEPS:]),
                 lanes=tuple(probes),
             )
-            paths.write_atomically(file, json.dumps(asdict(content)) + "\n")
+            write_json(file, json.dumps(asdict(content)))
 
     try:
         yield update_file

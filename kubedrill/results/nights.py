@@ -14,9 +14,8 @@ from typing import Annotated, Literal
 
 from pydantic import AwareDatetime, Field, TypeAdapter
 
-from kubedrill.results import outcomes
+from kubedrill.results import outcomes, run_files
 from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.system import paths
 
 SCHEMA = 1
 # The names in a night's directory: PARTS/NAME/RECORD and PARTS/NAME/HISTORY.
@@ -155,7 +154,7 @@ def select_worst(results: Sequence[CellResult]) -> CellResult:
 def save_part(part: NightPart, directory: Path) -> None:
     content = TypeAdapter(NightPart).dump_python(part)
     text = json.dumps({"schema": SCHEMA, **content}, indent=1, default=str)
-    paths.write_atomically(directory / RECORD, text + "\n")
+    run_files.write_json(directory / RECORD, text)
 
 
 def find_parts(night_directory: Path) -> FoundParts:

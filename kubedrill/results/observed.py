@@ -12,6 +12,7 @@ from typing import Literal
 
 from pydantic import TypeAdapter
 
+from kubedrill.results import run_files
 from kubedrill.results.run import Window
 
 FILE = "observed.json"
@@ -72,7 +73,7 @@ def list_state_windows(spans: Sequence[StateSpan], state: Health) -> list[Window
 
 
 def save(history: ClusterHistory, directory: Path) -> None:
-    (directory / FILE).write_bytes(TypeAdapter(ClusterHistory).dump_json(history))
+    run_files.write_json(directory / FILE, TypeAdapter(ClusterHistory).dump_json(history).decode())
 
 
 def load(directory: Path) -> ClusterHistory:

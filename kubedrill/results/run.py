@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.config.parts import Parts
+from kubedrill.system.masks import SECRETS
 
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]
@@ -53,10 +54,16 @@ class Sample:
     detail: str = ""
     failure: str = ""
 
+    def __post_init__(self) -> None:
+        # Mask now, since the judge quotes only the beginning.
+        if SECRETS.values:
+            object.__setattr__(self, "detail", SECRETS.in_text(self.detail))
+
     def to_line(self) -> str:
         """Return the sample as a line of its probe's file."""
         # `asdict` would take a second for the samples of a long run.
         values = {key: value for key, value in vars(self).items() if value or key != "failure"}
+        values["detail"] = SECRETS.in_text(self.detail)  # more may be registered by now
         return json.dumps(values) + "\n"
 
 

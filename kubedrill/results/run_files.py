@@ -14,6 +14,8 @@ from kubedrill._renamed import old_parameters
 from kubedrill.config.parts import from_plain
 from kubedrill.results import old_reports
 from kubedrill.results.run import Run, Sample
+from kubedrill.system import paths
+from kubedrill.system.masks import SECRETS
 
 SCHEMA = 1
 FILE = "report.json"
@@ -118,8 +120,13 @@ def save(run: Run, folder: Path) -> Path:
     if not run.notes:
         content["bare_reason"] = ""  # it would repeat `reason`
     file = folder / FILE
-    file.write_text(json.dumps(content, indent=1, default=asdict) + "\n")
+    write_json(file, json.dumps(content, indent=1, default=asdict))
     return file
+
+
+def write_json(file: Path, document: str) -> None:
+    """Write a JSON file of a run or a night, without secrets."""
+    paths.write_atomically(file, f"{SECRETS.in_json(document)}\n".encode())
 
 
 def load(folder: Path) -> Run:

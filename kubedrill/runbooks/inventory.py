@@ -19,6 +19,7 @@ from typing import Any
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import USUAL_GROUPS, list_usual_groups
+from kubedrill.system import masks
 
 # These variables replace the user's connection settings. They are set for each node, since host
 # variables take precedence over all group variables, and over ansible.cfg.
@@ -94,6 +95,12 @@ class UserInventory:
     within_limit: list[str] | None = None
 
 
+def _register_hosts(inventory: UserInventory) -> None:
+    for name, host in inventory.hosts.items():
+        addresses = [str(host.variables.get(key, "")) for key in _ADDRESS_VARIABLES]
+        masks.register_hosts([name, *addresses])
+
+
 class InventoryMap:
     """The mapping from hosts to nodes, from which the playbook's inventory is generated.
 
@@ -107,6 +114,7 @@ class InventoryMap:
     def __init__(
         self, inventory: UserInventory, nodes: Sequence[InventoryNode], chosen: Mapping[str, str]
     ) -> None:
+        _register_hosts(inventory)
         self._inventory = inventory
         self._nodes = nodes
         # By the name of a group or a host: the nodes that `--group` gives it.

@@ -27,6 +27,7 @@ from kubedrill.runbooks.inventory import UserInventory
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.runbook import SEE_THE_GUIDE
 from kubedrill.system import redaction
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.terminal_text import printable
 
 _Result = TypeVar("_Result")
@@ -131,7 +132,8 @@ class OfflineAnsible:
         )
         self.archives.append((posixpath.dirname(REQUIREMENTS_DIR), archive))
         errors = re.findall(r"(?m)^(?:ERROR!|\[ERROR\]:) (.*)", result.stdout)
-        return printable(redaction.without_logins(errors[0])[:200]) if errors else ""
+        first_error = SECRETS.in_text(errors[0]) if errors else ""
+        return printable(redaction.without_logins(first_error)[:200])
 
     def read_inventory(self, arguments: Sequence[str], texts: Mapping[str, str]) -> UserInventory:
         """Return the inventory that `ansible-playbook` would use with these arguments."""
@@ -185,7 +187,7 @@ def as_refusal(main: str, message: str, version: str = releases.DEFAULT) -> Inva
     reason = " ".join(message.strip().split("\n\n")[0].split())
     # Drop the search path: the container's directories mean nothing to the user.
     reason = re.sub(r"( was not found) in:? \S+", r"\1", reason)
-    evidence = [reason.partition(" on the Ansible Controller")[0][:400]]
+    evidence = [SECRETS.in_text(reason).partition(" on the Ansible Controller")[0][:400]]
     place = _PLACE.search(message)
     if place:
         evidence.append(f"in {place['file']}, line {place['line']}")

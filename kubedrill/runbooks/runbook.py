@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import shlex
 from collections.abc import Mapping, Sequence
@@ -12,7 +13,7 @@ from pydantic import TypeAdapter
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.ansible_versions import releases
-from kubedrill.system import paths, redaction
+from kubedrill.system import masks, paths
 from kubedrill.system.paths import expand_home
 
 # The suggestion in errors that have no better one.
@@ -34,6 +35,10 @@ _NODE_KEYS = re.compile(r"((control-plane|worker|etcd)-\d+(,|$))+", re.ASCII)
 def list_usual_groups() -> dict[str, str]:
     """Return the inverse of USUAL_GROUPS, such as {'masters': 'control-planes', ...}."""
     return {name: kind for kind, names in USUAL_GROUPS.items() for name in names.split()}
+
+
+# --name, --name=VALUE, -n or -nVALUE
+_OPTION = re.compile(r"(?P<name>--[\w-]+|-\w)(?:=?(?P<value>.+))?", re.DOTALL)
 
 
 @dataclass(frozen=True)
@@ -71,11 +76,20 @@ class Runbook:
         """Return the nodes of each group, written as in `--group`. The flag overrides defaults."""
         return list_usual_groups() | dict(self.groups)
 
-    def list_secrets(self) -> list[str]:
-        """Return the answer, and the values of variables with names such as 'token'."""
-        variables = self.variables.items()
-        secrets = [value for name, value in variables if redaction.holds_secret(name, value)]
-        return [*secrets, self.answer] if self.answer else secrets
+    def register_secrets(self) -> None:
+        """Register the variables, the answer, and the values among the arguments for masking."""
+        for name, value in self.variables.items():
+            masks.register(value, name)
+        masks.register(self.answer or "")
+        for previous, word in itertools.pairwise(("", *self.arguments)):
+            option = _OPTION.fullmatch(previous)
+            name = option["name"] if option and option["value"] is None else ""
+            value = word
+            if option := _OPTION.fullmatch(word):
+                name, value = option["name"], option["value"] or ""
+            # Ansible's other options take the names of files, hosts and tags.
+            if not self.is_playbook or re.search("[={]", value):
+                masks.register(value, name)
 
     def dumps(self) -> str:
         return TypeAdapter(Runbook).dump_json(self).decode()
@@ -126,6 +140,7 @@ def from_flags(
         prepare=None if prepare is None else expand_home(prepare).absolute(),
         ansible=releases.DEFAULT if ansible is None else _parse_ansible(ansible),
     )
+    runbook.register_secrets()
     _require_valid_groups(runbook.groups)
     if runbook.is_playbook and on_control_planes:
         message = "--on-control-planes is for scripts; a playbook names its own hosts"

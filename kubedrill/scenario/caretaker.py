@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from kubedrill.application import secret_objects
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
 from kubedrill.config import reach
@@ -92,6 +93,10 @@ class Caretaker:
         except KubedrillError as error:
             return [f"the cluster is not healthy after the drill: {'; '.join(error.evidence)}"]
         return []
+
+    def register_secrets(self, lab: Lab) -> None:
+        """Let the report mask the cluster's Secrets, whoever has created them."""
+        secret_objects.register_cluster(lab.api)
 
     def keep_logs(self, folder: Path) -> None:
         """Save the logs of all nodes in a directory. Called for runs that have not passed."""

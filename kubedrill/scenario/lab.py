@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
 from kubedrill._renamed import OldName, old_parameters
+from kubedrill.application import secret_objects
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints.running import ApiEndpoint
@@ -130,8 +131,6 @@ class Lab:
         # None until a firewall's record has been read.
         self.blocked_targets: list[BlockedTarget] | None = None
         self.accepted_omissions: Sequence[str] = ()
-        # Words to remove from the saved logs of the nodes.
-        self.secrets: set[str] = set()
         self.doubts: list[str] = []
         self.excuses: list[str] = []
         self.notes: list[str] = []
@@ -216,6 +215,7 @@ class Lab:
 
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
+        secret_objects.register(objects)
         slowdown = self.cluster.slowdown
         tuned_objects = [workload.tune_for_slow_nodes(item, slowdown) for item in objects]
         manifest = workload.manifest(*tuned_objects)

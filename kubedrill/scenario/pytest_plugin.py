@@ -19,6 +19,7 @@ from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
 from kubedrill.system import dry_run
+from kubedrill.system.masks import SECRETS
 from kubedrill.system.system_errors import explain_error
 from kubedrill.terminal.program_name import adapt_hints
 
@@ -263,10 +264,12 @@ class DrillItem(pytest.Item):
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         """Return only the reason of a failed drill: a traceback says nothing about a cluster."""
         if isinstance(excinfo.value, DrillFailed | DrillInconclusive):
-            return adapt_hints(f"{type(excinfo.value).__doc__}\n{excinfo.value}")
-        if isinstance(excinfo.value, KubedrillError):
-            return adapt_hints(str(excinfo.value))
-        return super().repr_failure(excinfo, style)
+            text = adapt_hints(f"{type(excinfo.value).__doc__}\n{excinfo.value}")
+        elif isinstance(excinfo.value, KubedrillError):
+            text = adapt_hints(str(excinfo.value))
+        else:
+            text = str(super().repr_failure(excinfo, style))
+        return SECRETS.in_text(text)
 
     def reportinfo(self) -> tuple[Path, None, str]:
         return self.path, None, f"drill {self.drill.name}"

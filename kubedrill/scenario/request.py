@@ -13,6 +13,7 @@ from kubedrill.probes import own_service
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
 from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.system.masks import RegisteredValues
 from kubedrill.terminal.command_line import CommandLine
 
 
@@ -38,6 +39,7 @@ class DrillRequest:
         command_line: the same request as a user would type it.
         working_directory: where the drills run, and relative paths begin; None for the current one.
         entry: the request's name in the user's nightly file, under which the history keeps it.
+        registered: the secrets that the parent process holds.
     """
 
     names: tuple[str, ...] = ()
@@ -63,6 +65,7 @@ class DrillRequest:
     command_line: CommandLine = field(default_factory=CommandLine, compare=False)
     working_directory: Path | None = None
     entry: str = ""
+    registered: RegisteredValues = field(default_factory=RegisteredValues, compare=False)
 
     @property
     def names_existing_cluster(self) -> bool:

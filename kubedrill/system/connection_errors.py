@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 
+from kubedrill.system.masks import SECRETS
+
 # Pairs of (pattern in the message, phrase to report). The first pattern that matches wins.
 _CAUSES = (
     (r"certificate has expired", "the server's certificate has expired"),
@@ -56,4 +58,4 @@ def describe_cause(error: BaseException | str) -> str:
     nested_errors = _NESTED_ERROR.findall(text)
     if nested_errors:
         _quote, text = nested_errors[-1]
-    return _NOISE.sub("", text)[:_MAX_PHRASE_LENGTH] or "the connection failed"
+    return _NOISE.sub("", SECRETS.in_text(text))[:_MAX_PHRASE_LENGTH] or "the connection failed"

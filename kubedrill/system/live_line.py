@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from kubedrill.system import wait_words
+from kubedrill.system.masks import SECRETS
 
 # Escape sequence that moves to the start of the line and clears it.
 ERASE = "\r\x1b[2K"
@@ -274,7 +275,7 @@ def _draw(text: str) -> None:
     global _is_drawn
     free_columns = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
     line = ""
-    for letter in text[:free_columns]:
+    for letter in SECRETS.in_text(text)[:free_columns]:
         visible_letter = letter if letter.isprintable() else " "
         # Wide characters, such as Chinese, take two columns.
         free_columns -= 2 if unicodedata.east_asian_width(visible_letter) in "WF" else 1

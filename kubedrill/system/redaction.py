@@ -1,16 +1,13 @@
-"""Recognize secrets, and keep them out of everything that kubedrill prints, saves or copies.
+"""Recognize secrets that kubedrill does not hold. `masks.py` has those that it does.
 
-Known secrets are found by their pattern, or by the name of their flag or field. The URLs and bodies
-of a user's probes may contain anything, so only their parts that are known to be harmless stay.
+They are found by their pattern, or by the name of their flag or field. The URLs of a user's probes
+may contain anything, so only their parts that are known to be harmless stay.
 """
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Iterable
 from typing import Any
-from urllib.parse import quote, unquote
 
 # Replacement for a secret.
 HIDDEN = "<secret>"
@@ -55,8 +52,6 @@ _URL_PARTS = re.compile(
 )
 # Prefix of an error of Go's HTTP client, which contains the whole URL: 'Get "http://...": '.
 _GO_ERROR_URL_PREFIX = re.compile(r'^([A-Z][a-z]+|parse) "(?:[^"\\]|\\.)*": ')
-# Shorter strings, such as '1', are not hidden in logs, because they occur in too much other text.
-_MIN_SECRET_LENGTH = 6
 
 
 def redact_value(name: str, text: str) -> str:
@@ -101,18 +96,6 @@ def redact_tree(data: Any, name: str = "") -> Any:
     return redact_value(name, data) if isinstance(data, str) else data
 
 
-def hide_words(text: str, words: Iterable[str]) -> str:
-    """Return a text that another program wrote, with HIDDEN in place of each of these words."""
-    longest_first = sorted(words, key=len, reverse=True)
-    pattern = "|".join(re.escape(word) for word in longest_first)
-    return re.sub(pattern, HIDDEN, text) if pattern else text
-
-
-def hide_secrets(text: str, secrets: Iterable[str]) -> str:
-    """Like `hide_words`, but leave words that are so short that they occur in other text."""
-    return hide_words(text, [secret for secret in secrets if len(secret) >= _MIN_SECRET_LENGTH])
-
-
 def without_logins(text: str) -> str:
     """Return a text in which URLs have no names and passwords."""
     return re.sub(r"(?<=://)[^/@\s]+@", "", text)
@@ -139,43 +122,14 @@ def shorten_url(text: str) -> str:
     return f"{address}{path}{query}{fragment}"
 
 
-def list_url_secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
-    """Return what may be secret in a URL and its headers, in each form that a program may log."""
-    candidates = _list_url_pieces(text)
-    for _, content in headers:
-        # The last word is the token of 'Bearer TOKEN'.
-        candidates |= {content, *content.split()[-1:]}
-    forms: set[str] = set()
-    for secret in candidates:
-        json_escaped = json.dumps(secret)[1:-1]  # without the enclosing quotes
-        forms |= {secret, unquote(secret), quote(secret), json_escaped}
-    public_url = shorten_url(text)
-    return {form for form in forms if len(form) >= _MIN_SECRET_LENGTH and form not in public_url}
-
-
-def _list_url_pieces(url: str) -> set[str]:
-    """Return a URL's path, query and fragment, and each path segment and parameter value."""
+def list_url_values(url: str) -> list[tuple[str, str]]:
+    """Return each segment of a URL's path, and each of its parameters, as (name, value)."""
     parts = _split_url(url)
-    path = parts["path"]
-    query = parts["query"]
-    fragment = parts["fragment"]
-    pieces = {path + query, query.removeprefix("?"), fragment.removeprefix("#")}
-    pieces.update(path.split("/"))
-    for parameter in re.split("[?#&;]", query + fragment):
-        _name, _, parameter_value = parameter.partition("=")
-        pieces.add(parameter_value or parameter)
-    return pieces
-
-
-def list_body_secrets(body: str) -> set[str]:
-    """Return what may be secret in a request's body: the whole body, and each value in it."""
-    # Quoted strings before a comma or a closing bracket: JSON's values, but not its keys.
-    json_strings = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body)
-    form_values = re.findall(r"=([^&]*)", body)
-    numbers = re.findall(r"\d+", body)
-    candidates = {body, *json_strings, *form_values, *numbers}
-    forms = candidates | {unquote(candidate) for candidate in candidates}
-    return {form for form in forms if len(form) >= _MIN_SECRET_LENGTH}
+    values = [("", segment) for segment in parts["path"].split("/")]
+    for parameter in re.split("[?#&;]", parts["query"] + parts["fragment"]):
+        name, _, text = parameter.partition("=")
+        values.append((name, text) if text.strip("=") else ("", parameter))
+    return values
 
 
 def _split_url(text: str) -> dict[str, str]:

@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
 from kubedrill.errors import KubedrillError
-from kubedrill.system import dry_run, endings, live_line, redaction, wait_words
+from kubedrill.system import dry_run, endings, live_line, wait_words
+from kubedrill.system.masks import SECRETS
 from kubedrill.system.shell import format_command_line
 from kubedrill.terminal import terminal_text
 from kubedrill.terminal.program_name import adapt_hints
@@ -94,14 +95,6 @@ class Reporter(Protocol):
         """Report a file that was written in a node."""
         ...
 
-    def redact(self, *words: str) -> None:
-        """Hide these words from now on."""
-        ...
-
-    def redacted(self, text: str) -> str:
-        """Return the text without the hidden words."""
-        ...
-
 
 class _StandardStream:
     """Standard output or standard error.
@@ -159,6 +152,7 @@ def _print(
     file: IO[str], terminal: RichConsole | None, text: str, prefix: str = "", style: str = ""
 ) -> None:
     """Print a line. A terminal gets it wrapped, with colored verdicts and a dim prefix."""
+    text = SECRETS.in_text(text)
     with live_line.erased():
         if terminal is None:
             file.write(f"{prefix}{text.translate(_DROP_CONTROL_CHARACTERS).expandtabs()}\n")
@@ -194,7 +188,6 @@ class Console:
         self._printed_at = self._started
         self._last_commands: dict[str, str] = {}
         self._lock = threading.Lock()
-        self._hidden_words: list[str] = []
         self._command_file: TextIO | None = None
         self._log: Path | None = None
         self._folds_steps = False  # True inside `folded_step`, whose inner steps are only details
@@ -211,7 +204,7 @@ class Console:
         if isinstance(text, Detail) and not self.verbose:
             return
         if isinstance(text, Passing | Waiting):
-            live_line.note(self.redacted(text).strip(" ."))
+            live_line.note(SECRETS.in_text(text).strip(" ."))
             if live_line.is_shown():
                 return
         with self._lock:
@@ -221,7 +214,7 @@ class Console:
                 return
             self._printed_at = now
             prefix = f"{now - self._started:7.1f} s  "
-            _print(_OUT, self._terminal, adapt_hints(self.redacted(text)), prefix)
+            _print(_OUT, self._terminal, adapt_hints(text), prefix)
 
     @contextlib.contextmanager
     def keeping_log(self, file: Path) -> Iterator[None]:
@@ -245,13 +238,13 @@ class Console:
             contextlib.suppress(OSError),
             file.open("a", encoding="utf-8", errors="replace") as log,
         ):
-            log.write(f"{adapt_hints(self.redacted(text))}\n")
+            log.write(f"{SECRETS.in_text(adapt_hints(text))}\n")
 
     def command(self, node: str, argv: Sequence[str], stdin: str | None) -> None:
         """Print a command that runs in a node, unless it repeats the node's previous command."""
         if not self._show_commands and self._command_file is None:
             return
-        line = self.redacted(_format_command(argv, stdin))
+        line = SECRETS.in_text(_format_command(argv, stdin))
         with self._lock:
             if self._last_commands.get(node) == line:
                 return
@@ -292,20 +285,12 @@ class Console:
         """Print a file that was written in a node, as the command that would write it."""
         self.command(node, ["sh", "-c", f"cat >{path}"], content)
 
-    def redact(self, *words: str) -> None:
-        """Hide these words in progress lines and commands from now on."""
-        self._hidden_words += filter(None, words)
-
-    def redacted(self, text: str) -> str:
-        """Return the text with '<secret>' in place of each hidden word."""
-        return redaction.hide_words(text, self._hidden_words)
-
     @contextlib.contextmanager
     def step(self, what: str) -> Iterator[None]:
         """Print how long a step took when it ends, or that it failed."""
         began = time.monotonic()
         try:
-            with live_line.showing(wait_words.describe_wait_for_step(self.redacted(what))):
+            with live_line.showing(wait_words.describe_wait_for_step(what)):
                 yield
         except dry_run.Stopped:
             raise  # `--dry` ended the command; the step did not fail
@@ -340,7 +325,7 @@ class Console:
 
     def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
         """Print a table. Cells wrap only if it is wider than the terminal."""
-        cells = [list(map(adapt_hints, row)) for row in rows]
+        cells = [[SECRETS.in_text(adapt_hints(cell)) for cell in row] for row in rows]
         has_header = any(columns)
         lines = [list(columns), *cells] if has_header else cells
         widths = _measure_columns(lines)
@@ -422,9 +407,10 @@ def _longest_word(cells: Sequence[str]) -> int:
 
 
 def raw(text: str) -> None:
-    """Print text unchanged, for programs to read."""
+    """Print text for programs to read: nothing but secrets is changed."""
+    is_json = text.startswith(("{", "[")) and text.rstrip().endswith(("}", "]"))
     with live_line.erased():
-        _OUT.write(text)
+        _OUT.write(SECRETS.in_json(text) if is_json else SECRETS.in_text(text))
         _OUT.flush()
 
 
@@ -436,6 +422,19 @@ def note(text: str, style: str | None = None) -> None:
 def fail(error: KubedrillError) -> None:
     """Print an error for a person on standard error."""
     note(str(error), "red")
+
+
+def mask_tracebacks() -> None:
+    """Let Python print the tracebacks of this program without secrets."""
+    sys.excepthook = lambda _kind, error, _frames: _print_traceback(error)
+    threading.excepthook = lambda crash: _print_traceback(crash.exc_value)
+
+
+def _print_traceback(error: BaseException | None) -> None:
+    import traceback
+
+    if error is not None and not isinstance(error, SystemExit):
+        _print(_ERR, None, "".join(traceback.format_exception(error)).rstrip())
 
 
 def _format_command(argv: Sequence[str], stdin: str | None) -> str:

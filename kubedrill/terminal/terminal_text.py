@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import unicodedata
 
+from kubedrill.system.masks import SECRETS
+
 # Pattern of a shell command within a message. A command extends to the end of its line, or to
 # punctuation that ends it in a sentence. It is never wrapped, because users paste it.
 _COMMAND = (
@@ -101,6 +103,6 @@ def printable(text: str) -> str:
 
 def markdown(text: str) -> str:
     """Escape a line of the user's text for Markdown, including its tables."""
-    escaped = re.sub(r"[\\`*_\[\]<>|&~$#!]", r"\\\g<0>", printable(text))
+    escaped = re.sub(r"[\\`*_\[\]<>|&~$#!]", r"\\\g<0>", printable(SECRETS.in_text(text)))
     # A space of zero width keeps GitHub from making mentions and links.
     return escaped.replace("@", "@&#8203;").replace("://", ":&#8203;//")

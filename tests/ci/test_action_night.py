@@ -180,6 +180,11 @@ def test_the_file_stays_text(github: FakeGitHub) -> None:
     assert arguments[:-1] == ["matrix", f"--config={name}", "--run", "--shard", "2/12", "--out"]
 
 
+def test_logs_are_published_on_request(github: FakeGitHub) -> None:
+    assert github.use_action({"drills": "d", "shard": "1/2", "publish-all": True}).has_passed
+    assert (github.checkout / "arguments").read_text().splitlines()[-3] == "--publish-all"
+
+
 @pytest.mark.parametrize(
     ("inputs", "error"),
     [
@@ -187,6 +192,8 @@ def test_the_file_stays_text(github: FakeGitHub) -> None:
         ({"drills": "d", "shard": "1"}, "must be K/N"),
         ({"drills": "d", "shard": "1/2\npage=true"}, "must be K/N"),
         ({"join": "yes"}, "true or false"),
+        ({"drills": "d", "publish-all": "yes"}, "true or false"),
+        ({"join": True, "publish-all": True}, "'publish-all' needs 'drills'"),
         ({"join": True, "drills": "d"}, "'join' runs nothing"),
         ({"join": True, "shard": "1/2"}, "'join' runs nothing"),
         ({"join": True, "chart": "c"}, "a night takes none"),

@@ -36,14 +36,20 @@ class Killed(BaseException):
     """Ends a part as `kill -9` does: nothing more is written."""
 
 
-def with_report() -> DrillOutcome:
+def with_report(remark: str = "") -> DrillOutcome:
     """Return the outcome of a drill whose report links to an earlier run."""
     run, samples = report_demo.drained()
+    if remark:
+        run = replace(run, remarks=(remark,), facts={"remark": remark})
     previous = paths.new_folder(paths.state() / "runs", after=f"-{run.drill}")
     run_files.save(run, previous)
     run = replace(run, invocation=replace(run.invocation, previous=previous.name))
     directory = paths.new_folder(paths.state() / "runs", after=f"-{run.drill}")
     run_files.save(run, directory)
+    for probe in samples:
+        run_files.write_samples(samples[probe], directory, probe)
+    for name in ("log.txt", "commands.txt", "logs/worker-1/journal.txt"):
+        paths.write_atomically(directory / name, remark)
     return DrillOutcome(run.drill, run.verdict, report=report.write(run, samples, directory))
 
 
@@ -52,6 +58,8 @@ def run_part(
     shard: str = "",
     endings: Mapping[str, DrillOutcome | Killed] | None = None,
     plan: NightPlan = PLAN,
+    *,
+    publishes_all: bool = False,
 ) -> None:
     """Record a part. Each cell passes, unless `endings` has 'ROW JOB'."""
     jobs = list(dict.fromkeys(cell.job for cell in plan.cells if cell.job))
@@ -59,7 +67,8 @@ def run_part(
         number, count = map(int, shard.split("/"))
         jobs = jobs[number - 1 :: count]
     ledger = Ledger()
-    recording = matrix_night.recording(Console(), PartRequest(plan, out, shard), jobs, ledger)
+    request = PartRequest(plan, out, shard, publishes_all=publishes_all)
+    recording = matrix_night.recording(Console(), request, jobs, ledger)
     with contextlib.suppress(Killed), recording:
         for cell in plan.cells:
             if cell.job not in jobs:

@@ -64,6 +64,7 @@ class World:
         self.waited: list[tuple[float, float]] = []
         self.throttled: list[tuple[float, float]] = []
         self.events: list[EventSnapshot] = []
+        self.secrets: list[dict[str, object]] = []
 
     def answer(self, _node: FakeNode, call: Call) -> Result | None:
         said = self.broken(call)
@@ -207,6 +208,9 @@ class FakeKube:
     def pods(self, _namespace: str, _selector: str = "") -> tuple[()]:
         """None, so that nobody is asked for names."""
         return ()
+
+    def items(self, path: str, **_query: str) -> list[dict[str, object]]:
+        return self.world.secrets if path == "/api/v1/secrets" else []
 
     def events(self) -> list[EventSnapshot]:
         if not self.world.healthy:

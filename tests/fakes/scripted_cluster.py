@@ -18,13 +18,13 @@ import yaml
 
 from kubedrill.api import Drain, FreezePod, KillNode, NodeSnapshot, Partition
 from kubedrill.clusters.data import node_data
-from kubedrill.errors import TimedOut
 from kubedrill.config.spec import ClusterSpec
+from kubedrill.errors import TimedOut
 from kubedrill.faults.needs import TRIALS
 from kubedrill.faults.service_down import ServiceDown
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.host.cpu import CpuLog
 from kubedrill.firewall import service as firewall
+from kubedrill.host.cpu import CpuLog
 from kubedrill.judge import outages
 from kubedrill.judge.verdict import Ending, Inconclusive, Unmet
 from kubedrill.providers.base import File

@@ -14,7 +14,7 @@ from kubedrill.application.sources import parsing
 from kubedrill.config import versions, yaml_errors
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
 from kubedrill.kube.objects import Object
-from kubedrill.system import shell
+from kubedrill.system import masks, shell
 from kubedrill.system.paths import expand_home
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -67,6 +67,16 @@ class HelmChart:
     kubernetes: str = ""
     versions: Sequence[str] = ()
     owner: object = field(default=None, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        # As Helm reads --set: a=1,b={x,y}, where a backslash escapes the next character.
+        for setting in self.settings:
+            name = ""
+            for item in re.findall(r"(?:\\.|[^,])+", setting, re.DOTALL):
+                name, text = item.split("=", 1) if "=" in item else (name, item)
+                text = text.strip("{}")
+                masks.register(text, name)
+                masks.register(re.sub(r"\\(.)", r"\1", text), name)
 
 
 def is_chart(path: str) -> bool:

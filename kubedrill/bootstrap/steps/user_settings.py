@@ -76,7 +76,7 @@ def validate(context: BringUpContext, node: Node) -> None:
         return
     command = ["kubeadm", "config", "validate", "--config", INIT_CONFIG]
     result = node.run(command, check=False, timeout=context.stretch_timeout(60))
-    output = context.console.redacted(result.output)
+    output = result.output
     problems = _describe_unknown_fields(context.spec, output)
     if problems or result.status != 0:
         raise InvalidSpec(

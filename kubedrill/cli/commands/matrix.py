@@ -55,13 +55,20 @@ def check_flags(
 
 
 def check_night_flags(
-    *, out: str | None, join: str | None, runs: bool, has_other_flag: bool
+    *,
+    out: str | None,
+    join: str | None,
+    runs: bool,
+    has_other_flag: bool,
+    publishes_all: bool = False,
 ) -> None:
     """Raise InvalidSpec if --out or --join does not go with the other flags."""
     if join and (out or runs or has_other_flag):
         raise InvalidSpec("--join takes no other flag", todo=["invoke matrix --join DIRECTORY"])
     if out and not runs:
         raise InvalidSpec("--out needs --run", todo=["add --run"])
+    if publishes_all and not runs:
+        raise InvalidSpec("--publish-all needs --run", todo=["give it to each part's --run"])
 
 
 def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = "") -> int:
@@ -149,6 +156,7 @@ def run(
     own: MatrixPlan | None = None,
     config: str = "",
     out: Path | None = None,
+    publishes_all: bool = False,
 ) -> int:
     """Run jobs on this host, and print a table of their results.
 
@@ -190,9 +198,11 @@ def run(
     part = None
     if own:
         cells = matrix_night.plan_night_of_file(own, expand_home(config))
-        part = matrix_night.PartRequest(cells, out, shard, job)
+        part = matrix_night.PartRequest(cells, out, shard, job, publishes_all)
     elif out:
-        part = matrix_night.PartRequest(matrix_night.plan_night(jobs), out, shard, job)
+        part = matrix_night.PartRequest(
+            matrix_night.plan_night(jobs), out, shard, job, publishes_all
+        )
     return matrix_jobs.run_jobs(console, selected_jobs, ledger or Ledger(), part)
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
+from typing import TypeVar
 
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.errors import NotFound
@@ -23,7 +24,10 @@ from kubedrill.results import history, nights, outcomes
 from kubedrill.results.nights import PARTS, CellResult, NightCell, NightPart, NightPlan
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, paths
+from kubedrill.system.masks import HOSTS, SECRETS
 from kubedrill.terminal.console import Console
+
+_Data = TypeVar("_Data")
 
 
 @dataclass(frozen=True)
@@ -33,12 +37,14 @@ class PartRequest:
     Args:
         out: the night's directory; None for a new one in the state directory.
         shard: the value of --shard, or ''. With `job`, that of --job, it names the part.
+        publishes_all: whether the directory also gets logs and production's host names.
     """
 
     plan: NightPlan
     out: Path | None
     shard: str = ""
     job: str = ""
+    publishes_all: bool = False
 
     @property
     def name(self) -> str:
@@ -152,6 +158,7 @@ class _Recorder:
         self, request: PartRequest, night: Path, jobs: Collection[str], ledger: Ledger
     ) -> None:
         self._night = night
+        self._publishes_all = request.publishes_all
         self._directory = night / PARTS / request.name
         self._cells = [cell for cell in request.plan.cells if cell.job in jobs and not cell.why_not]
         self._ledger = ledger
@@ -166,15 +173,31 @@ class _Recorder:
 
     def save(self, *, has_ended: bool = False) -> NightSummary:
         """Save the part, and return the new summary of the night. The caller holds the lock."""
-        results = tuple(self._find_result(cell) for cell in self._cells)
-        problems = tuple(self._ledger.problems)
-        part = replace(self._part, updated=datetime.now(UTC), results=results, problems=problems)
+        results = tuple(self._mask_result(self._find_result(cell)) for cell in self._cells)
+        plan = self._part.plan
+        cells = tuple(replace(cell, why_not=self._mask(cell.why_not)) for cell in plan.cells)
+        part = replace(
+            self._part,
+            plan=replace(plan, cells=cells),
+            updated=datetime.now(UTC),
+            results=results,
+            problems=self._mask(tuple(self._ledger.problems)),
+        )
         if has_ended:
             part = replace(part, state="interrupted" if self._ledger.is_interrupted else "finished")
         nights.save_part(part, self._directory)
         paths.write_atomically(self._directory / "junit.xml", junit.build_night_xml(results))
         paths.write_atomically(self._directory / nights.HISTORY, self._select_history())
         return night_directory.refresh(self._night)
+
+    def _mask(self, data: _Data) -> _Data:
+        masked = SECRETS.in_data(data)
+        return masked if self._publishes_all else HOSTS.in_data(masked)
+
+    def _mask_result(self, result: CellResult) -> CellResult:
+        """Mask all but the names by which a result is found. An entry may be named after a host."""
+        masked = self._mask(result)
+        return replace(masked, row=result.row, variant=result.variant, report=result.report)
 
     def _find_result(self, cell: NightCell) -> CellResult:
         results = []
@@ -192,7 +215,10 @@ class _Recorder:
             source = outcome.report.parent
             try:
                 result = cell_results.add_report(result, outcome, source)
-                publish.copy_run(source, self._directory / source.name, self._night / PARTS)
+                target = self._directory / source.name
+                publish.copy_run(
+                    source, target, self._night / PARTS, publishes_all=self._publishes_all
+                )
             except OSError as error:  # the verdict must not be lost with its report
                 sentence = f"{result.sentence} (its report was not copied: {error})"
                 return replace(result, sentence=sentence, report="")

@@ -8,9 +8,10 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kubedrill.system import dry_run, endings, locks, paths
+from kubedrill.system import dry_run, endings, locks, masks, paths
 from kubedrill.system.parent import Parent
 from kubedrill.terminal import command_line
+from kubedrill.terminal.console import mask_tracebacks
 
 if TYPE_CHECKING:
     from kubedrill.scenario.request import DrillRequest
@@ -24,6 +25,7 @@ def main() -> int:
 
     The status does not tell whether the drills passed: it is 0 if pytest ran to its end.
     """
+    mask_tracebacks()
     with endings.raising_interrupts():
         try:
             locks.record_parent_command()
@@ -47,11 +49,13 @@ def run(request: object, reply: Callable[[object], None]) -> int:
     from kubedrill.scenario.request import DrillRequest
 
     assert isinstance(request, DrillRequest)
+    masks.import_values(request.registered)
     command_line.remember(request.command_line)  # for messages that repeat the user's command
     if request.working_directory:
         os.chdir(request.working_directory)
     _allow_project_imports(request)
-    session = CommandSession(request, reply)
+    # The parent does not know the Secrets that a drill applies.
+    session = CommandSession(request, lambda message: reply(masks.SECRETS.in_data(message)))
     with dry_run.enabled() if request.is_dry else contextlib.nullcontext():
         pytest.main(_list_pytest_arguments(request), plugins=[session])
     if session.is_interrupted:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import python, shell
+from kubedrill.system import masks, python, shell
 from kubedrill.terminal.console import Console
 
 _CHILD_MODULE = "kubedrill.cli.drill_runs.child"
@@ -30,6 +31,7 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
         elif isinstance(reply, DrillOutcome) and _identify_run(reply) in index_by_run:
             ledger.update(index_by_run[_identify_run(reply)], reply)
 
+    request = replace(request, registered=masks.export_values())
     child_exit = shell.run_tied_child(
         python.build_command(_CHILD_MODULE), request, record_reply, env=_build_environment()
     )

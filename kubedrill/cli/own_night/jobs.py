@@ -21,6 +21,7 @@ from kubedrill.matrix.plan import Group, Job, MatrixPlan, Skipped, estimate_own_
 from kubedrill.scenario import discovery
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
+from kubedrill.terminal.terminal_text import printable
 
 # A job's name is part of file names, which have at most 255 bytes.
 _MAX_NAME_BYTES = 160
@@ -45,7 +46,7 @@ def build_plan(console: Console, path: Path, scenario: CommandTask) -> MatrixPla
         entry = combination.entry
         result = combination.result
         if isinstance(result, KubedrillError):
-            reason = file.mask("; ".join([result.what, *result.evidence]))
+            reason = printable("; ".join([result.what, *result.evidence]))
             skipped.append(Skipped(entry.drill, combination.variant, reason, entry.name))
         else:
             name = _name_job(combination, {job.name.casefold() for job in jobs})

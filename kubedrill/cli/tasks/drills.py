@@ -651,6 +651,7 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
         "night": "only what night N runs, with all its runner hours; 'all' for everything at once",
         "out": "with --run: write the night's page and reports into this directory",
         "join": "run nothing, but write one page for all shards in this directory",
+        "publish_all": "with --run: also put logs and production's host names into the night",
     },
     values={
         "config": "FILE",
@@ -674,6 +675,7 @@ def matrix(
     schema: bool = False,
     out: str | None = None,
     join: str | None = None,
+    publish_all: bool = False,
 ) -> int:
     """Run a file of drills on several kinds of clusters, as each night.
 
@@ -691,7 +693,9 @@ def matrix(
 
     has_other_flag = any([json, shard, job, plan, night, config, schema])
     if not run:
-        command.check_night_flags(out=out, join=join, runs=False, has_other_flag=has_other_flag)
+        command.check_night_flags(
+            out=out, join=join, runs=False, has_other_flag=has_other_flag, publishes_all=publish_all
+        )
         if join:
             from kubedrill.cli.commands import matrix_night
 
@@ -725,4 +729,5 @@ def matrix(
             own=own,
             config=config or "",
             out=expand_home(out) if out else None,
+            publishes_all=publish_all,
         )

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import gzip
 import io
 import itertools
 import tarfile
+import zlib
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -14,6 +16,7 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers import files
 from kubedrill.providers.base import Node
 from kubedrill.system import dry_run, parallel, writable
+from kubedrill.system.masks import SECRETS
 
 _JOURNAL_FILE = "journal.txt"
 _CONSOLE_FILE = "console.txt"
@@ -74,11 +77,29 @@ def _collect(node: Node, directory: Path) -> list[str]:
     """Write one node's logs to a directory, and return a line for each log that was unreadable."""
     # Logs of pods and command lines of processes may contain secrets.
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    return [
-        *_save_system_logs(node, directory),
-        *_save_trees(node, directory),
-        *_save_state(node, directory),
-    ]
+    try:
+        return [
+            *_save_system_logs(node, directory),
+            *_save_trees(node, directory),
+            *_save_state(node, directory),
+        ]
+    finally:
+        mask_files(directory)
+
+
+def mask_files(directory: Path) -> None:
+    """Take the secrets out of all logs below a directory, or delete a log if that fails."""
+    if not SECRETS.values:
+        return
+    for file in [path for path in directory.rglob("*") if path.is_file()]:
+        is_rotated = file.suffix == ".gz"
+        try:
+            content = gzip.decompress(file.read_bytes()) if is_rotated else file.read_bytes()
+            masked = SECRETS.in_bytes(content)
+            if masked != content:
+                file.write_bytes(gzip.compress(masked, 1) if is_rotated else masked)
+        except (OSError, EOFError, zlib.error):
+            file.unlink(missing_ok=True)
 
 
 def _save_system_logs(node: Node, directory: Path) -> list[str]:

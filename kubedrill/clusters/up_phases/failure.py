@@ -45,9 +45,7 @@ def clean_up(
 
 
 @contextlib.contextmanager
-def own_failure_of_twin(
-    spec: ClusterSpec, console: Reporter, *, is_new: bool, has_manifests: bool
-) -> Iterator[None]:
+def own_failure_of_twin(spec: ClusterSpec, *, is_new: bool, has_manifests: bool) -> Iterator[None]:
     """If a new twin to which the user has added nothing fails, say that we are at fault."""
     try:
         yield
@@ -57,6 +55,4 @@ def own_failure_of_twin(
         is_ours = is_new and not unproven_builds.is_caused_by_host(error)
         if not is_ours or has_manifests or not unchanged_twin.is_unchanged(spec):
             raise
-        explained = unchanged_twin.explain_failure(spec, error)
-        explained.evidence = tuple(map(console.redacted, explained.evidence))
-        raise explained from error
+        raise unchanged_twin.explain_failure(spec, error) from error

@@ -500,7 +500,6 @@ class _UpgradeSteps:
             return run_kubeadm(
                 node,
                 argv,
-                self._console,
                 timeout=_KUBEADM_SECONDS,
                 part=f"-{subcommand}",
                 then=f"then continue: {self._retry_command}",

@@ -11,6 +11,7 @@ from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube import objects
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.objects import Object
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.console import several
 from kubedrill.terminal.terminal_text import printable
 
@@ -92,7 +93,9 @@ class FailingPlugin:
         restarts = container["restartCount"]
         error_class = Hopeless if restarts >= _CRASH_LOOP_RESTARTS else KubedrillError
         output = termination.get("message") or self._read_log(pod, container["name"])
-        lines = [printable(line)[:_LINE_WIDTH] for line in output.strip().splitlines()]
+        lines = [
+            printable(line)[:_LINE_WIDTH] for line in SECRETS.in_text(output).strip().splitlines()
+        ]
         return error_class(
             f"{subject} fails: its container {container['name']} has ended "
             f"with status {termination.get('exitCode', '?')}, after {several(restarts, 'restart')}",

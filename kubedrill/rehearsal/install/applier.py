@@ -27,7 +27,6 @@ from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.install.startup import Startup
 from kubedrill.rehearsal.plan.manifests import Manifests, make_stub
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
-from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
@@ -46,7 +45,6 @@ class Applier:
 
     Attributes:
         timeout: seconds in which the pods must get ready.
-        secrets: strings, such as tokens, that must be hidden in quoted logs.
     """
 
     def __init__(
@@ -62,7 +60,6 @@ class Applier:
         self._site = site
         self._undo = undo
         self.timeout = duration(plan.settings.timeout)
-        self.secrets = list_secrets(plan.settings)
         self._moves_dns_back = site.is_borrowed or plan.tests_controllers
         self._leave_in_place = leave_in_place
         self._is_first_installation = True
@@ -83,7 +80,7 @@ class Applier:
             is_judged: True for the application under test, False for the prerequisites of
                 `--needs`.
         """
-        application = Application(self._lab, self.timeout, self.secrets)
+        application = Application(self._lab, self.timeout)
         objects, left_out = self.select(manifests)
         # With an excuse, a failure to start is inconclusive instead of the application's fault.
         excuse = guards.find_excuse(left_out) if is_judged else _NEEDS_FAILED

@@ -212,7 +212,7 @@ def _start_other_sources(
         # This client measures a Service, not a workload.
         if row.name not in plan.rows.workloads_by_client:
             lab.services.watched.add(plan.rows.probes[row.name], services[row.service])
-        running = clients.run(lab, site, client, row, number, application.secrets)
+        running = clients.run(lab, site, client, row, number)
         sources_by_row[row.name] = undo.enter_context(running)
     for row in plan.rows.filter_by_kind(RowKind.PODS):
         watching = sources.watch_ready_pods(lab, row, workloads[row.service])

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from kubedrill.system.masks import SECRETS
+
 # Matches only the reason, as in 'Service "web" is invalid: ...', up to the next ' && '. Both tools
 # first quote the whole patch, which may contain a Secret.
 _REASON = re.compile(r'[\w.]+ "[^" ]+" is (invalid|forbidden): .*?(?= && |$)')
@@ -23,5 +25,5 @@ def describe(lines: Sequence[str]) -> str:
             continue
         matches = [match[0] for match in _REASON.finditer(line)]
         for reason in matches or [line.removeprefix("Error: ")]:
-            reasons.append(_VALUE_DUMP.sub("", reason)[:_MAX_REASON_LENGTH])
+            reasons.append(SECRETS.in_text(_VALUE_DUMP.sub("", reason))[:_MAX_REASON_LENGTH])
     return "; ".join(dict.fromkeys(reasons)) or "no reason was given"

@@ -50,7 +50,7 @@ class Release:
         self._applier = applier
         self._plan = plan
         self._upgrade = plan.upgrade
-        self._application = Application(lab, applier.timeout, applier.secrets)
+        self._application = Application(lab, applier.timeout)
         # Why the new version is not to blame if it does not start; '' if it is.
         # `_adapt_both_versions` sets this.
         self._excuse = ""

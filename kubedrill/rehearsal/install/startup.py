@@ -329,7 +329,7 @@ class Startup:
         return "; ".join(parts)
 
     def _quote(self, lines: Sequence[str]) -> str:
-        return quotes.shorten_to_one_line(lines, self._application.secrets)
+        return quotes.shorten_to_one_line(self._lab, lines)
 
 
 def _shows_broken_server(failure: str) -> bool:

@@ -165,14 +165,6 @@ def _mark_health_check(probe: UserService, service: Object, inventory: Inventory
     return replace(probe, as_kubelet=is_same and request.path not in ("", "/"))
 
 
-def list_secrets(settings: Settings) -> set[str]:
-    """Return the secret strings in the user's requests, such as tokens, to hide them in output."""
-    # This dummy probe covers `--header`, which routes and derived requests get, too.
-    probes = [own_service.parse_service_flag("any/service", headers=settings.header)]
-    probes += [parse_request(text, settings) for text in (*settings.service, *settings.slow)]
-    return {word for probe in probes for word in probe.secrets}
-
-
 def parse_slow_flags(
     inventory: Inventory, settings: Settings, *, allow_unknown: bool
 ) -> list[UserService]:

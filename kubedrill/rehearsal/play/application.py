@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Protocol
 
@@ -71,9 +71,8 @@ class Application:
         release: switches versions; None unless the old version of `--from` was installed.
     """
 
-    def __init__(self, lab: Lab, timeout: float, secrets: Collection[str]) -> None:
+    def __init__(self, lab: Lab, timeout: float) -> None:
         self._lab = lab
-        self.secrets = secrets
         self.timeout = timeout
         self.rows = Rows()
         self.history = PodHistory()
@@ -90,7 +89,7 @@ class Application:
 
     def reuse_in_run(self, lab: Lab) -> Application:
         """Return an Application for the same installed objects, for use in another run."""
-        application = Application(lab, self.timeout, self.secrets)
+        application = Application(lab, self.timeout)
         application._preexisting_uids = self._preexisting_uids
         return application
 

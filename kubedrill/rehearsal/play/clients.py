@@ -12,7 +12,7 @@ import json
 import math
 import re
 import threading
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -157,9 +157,8 @@ def _list_command_words(client: UserClient) -> dict[str, str]:
 class _RunningClient:
     """Reads the results of one client's pod. Implements `SampleSource`."""
 
-    def __init__(self, lab: Lab, row: TableRow, pod_name: str, secrets: Collection[str]) -> None:
+    def __init__(self, lab: Lab, row: TableRow, pod_name: str) -> None:
         self._lab = lab
-        self._secrets = secrets
         self._saved_lines: set[str] = set()
         self._row = row
         self._pod_name = pod_name
@@ -192,7 +191,7 @@ class _RunningClient:
         """Return the error for a client that does not work, with the end of its output."""
         pod = self._find_pod()
         lines = quotes.read_log(self._lab, pod, "--tail=3") if pod else []
-        log = quotes.shorten_to_one_line(lines, self._secrets)
+        log = quotes.shorten_to_one_line(self._lab, lines)
         why = objects.find_obstacle(pod).why
         parts = [f"the client of {self._row.service} {problem}", why]
         parts.append(f"it printed: {log}" if log else "it printed nothing")
@@ -230,7 +229,7 @@ class _RunningClient:
 
 @contextlib.contextmanager
 def run(
-    lab: Lab, site: Site, client: UserClient, row: TableRow, number: int, secrets: Collection[str]
+    lab: Lab, site: Site, client: UserClient, row: TableRow, number: int
 ) -> Iterator[SampleSource]:
     """Run a client during a `with` block. The block begins once its operations succeed.
 
@@ -246,7 +245,7 @@ def run(
         build_pod(client, name, adjustments.find_undisturbed_node(lab).name),
     ]
     with adjustments.add_objects(lab, site.console, added):
-        source = _RunningClient(lab, row, name, secrets)
+        source = _RunningClient(lab, row, name)
         try:
             lab.expect_quietly(
                 source.is_failing, lambda fails: (not fails, ""), within=_FIRST_RESULT_SECONDS

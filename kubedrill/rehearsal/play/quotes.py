@@ -1,16 +1,14 @@
-"""Read and shorten the output of the user's programs, to quote it in a rehearsal's report.
-
-Tokens from the user's requests are hidden, because CI may publish the report.
-"""
+"""Read and shorten the output of the user's programs, to quote it in a rehearsal's report."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
+from kubedrill.application import secret_objects
 from kubedrill.application.pods import all_containers
 from kubedrill.kube.objects import Object
 from kubedrill.scenario.lab import Lab
-from kubedrill.system import redaction
+from kubedrill.system.masks import SECRETS
 
 _MAX_QUOTE_LENGTH = 300
 # The kubelet sends these errors in place of a log, and `kubectl logs` prints them as a success.
@@ -22,9 +20,10 @@ _KUBELET_ERRORS = (
 )
 
 
-def shorten_to_one_line(lines: Sequence[str], secrets: Collection[str]) -> str:
-    """Return the end of a program's output as one short line, with the `secrets` hidden."""
-    return redaction.hide_words(" | ".join(lines), secrets)[-_MAX_QUOTE_LENGTH:]
+def shorten_to_one_line(lab: Lab, lines: Sequence[str]) -> str:
+    """Return the end of a program's output as one short line, without secrets."""
+    secret_objects.register_cluster(lab.api)
+    return SECRETS.in_text("\n".join(lines)).replace("\n", " | ")[-_MAX_QUOTE_LENGTH:]
 
 
 def read_log(lab: Lab, pod: Object, *flags: str) -> list[str]:

@@ -12,7 +12,6 @@ from typing import NamedTuple
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host import cache, kubectl
 from kubedrill.rehearsal.plan.controller_settings import UserReaction
-from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.quotes import shorten_to_one_line
 from kubedrill.scenario.controllers.demands import Reaction
@@ -121,7 +120,7 @@ def _run_script(
     problem = f"ended with status {result.status}"
     last_lines = result.output.strip().splitlines()[-3:]
     if last_lines:
-        problem += f": {shorten_to_one_line(last_lines, list_secrets(settings))}"
+        problem += f": {shorten_to_one_line(lab, last_lines)}"
     return CheckProblem(problem, f"status {result.status}")
 
 

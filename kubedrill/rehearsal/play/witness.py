@@ -64,7 +64,7 @@ class LogErrorCollector:
             # Skip indented lines, which belong to stack traces.
             errors = [line for line in lines if _ERROR.search(line) and not line[:1].isspace()]
             if errors:
-                quote = quotes.shorten_to_one_line(errors[-1:], self._application.secrets)
+                quote = quotes.shorten_to_one_line(self._lab, errors[-1:])
                 return self._describe(metadata, quote)
         return ""
 

@@ -24,6 +24,7 @@ from kubedrill.scenario import runner
 from kubedrill.scenario.output import narrator, repeat_command
 from kubedrill.scenario.running.run_record import PageWriter
 from kubedrill.system import dry_run, locks
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.console import Console
 
 # Subdirectories of a report: the kustomize component, and the report of the run with the fixes.
@@ -130,7 +131,7 @@ def finish_report(
     run = _add_fix_results(run, plan, fixed)
     if manifests.has_fixes and run.is_rehearsal:
         files = component.render_files(manifests.findings, manifests.inventory)
-        component.write(result.directory / FIXES_DIRECTORY, files)
+        component.write(result.directory / FIXES_DIRECTORY, SECRETS.in_data(files))
     result = write(replace(result, run=run), pages)
     # Update the page that lists all runs.
     pages.index(runner.runs())
@@ -178,7 +179,7 @@ def write(result: RehearsalResult, pages: PageWriter = report) -> RehearsalResul
     run_files.save(result.run, result.directory)
     evidence_file.save(result.evidence, result.directory)
     pages.write(result.run, result.samples, result.directory)
-    summary = cells.markdown(result.run).encode("utf-8", "replace")
+    summary = cells.markdown(SECRETS.in_data(result.run)).encode("utf-8", "replace")
     (result.directory / "summary.md").write_bytes(summary)
     return result
 

@@ -27,7 +27,7 @@ from kubedrill.report.summary.stored import RunContext
 from kubedrill.results.run import Requirement, Run
 
 _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
-_READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
+READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
 _READ_THE_TIMELINE = NextStep("read in the report's timeline what happened before that")
 _MEET_THE_PRECONDITION = NextStep("run the drill on a cluster that meets this precondition")
 _STEPS_BY_RUN_FLAW = {
@@ -159,7 +159,7 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
         return steps
     if run.verdict == "inconclusive":
         return _advise_on_doubt(run)
-    return [_FIX_AND_REPEAT if has_cause else _READ_THE_LOGS]
+    return [_FIX_AND_REPEAT if has_cause else READ_THE_LOGS]
 
 
 def _advise_on_doubt(run: Run) -> list[NextStep]:
@@ -171,7 +171,7 @@ def _advise_on_doubt(run: Run) -> list[NextStep]:
     if sentences.has_unmet_precondition(run):
         return [_MEET_THE_PRECONDITION]
     # Of a cluster that kubedrill did not create, no logs are kept.
-    return [_READ_THE_TIMELINE if run.cluster.get("context") else _READ_THE_LOGS]
+    return [_READ_THE_TIMELINE if run.cluster.get("context") else READ_THE_LOGS]
 
 
 def _advise_on_omissions(run: Run) -> list[NextStep]:

@@ -10,6 +10,7 @@ import warnings
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import shell
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.terminal_text import printable
 
 # With -n, bash does not run the `shopt -s extglob` that a script may have. Debian's sh is dash.
@@ -50,7 +51,7 @@ def require_valid(name: str, text: str, interpreter: str) -> None:
     todo = ["correct that line"]
     if interpreter == "sh" and can_check("bash") and not _parse_shell("bash", text):
         todo = ["sh is dash here, as on Debian and Ubuntu; begin the script with #!/bin/bash"]
-    evidence = [printable(error[:200]) for error in errors]
+    evidence = [printable(SECRETS.in_text(error)[:200]) for error in errors]
     raise InvalidSpec(f"{name} has a syntax error", evidence=evidence, todo=todo)
 
 

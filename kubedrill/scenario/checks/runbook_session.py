@@ -101,7 +101,7 @@ class RunbookSession:
         self._subject = "the runbook"
         self._files = collected or files.collect(runbook)
         self.runbook = placeholders.fill(runbook, {**self._list_addresses(), **(values or {})})
-        lab.secrets.update(runbook.list_secrets())
+        runbook.register_secrets()
         self.name = self._files.main
         self.jump_host = JumpHost(lab.cluster, self._docker, tools.wrap_container)
         self.servers = preparation.list_servers(lab.cluster)

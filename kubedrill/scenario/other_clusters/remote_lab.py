@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from kubedrill.application import secret_objects
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import FaultRefused
@@ -99,6 +100,7 @@ class RemoteLab(Lab):
 
     def apply(self, *items: dict[str, Any]) -> None:
         """Apply objects in kubedrill's namespace. They are removed at the end of the run."""
+        secret_objects.register(items)
         self._ensure_namespace()
         # Make the pods prefer nodes on which faults are allowed, so that a drill can hit a pod.
         breakable_nodes = [node.name for node in self._list_breakable_workers()]
@@ -268,6 +270,9 @@ class RemoteCaretaker(Caretaker):
     def unhealthy(self, lab: Lab) -> list[str]:
         """Report no problems: other people may be changing the cluster."""
         return []
+
+    def register_secrets(self, lab: Lab) -> None:
+        """Read no Secret of a cluster that kubedrill did not create."""
 
     def keep_logs(self, folder: Path) -> None:
         """Keep nothing: the API has no logs of nodes."""

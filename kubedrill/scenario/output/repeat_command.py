@@ -13,6 +13,7 @@ from pathlib import Path
 
 from kubedrill.report.summary import stored
 from kubedrill.results.run import Run
+from kubedrill.system.masks import SECRETS
 from kubedrill.system.redaction import OMITTED, shorten_url
 from kubedrill.terminal import command_line
 from kubedrill.terminal.command_line import CommandLine
@@ -90,7 +91,8 @@ def describe(line: CommandLine, drill: str) -> str:
     for name, value in line.flags.items():
         if name not in OMITTED_FLAGS:
             words += _list_words(name, value)
-    return shlex.join(words)
+    # As it will be stored, or it would not equal the command of the previous run.
+    return SECRETS.in_text(shlex.join(words))
 
 
 def _list_words(name: str, value: object) -> Iterator[str]:

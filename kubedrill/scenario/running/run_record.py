@@ -31,7 +31,7 @@ from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import removed_cluster
 from kubedrill.scenario.output.narrator import Narrator
-from kubedrill.scenario.safeguards import kept_secrets
+from kubedrill.scenario.safeguards import probe_traces
 from kubedrill.scenario.sampling import docker_cores
 from kubedrill.system import live_line, version
 
@@ -69,6 +69,9 @@ def build(
         reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
         for reason in reasons:
             lab.note(f"also: {reason}")
+    events = _read_events(lab, clock)
+    if events is not None:  # the API responds
+        caretaker.register_secrets(lab)
     return Run(
         drill=drill.name,
         title=drill.title,
@@ -82,7 +85,7 @@ def build(
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),
-        events=kept_secrets.remove_from_events(_read_events(lab, clock), monitor.own_services),
+        events=events or (),
         lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=tuple(map(lab.figures, monitor.samples())),
         requirements=tuple(requirements),
@@ -128,7 +131,7 @@ def save(
     monitor = lab.monitor
     if final_run.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
-        kept_secrets.remove_from_logs(directory / "logs", monitor.own_services, lab.secrets)
+        probe_traces.remove(directory / "logs")
     run_files.save(final_run, directory)
     rejudge.save_load(lab.host_load(), directory)
     observed.save(monitor.recorder.read(), directory)
@@ -159,14 +162,14 @@ def drop_advice_on_cluster(
     return replace(ending, error=drop(ending.error)), bare_doubts
 
 
-def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
-    """Return the cluster's events since the run began, oldest first; none without the API."""
+def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...] | None:
+    """Return the cluster's events since the run began, oldest first; None without the API."""
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
         with live_line.waiting_for("the cluster's events"):
             cluster_events = lab.read(lab.api.events, within=0 if lab.is_judged_broken else 6)
     except TimedOut:
-        return ()
+        return None
     events = []
     for event in cluster_events:
         run_time = clock.convert_wall_time(event.at)

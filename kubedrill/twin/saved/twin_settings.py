@@ -13,6 +13,7 @@ from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
 from kubedrill.config.spec import MAX_WORKERS
 from kubedrill.config.value_types import as_number
 from kubedrill.errors import InvalidSpec
+from kubedrill.system import masks
 from kubedrill.twin.saved import corefile, twin_directory
 from kubedrill.twin.saved.twin_directory import Twin, TwinNode
 
@@ -39,6 +40,7 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     file.content["imported"]["host_digests"] = twin_directory.read_host_digests(directory)
     if twin.reach is not None:
         file.content["reach"] = twin.reach
+    masks.register_hosts([twin.source, *file.content["imported"]["addresses"]])
     return file
 
 

@@ -25,7 +25,7 @@ def begin(spec: ClusterSpec, said: list[str]) -> Any:
     def wait(*arguments: Any, **limits: Any) -> Any:
         return until(*arguments, **limits | {"within": 0.5, "every": 0.001})
 
-    console = SimpleNamespace(say=said.append, redacted=str)
+    console = SimpleNamespace(say=said.append)
     return SimpleNamespace(
         spec=spec.with_version("v1.34.3"), console=console, stretch_timeout=float, wait=wait
     )

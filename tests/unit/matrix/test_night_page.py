@@ -20,7 +20,9 @@ from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.results import history, nights
 from kubedrill.results.nights import NightCell, NightPlan
 from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.system import dry_run, parallel, paths
+from kubedrill.runbooks.inventory import InventoryMap, UserHost, UserInventory
+from kubedrill.scenario import rejudge
+from kubedrill.system import dry_run, masks, parallel, paths
 from kubedrill.terminal.console import Console
 
 
@@ -254,6 +256,32 @@ def test_the_directory_can_be_moved(out: Path, tmp_path: Path) -> None:
         links = re.findall(r'(?:href|src)="(?!data:|#)([^"]*)"', page.read_text())
         assert links
         assert all((page.parent / link).exists() for link in links)
+
+
+@pytest.mark.parametrize("publishes_all", [False, True])
+def test_logs_and_hosts_are_published_only_on_request(out: Path, publishes_all: bool) -> None:
+    host = UserHost(["workers"], {"ansible_host": "192.0.2.7"})
+    InventoryMap(UserInventory(hosts={"eu1.prod.example": host}), [], {})
+    masks.register("Zq7-made-up-4821")
+    text = "eu1.prod.example at 192.0.2.7 refused Zq7-made-up-4821"
+    outcome = with_report(text.replace("Zq7-made-up-4821", "<secret>"))
+    history.append(
+        history.Record("2026-11-01T02:00:00", "a", "1.34", "3", "m", "passed", {text: 1})
+    )
+    endings = {"patch 1.33": outcome, "patch 1.34": replace(FAILS, reason=text)}
+    run_part(out, endings=endings, publishes_all=publishes_all)
+    assert join(out)[0] == 1
+    files = list_files(out)
+    for word in (b"eu1.prod", b"192.0.2.7"):
+        names = {file.name for file in files if word in files[file]}
+        assert {"report.json", "junit.xml", "part.json"} < names if publishes_all else not names
+    assert not [file for file in files if b"Zq7-made" in files[file]]
+    assert "eu1" not in history.file().read_text()
+    assert len(list(out.rglob("*.txt"))) == (3 if publishes_all else 0)
+    (page,) = out.glob("parts/all/*/index.html")
+    assert ("&lt;host&gt; at &lt;host&gt;" in page.read_text()) != publishes_all
+    assert "<dt>Before</dt><dd><a>" in page.read_text()
+    assert rejudge.rejudge(page.parent)[1].verdict == outcome.verdict
 
 
 def test_a_cell_has_the_figure_and_the_sentence_of_its_report(out: Path) -> None:

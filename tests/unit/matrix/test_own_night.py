@@ -32,8 +32,11 @@ from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.output import repeat_command
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import paths
+from kubedrill.system.masks import HOSTS, SECRETS
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console
+from kubedrill.twin.saved import twin_directory
+from kubedrill.twin.saved.twin_directory import Twin, TwinNode
 
 EXAMPLE = paths.repository() / "examples" / "drills.yaml"
 SECRET = "hunter2: 'x' #$HOME"
@@ -258,10 +261,19 @@ class TestSecrets:
         with pytest.raises(InvalidSpec, match=r"(?s)line 2: .*in quotes"):
             plan("drills:\n  maintenance: {variable: [TOKEN=${TOKEN}]}")
 
+    def test_the_source_of_a_twin_is_a_host_unless_it_names_an_entry(self) -> None:
+        for source in ("eu1", "staging"):
+            twin = Twin(format=1, source=source, controlPlanes=[TwinNode()])
+            kubeadm = "{apiVersion: kubeadm.k8s.io/v1beta4, kind: ClusterConfiguration}"
+            texts = {"twin.yaml": twin_directory.render(twin), "kubeadm.yaml": kubeadm}
+            twin_directory.write(write("").with_name(source), texts)
+        plan("drills: {a: {drill: drain, config: eu1}, staging: {drill: drain, config: staging}}")
+        assert HOSTS.in_text("like eu1, like staging") == "like <host>, like staging"
+
     def test_an_error_does_not_quote_one(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setenv("TOKEN", "hunter2-x")
         evidence = refuse("drills: {maintenance: {runbook: ops/patch.sh, variable: '${TOKEN}'}}")
-        assert "--variable <secret>" in evidence
+        assert "--variable <secret>" in SECRETS.in_text(evidence)
 
 
 class TestMistakes:

@@ -17,12 +17,13 @@ from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal import steps
 from kubedrill.rehearsal.evidence import RowKind
-from kubedrill.rehearsal.plan import preview, rehearsal_plan, rows, service_probes, settings
+from kubedrill.rehearsal.plan import preview, rehearsal_plan, rows, settings
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.rehearsal.play import clients
 from kubedrill.results.run import Sample
 from kubedrill.system import dry_run
+from kubedrill.system.masks import SECRETS
 from kubedrill.terminal.console import Console
 
 WEB = application("web", 2)
@@ -180,8 +181,8 @@ def test_a_wrong_request_is_refused(text: str, words: str) -> None:
 
 def test_the_values_of_a_body_are_secrets() -> None:
     body = '{"password": "opensesame", "pin": 48151623}'
-    wanted = Settings(("-",), service=(f"POST shop/web:80/api {body}",))
-    assert service_probes.list_secrets(wanted) == {"opensesame", "48151623", body}
+    rows_of(*WEB, service=(f"POST shop/web:80/api {body}",))
+    assert SECRETS.values == {"opensesame", "48151623", body}
 
 
 @pytest.mark.parametrize(("status", "request_text"), [("200", "GET /"), ("400", "only connects")])

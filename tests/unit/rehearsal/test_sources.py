@@ -49,7 +49,7 @@ def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[s
         yield SimpleNamespace(probe=lane, collect=collect, is_failing=lambda: fails(lab.now()))
         lab.did.append(f"stop {what}")
 
-    def run(lab: Any, site: Any, client: UserClient, row: TableRow, number: int, _: set) -> Any:
+    def run(lab: Any, site: Any, client: UserClient, row: TableRow, number: int) -> Any:
         assert site.cluster is cluster.cluster
         return sample(lab, row, f"{client.image} {number}")
 
@@ -142,7 +142,7 @@ def test_no_result_of_a_client_is_lost_when_its_log_is_rotated(tmp_path: Path) -
 
     node = SimpleNamespace(run=run_here)
     lab: Any = SimpleNamespace(read=lambda _: [pod], now=lambda: 9, node={"n": node}.get)
-    source = clients._RunningClient(lab, TableRow("a/b", "a/b", "lane"), "client-1", ())
+    source = clients._RunningClient(lab, TableRow("a/b", "a/b", "lane"), "client-1")
     write("0.log", 0, ["ok", "fail"])
     source.save()
     write("0.log.20260101-000010.gz", 100, ["fail"])

@@ -129,7 +129,7 @@ def test_a_monitor_without_its_crd_excuses_no_crash(
 @pytest.mark.parametrize(
     ("log", "quoted"),
     [
-        ("GET /cart?token=opensesame\n", "logged: GET <secret>"),
+        ("GET /cart?token=opensesame\n", "logged: GET /cart?token=<secret>"),
         ("unable to retrieve container logs for containerd://1", ""),
     ],
 )

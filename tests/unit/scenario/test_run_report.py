@@ -17,7 +17,7 @@ from kubedrill.host.clock import ClockReading, RunClock
 from kubedrill.host.cpu import CpuTime
 from kubedrill.judge.verdict import InterruptedWithResults
 from kubedrill.kube.client import EventSnapshot
-from kubedrill.results import history, live
+from kubedrill.results import history, live, run_files
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario import runner
 from kubedrill.scenario.lab import Lab
@@ -115,6 +115,15 @@ class TestReport:
             ClusterEvent(20.3, "Node lab-worker-1", "NodeReady", "it is"),
         )
         assert done.started == "1970-01-12T13:46:40+00:00"
+
+    def test_a_secret_that_is_only_in_the_cluster_is_masked(self, world: World) -> None:
+        world.parts = world.parts._replace(
+            start_clock=lambda: RunClock(lambda: ClockReading(5.0, 5.0, 1_000_000.0))
+        )
+        world.secrets = [{"data": {"password": "b3BlbnNlc2FtZQ=="}}]
+        world.events = [EventSnapshot(1_000_001.0, "Pod db", "Unhealthy", "opensesame is wrong")]
+        _, directory = world.run(good)
+        assert run_files.load(directory).events[0].message == "<secret> is wrong"
 
     def test_slow_is_passed_on(self, world: World) -> None:
         asked: list[bool] = []

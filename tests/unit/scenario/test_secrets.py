@@ -14,13 +14,12 @@ from monitor_world import ProbeBench
 from monitor_world import bench as bench
 from remote_world import FakeLogin
 
+from kubedrill.clusters.health import logs
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.probes import in_pod
 from kubedrill.probes.own_service import add_service_url, parse_service_flag, parse_url_flag
 from kubedrill.remote import rights
-from kubedrill.results.run import ClusterEvent
-from kubedrill.runbooks.runbook import Runbook
-from kubedrill.scenario.safeguards import kept_secrets
+from kubedrill.scenario.safeguards import probe_traces
 from kubedrill.scenario.sampling import service_probes
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
@@ -155,7 +154,7 @@ def test_errors_of_the_probe_lose_their_url() -> None:
     assert found.noise == ('"own" is neither http nor dns',)
 
 
-def test_logs_and_events_lose_them_and_keep_the_rest(tmp_path: Path) -> None:
+def test_logs_lose_them_and_keep_the_rest(tmp_path: Path) -> None:
     files = {
         "pods/shop_cart-1_uid/0.log": f'1 GET /ready?key={TOKEN} "\\"quoted-word\\"" 1.1 s',
         "pods/kubedrill_probe_uid/0.log": "the URL of an earlier run",
@@ -164,21 +163,13 @@ def test_logs_and_events_lose_them_and_keep_the_rest(tmp_path: Path) -> None:
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    kept_secrets.remove_from_logs(tmp_path, [CART])
+    parse_service_flag(CART.text, headers=['X-Key: "quoted-word"'])
+    logs.mask_files(tmp_path)
+    probe_traces.remove(tmp_path)
     assert sorted(file.read_text() for file in tmp_path.rglob("*.*")) == [
-        '1 GET <secret> "<secret>" 1.1 s',
+        '1 GET /ready?key=<secret> "<secret>" 1.1 s',
         "12 /usr/local/bin/probe ...\n13 kubelet",
     ]
-    (event,) = kept_secrets.remove_from_events(
-        [ClusterEvent(1, "Pod cart-1", "Unhealthy", f"key={TOKEN}: refused")], [CART]
-    )
-    assert event.message == "<secret>: refused"
-
-
-def test_an_empty_word_hides_nothing() -> None:
-    console = Console()
-    console.redact("")
-    assert console.redacted("worker-1") == "worker-1"
 
 
 @pytest.mark.parametrize("old", [False, True])
@@ -189,11 +180,3 @@ def test_only_its_owner_enters_the_state_directory(
     if old:
         (tmp_path / "kubedrill").mkdir(mode=0o755)
     assert stat.S_IMODE(paths.state().stat().st_mode) == 0o700
-
-
-def test_the_secrets_of_a_runbook_leave_the_logs(tmp_path: Path) -> None:
-    variables = {"api_token": "hunter2-x", "version": "1.34.3"}
-    runbook = Runbook(Path("patch.sh"), variables=variables, answer="yes")
-    (tmp_path / "journal.txt").write_text("sudo: yes, patch 1.34.3 with hunter2-x")
-    kept_secrets.remove_from_logs(tmp_path, [], runbook.list_secrets())
-    assert (tmp_path / "journal.txt").read_text() == "sudo: yes, patch 1.34.3 with <secret>"

@@ -7,6 +7,7 @@ import re
 import pytest
 
 from kubedrill.errors import KubedrillError
+from kubedrill.system import masks
 from kubedrill.terminal import console
 from kubedrill.terminal.console import Console, Passing, several
 
@@ -91,26 +92,14 @@ class TestCommands:
 class TestSecrets:
     def test_in_commands_and_files(self, capsys: Capture) -> None:
         shown = Console(show_commands=True)
-        shown.redact("abc.def", "key")
-        shown.command("n", ["kubeadm", "token", "create", "abc.def"], "stdin key abc.def")
+        masks.register("abc.def", "token")
+        masks.register("0123abcd", "key")
+        shown.command("n", ["kubeadm", "token", "create", "abc.def"], "stdin 0123abcd abc.def")
         shown.wrote("n", "/x", "token: abc.def\n")
         printed = capsys.readouterr().out
         assert "abc.def" not in printed
-        assert "key" not in printed
+        assert "0123abcd" not in printed
         assert printed.count("<secret>") == 4
-
-    def test_in_texts(self) -> None:
-        shown = Console()
-        shown.redact("one")
-        shown.redact("two")
-        assert shown.redacted("one two three one") == "<secret> <secret> three <secret>"
-        assert Console().redacted("one") == "one"
-
-    def test_in_what_is_said(self, capsys: Capture) -> None:
-        shown = Console()
-        shown.redact("abc.def")
-        shown.say("token abc.def")
-        assert "abc.def" not in capsys.readouterr().out
 
 
 def test_a_table(capsys: Capture) -> None:

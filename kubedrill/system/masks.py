@@ -1,0 +1,172 @@
+"""The secrets that this process holds, and the mask through which its text is shown and stored.
+
+Call `register` where a value enters. `terminal` and the writers of a run's files apply `SECRETS`.
+Other code needs it only before it cuts a text, since half a secret is not recognized.
+"""
+
+from __future__ import annotations
+
+import copy
+import json
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, is_dataclass
+from typing import Any, TypeVar, cast
+
+from kubedrill.system import secret_values
+from kubedrill.system.redaction import HIDDEN
+from kubedrill.system.secret_values import encode
+from kubedrill.system.value_search import ValueSearch
+
+_Data = TypeVar("_Data")
+_JSON_STRING = re.compile(r'("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?')
+# The keys of kubedrill's own files. They stay, whatever a password happens to be.
+_FIELD_NAME = re.compile(r"[a-z_]+(?:[A-Z][a-z]+)*")
+# The name of a user's probe is also that of its file of samples. It has no token of the request.
+_PROBE_NAME = re.compile(r"own(-[a-z0-9]+)+")
+# The names that the nodes of any cluster have. Production may have the same.
+_OWN_NODE = re.compile(r"(control-plane|worker|etcd|load-balancer)(-\d+)?|127\.0\.0\.1")
+
+
+class Mask:
+    """Replaces known values in text, JSON and data.
+
+    Attributes:
+        readable: the values that stay, whether they are added before or after.
+    """
+
+    def __init__(self, replacement: str) -> None:
+        self._replacement = replacement.encode()
+        self.clear()
+
+    def clear(self) -> None:
+        self.values: set[str] = set()
+        self.readable: set[str] = set()
+        self._search = ValueSearch()
+        self._value_by_form: dict[bytes, str] = {}
+
+    def add(self, values: Iterable[str]) -> None:
+        for value in set(values) - self.values:
+            for form in self._list_forms(value):
+                self._value_by_form[form] = value
+                self._search.add(form)
+            self.values.add(value)
+
+    def _list_forms(self, value: str) -> Iterable[bytes]:
+        return secret_values.list_forms(value)
+
+    def _find(self, content: bytes) -> Iterator[tuple[int, int]]:
+        for start, form in self._search.find(content):
+            if self._value_by_form[form] not in self.readable:
+                yield start, start + len(form)
+
+    def in_bytes(self, content: bytes) -> bytes:
+        pieces = []
+        end_of_last = 0
+        for start, end in sorted(self._find(content)):
+            if start >= end_of_last:  # values that overlap get one replacement
+                pieces += [content[end_of_last:start], self._replacement]
+            end_of_last = max(end, end_of_last)
+        return b"".join([*pieces, content[end_of_last:]])
+
+    def in_text(self, text: str) -> str:
+        if not self.values or _PROBE_NAME.fullmatch(text):
+            return text
+        return self.in_bytes(encode(text)).decode("utf-8", "surrogatepass")
+
+    def in_json(self, document: str) -> str:
+        """Mask the strings of a document, or of lines of JSON. Numbers and layout stay."""
+
+        def mask_string(match: re.Match[str]) -> str:
+            literal, colon = match.groups("")
+            text = json.loads(literal, strict=False) if "\\" in literal else literal[1:-1]
+            masked = self._in_key(text) if colon else self.in_text(text)
+            return match[0] if masked == text else json.dumps(masked) + colon
+
+        return _JSON_STRING.sub(mask_string, document) if self.values else document
+
+    def _in_key(self, key: Any) -> Any:
+        return key if isinstance(key, str) and _FIELD_NAME.fullmatch(key) else self.in_data(key)
+
+    def in_data(self, data: _Data) -> _Data:
+        """Mask all strings within dataclasses, dictionaries, lists and tuples, in a copy."""
+        return cast("_Data", self._copy_masked(data)) if self.values else data
+
+    def _copy_masked(self, data: Any) -> Any:
+        if type(data) is str:
+            return self.in_text(data)
+        if type(data) in (list, tuple):
+            return type(data)(map(self._copy_masked, data))
+        if isinstance(data, tuple) and hasattr(data, "_make"):
+            return data._make(map(self._copy_masked, data))
+        if isinstance(data, dict):
+            return {self._in_key(key): self._copy_masked(item) for key, item in data.items()}
+        if is_dataclass(type(data)) and hasattr(data, "__dict__"):
+            masked = copy.copy(data)
+            vars(masked).update((key, self._copy_masked(item)) for key, item in vars(data).items())
+            return masked
+        return data
+
+
+class _HostMask(Mask):
+    """Replaces only whole names: neither `node1` in `node10`, nor `db` in `shop-db`."""
+
+    def _list_forms(self, value: str) -> Iterable[bytes]:
+        return [encode(value)]
+
+    def _find(self, content: bytes) -> Iterator[tuple[int, int]]:
+        for start, end in super()._find(content):
+            neighbors = content[max(start - 1, 0) : start] + content[end : end + 1]
+            # A name such as cp1 is no word, so it also counts in etcd-cp1.
+            part_of_name = rb"[\w-]" if content[start:end].isalpha() else rb"[A-Za-z0-9]"
+            if not re.search(part_of_name, neighbors):
+                yield start, end
+
+
+SECRETS = Mask(HIDDEN)
+# Production's host names. The terminal and a run's own directory have them, but not a night's.
+HOSTS: Mask = _HostMask("<host>")
+
+
+def register(value: str, name: str = "") -> None:
+    """Mask a value from now on, unless it is ordinary.
+
+    Args:
+        name: of its variable, key or header. Under a name such as 'password', no word is ordinary.
+    """
+    SECRETS.add(secret_values.list_secrets(value, name))
+
+
+def keep_readable(names: Iterable[str]) -> None:
+    """Never take these for secrets: they name things that a report is about."""
+    SECRETS.readable.update(names)
+
+
+def register_hosts(hosts: Iterable[str]) -> None:
+    """Keep these names and addresses of production out of what a night publishes."""
+    names = set(hosts)
+    names |= {host.partition(".")[0] for host in names if host[:1].isalpha()}
+    names -= {"", *secret_values.COMMON_WORDS}
+    HOSTS.add(name for name in names if not _OWN_NODE.fullmatch(name))
+
+
+@dataclass(frozen=True)
+class RegisteredValues:
+    """All that one process has registered, to send it to a child process through a pipe."""
+
+    secrets: frozenset[str] = field(default=frozenset(), repr=False)
+    readable: frozenset[str] = frozenset()
+    hosts: frozenset[str] = frozenset()
+    readable_hosts: frozenset[str] = frozenset()
+
+
+def export_values() -> RegisteredValues:
+    sets = (SECRETS.values, SECRETS.readable, HOSTS.values, HOSTS.readable)
+    return RegisteredValues(*map(frozenset, sets))
+
+
+def import_values(values: RegisteredValues) -> None:
+    SECRETS.add(values.secrets)
+    keep_readable(values.readable)
+    HOSTS.add(values.hosts)
+    HOSTS.readable.update(values.readable_hosts)
