@@ -7,4 +7,4 @@ The command line starts in `cli/main.py`, and `api.py` lists the stable names fo
 from kubedrill import _moved as _moved
 
 # pyproject.toml reads the version from here. Raise it in each release.
-__version__ = "0.10.0"
+__version__ = "0.11.0"
