@@ -18,7 +18,7 @@ from calm_host import CalmHost
 from host.processors import PROCESSORS
 from planning import plugin as planning
 
-from kubedrill.system import masks
+from kubedrill.system.masking import masks
 from kubedrill.terminal import program_name
 
 GOLDEN = Path(__file__).parent / "data" / "golden"

@@ -11,7 +11,7 @@ from typing import Any
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.kube.objects import Object
-from kubedrill.system import masks, secret_values
+from kubedrill.system.masking import masks, secret_values
 
 # Fields whose values name something. Any other, such as an argument, may hold a secret in clear.
 _NAME_FIELD = re.compile(r"name|namespace|topologyKey|(service|secret|claim|\w+Class)Name")

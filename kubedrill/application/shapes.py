@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 # Accepts any scalar, and converts it to a string.
 _TEXT = re.compile(r".*", re.DOTALL)

@@ -38,7 +38,8 @@ from kubedrill.kube.client import Kube
 from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY_MARKER_FILE, has_file
-from kubedrill.system import masks, parallel
+from kubedrill.system import parallel
+from kubedrill.system.masking import masks
 from kubedrill.system.parallel import Future
 from kubedrill.terminal.console import Reporter
 

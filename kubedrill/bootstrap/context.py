@@ -19,7 +19,7 @@ from kubedrill.kube.environment import REAL, Environment
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.system import live_line
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 

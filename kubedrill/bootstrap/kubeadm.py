@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from kubedrill._renamed import old_parameters
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.providers.base import File, Node
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.shell import Result, format_command_line
 from kubedrill.system.wait import Clock, until
 from kubedrill.terminal.console import Reporter

@@ -20,7 +20,7 @@ from kubedrill.results.run import Run
 from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import dry_run, live_line
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.console import Console, several
 
 # The maximum length of a reason in the summary, in characters. The full reason is printed above the

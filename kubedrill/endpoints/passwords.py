@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable
 
 from kubedrill.system import redaction
+from kubedrill.system.masking import secret_values
 
 _HIDDEN = "***"
 # A shorter secret is hidden only as a whole word, since it may be part of an ordinary one.
@@ -43,7 +44,8 @@ def list_secrets(texts: Iterable[str]) -> set[str]:
             # In a URL, the match includes "@HOST", so also hide the part before the "@".
             secrets |= {password, password.partition("@")[0]}
         for url in _URL.findall(text):
-            secrets |= redaction.list_url_secrets(url, headers=())
+            for name, value in redaction.list_url_values(url):
+                secrets |= secret_values.list_secrets(value, name or "token")
         secrets.update(_RANDOM_WORD.findall(text))
     return secrets - {""}
 

@@ -23,7 +23,7 @@ _HOSTS_ENTRY = re.compile(r"^([\da-f.:]+)\s+([\w.-]+)$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
-class Attempt:
+class BlockedConnection:
     """A blocked packet. `age` is the longest time in seconds since the first of its kind."""
 
     source: str
@@ -37,7 +37,7 @@ class Attempt:
 class NodeRecord:
     """What a node's firewall has blocked, and the host names that the node knows, by address."""
 
-    attempts: Sequence[Attempt]
+    attempts: Sequence[BlockedConnection]
     names: Mapping[str, str]
 
 
@@ -55,7 +55,7 @@ def parse(output: str) -> NodeRecord:
     attempts = []
     for seen, source, address, protocol, port in _ATTEMPT.findall(text):
         age = float(now) - float(seen) + _POLL_SECONDS
-        attempts.append(Attempt(source, address, protocol, int(port), age))
+        attempts.append(BlockedConnection(source, address, protocol, int(port), age))
     names = dict(_HOSTS_ENTRY.findall(text))
     for name, answers in _LOOKUP.findall(text):
         names |= dict.fromkeys(_ANSWER.findall(answers), name.lower())
@@ -75,7 +75,7 @@ def list_targets(
     records = parallel.each(lambda node: read(node, purpose), running_nodes)
     # A name is looked up on the node of CoreDNS, and its address is blocked on that of the pod.
     names: dict[str, str] = {}
-    attempts: list[Attempt] = []
+    attempts: list[BlockedConnection] = []
     for record in records:
         names |= record.names
         attempts += record.attempts

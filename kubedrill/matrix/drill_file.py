@@ -17,7 +17,7 @@ from kubedrill.config import config_file
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import settings as cluster_settings
-from kubedrill.system import masks
+from kubedrill.system.masking import masks
 from kubedrill.system.paths import expand_home
 from kubedrill.terminal.terminal_text import printable
 

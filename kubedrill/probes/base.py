@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 from kubedrill._renamed import OldName
 from kubedrill.probes.http import LoginRenewed, Unanswered, WrongAnswer
 from kubedrill.results.run import Outcome, ProbeInfo
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 # The outcome of a request, and its detail.
 ProbeResult = tuple[Outcome, str]

@@ -19,7 +19,8 @@ from kubedrill.host import proxy, tls
 from kubedrill.probes.base import Probe, ProbeResult, classify_unanswered_read
 from kubedrill.probes.http import Head, Link, SocketAddress, Unanswered, ask_once, parse_head
 from kubedrill.results.run import USER_PROBE_PREFIX, ProbeInfo
-from kubedrill.system import masks, redaction
+from kubedrill.system import redaction
+from kubedrill.system.masking import masks
 from kubedrill.system.redaction import shorten_url
 from kubedrill.system.wait import until
 

@@ -20,7 +20,7 @@ from kubedrill.report.page import render
 from kubedrill.report.publish import share
 from kubedrill.report.summary import stored
 from kubedrill.results.run import Run, Sample
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 __all__ = ["index", "render", "share", "write"]
 

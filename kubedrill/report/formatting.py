@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from kubedrill.judge import limit_words
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 # Shown in place of a missing value.
 NO_VALUE = "–"

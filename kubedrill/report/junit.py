@@ -17,7 +17,7 @@ from kubedrill.results import outcomes
 from kubedrill.results.nights import CellResult
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import CellState, ProbeFigures, Run, Step
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.program_name import adapt_hints
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.

@@ -30,7 +30,7 @@ from kubedrill.report.timeline import (
 )
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.program_name import adapt_hints
 
 if TYPE_CHECKING:

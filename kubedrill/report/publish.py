@@ -16,7 +16,7 @@ from kubedrill.report.summary import compose, stored
 from kubedrill.results import run_files
 from kubedrill.results.run_files import samples_file
 from kubedrill.system import paths
-from kubedrill.system.masks import HOSTS
+from kubedrill.system.masking.masks import HOSTS
 
 LIBRARY = "plotly.min.js"
 _PUBLIC_JSON_PATTERNS = ("*.json", "samples/*.jsonl")

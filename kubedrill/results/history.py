@@ -23,7 +23,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import TimeAndLoad
 from kubedrill.results.run import ProbeFigures, Run, Step, find_longest_window
 from kubedrill.system import paths
-from kubedrill.system.masks import HOSTS, SECRETS
+from kubedrill.system.masking.masks import HOSTS, SECRETS
 
 SCHEMA = 1
 # A probe that sent no request for longer than this may have missed an outage, so its figures are

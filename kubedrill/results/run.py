@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.config.parts import Parts
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]

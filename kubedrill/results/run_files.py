@@ -15,7 +15,7 @@ from kubedrill.config.parts import from_plain
 from kubedrill.results import old_reports
 from kubedrill.results.run import Run, Sample
 from kubedrill.system import paths
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 SCHEMA = 1
 FILE = "report.json"

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from kubedrill.firewall import blocked
-from kubedrill.firewall.blocked import Attempt
+from kubedrill.firewall.blocked import BlockedConnection
 from kubedrill.firewall.rules import DOCKER_RESOLVER, Purpose
 from kubedrill.providers.base import Node
 from kubedrill.results.blocked import format_target
@@ -37,7 +37,7 @@ def read(node: Node, *, is_jump_host: bool) -> BlockedTargets:
 
 
 def attribute(
-    attempts: Sequence[Attempt], log: str, address: str, *, is_jump_host: bool
+    attempts: Sequence[BlockedConnection], log: str, address: str, *, is_jump_host: bool
 ) -> BlockedTargets:
     """Sort what was blocked on the machine with an address by whose it was.
 
@@ -57,7 +57,7 @@ def attribute(
     return BlockedTargets(targets.of_runbook, targets.of_node - targets.of_runbook)
 
 
-def _may_be_runbooks(attempt: Attempt, log: str, node_address: str) -> bool:
+def _may_be_runbooks(attempt: BlockedConnection, log: str, node_address: str) -> bool:
     """Return whether a node has opened a connection, and not only for its own programs.
 
     A packet of UDP leaves no socket to look at, so it counts as the node's own.
@@ -80,7 +80,7 @@ def list_connections(targets_by_source: Mapping[str, Collection[str]]) -> list[R
     return connections
 
 
-def _name_target(attempt: Attempt) -> str:
+def _name_target(attempt: BlockedConnection) -> str:
     # A query by TCP needs a name that lasts, and the port of Docker's resolver is random.
     if attempt.address == DOCKER_RESOLVER:
         return DOCKER_RESOLVER

@@ -175,7 +175,7 @@ def collect(runbook: Runbook, beside: tuple[Runbook, RunbookFiles] | None = None
 def _read_passwords(runbook: Runbook, files: RunbookFiles, directory: Path) -> dict[bytes, str]:
     """Return each password that a runbook names, with the description of its kind."""
     texts = {files.directory / path: content for path, content in files.contents.items()}
-    passwords = {}
+    passwords: dict[bytes, str] = {}
     for kind in (VAULT, LOGIN):
         found = password_files.read(kind, runbook.arguments, runbook.variables, directory, texts)
         passwords |= dict.fromkeys(found, kind.description)

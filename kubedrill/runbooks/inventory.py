@@ -19,7 +19,7 @@ from typing import Any
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import USUAL_GROUPS, list_usual_groups
-from kubedrill.system import masks
+from kubedrill.system.masking import masks
 
 # These variables replace the user's connection settings. They are set for each node, since host
 # variables take precedence over all group variables, and over ansible.cfg.

@@ -27,7 +27,7 @@ from kubedrill.runbooks.inventory import UserInventory
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.runbook import SEE_THE_GUIDE
 from kubedrill.system import redaction
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.terminal_text import printable
 
 _Result = TypeVar("_Result")

@@ -13,7 +13,8 @@ from pydantic import TypeAdapter
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.ansible_versions import releases
-from kubedrill.system import masks, paths
+from kubedrill.system import paths
+from kubedrill.system.masking import masks
 from kubedrill.system.paths import expand_home
 
 # The suggestion in errors that have no better one.

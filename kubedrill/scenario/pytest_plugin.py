@@ -19,7 +19,7 @@ from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
 from kubedrill.system import dry_run
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.system_errors import explain_error
 from kubedrill.terminal.program_name import adapt_hints
 

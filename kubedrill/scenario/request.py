@@ -13,7 +13,7 @@ from kubedrill.probes import own_service
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
 from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system.masks import RegisteredValues
+from kubedrill.system.masking.masks import RegisteredValues
 from kubedrill.terminal.command_line import CommandLine
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 # Pairs of (pattern in the message, phrase to report). The first pattern that matches wins.
 _CAUSES = (

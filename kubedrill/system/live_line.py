@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from kubedrill.system import wait_words
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 # Escape sequence that moves to the start of the line and clears it.
 ERASE = "\r\x1b[2K"

@@ -16,7 +16,7 @@ from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
 from kubedrill.errors import KubedrillError
 from kubedrill.system import dry_run, endings, live_line, wait_words
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.shell import format_command_line
 from kubedrill.terminal import terminal_text
 from kubedrill.terminal.program_name import adapt_hints

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 # Pattern of a shell command within a message. A command extends to the end of its line, or to
 # punctuation that ends it in a sentence. It is never wrapped, because users paste it.

@@ -169,7 +169,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/host/docker/podman.py": ("test_podman.py",),
     "kubedrill/host/": ("test_slow_computer.py",),
     "kubedrill/comparison/": ("test_comparison.py",),
-    "kubedrill/system/masks.py": ("test_planted_secrets.py",),
+    "kubedrill/system/masking/masks.py": ("test_planted_secrets.py",),
     "kubedrill/system/": ("test_down.py",),
     "kubedrill/terminal/": ("test_manual.py",),
     "kubedrill/report/": ("browser/test_page.py",),

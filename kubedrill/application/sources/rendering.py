@@ -14,7 +14,8 @@ from kubedrill.application.sources import parsing
 from kubedrill.config import versions, yaml_errors
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
 from kubedrill.kube.objects import Object
-from kubedrill.system import masks, shell
+from kubedrill.system import shell
+from kubedrill.system.masking import masks
 from kubedrill.system.paths import expand_home
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")

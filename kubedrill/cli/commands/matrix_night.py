@@ -24,7 +24,7 @@ from kubedrill.results import history, nights, outcomes
 from kubedrill.results.nights import PARTS, CellResult, NightCell, NightPart, NightPlan
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import dry_run, paths
-from kubedrill.system.masks import HOSTS, SECRETS
+from kubedrill.system.masking.masks import HOSTS, SECRETS
 from kubedrill.terminal.console import Console
 
 _Data = TypeVar("_Data")

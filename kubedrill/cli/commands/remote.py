@@ -84,9 +84,10 @@ def measure(
         # Treat a kubedrill cluster like any other, and use its context. Opening it by name would
         # lock it, and `invoke upgrade` could then not change it during the measurement.
         context = f"{PREFIX}{name or 'lab'}"
-    remote_cluster = foreign.attach(Login.of(context, kubeconfig), image or HELLO, pull_secret)
+    login = Login.of(context, kubeconfig)
+    remote_cluster = foreign.attach(login, image or HELLO, pull_secret)
     if watching:
-        rights.require_probe_secret(remote_cluster.login.kubectl, watching.services)
+        rights.require_probe_secret(login.kubectl, watching.services)
     run, directory = runner.run(
         drill,
         remote_cluster,

@@ -8,7 +8,8 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kubedrill.system import dry_run, endings, locks, masks, paths
+from kubedrill.system import dry_run, endings, locks, paths
+from kubedrill.system.masking import masks
 from kubedrill.system.parent import Parent
 from kubedrill.terminal import command_line
 from kubedrill.terminal.console import mask_tracebacks

@@ -10,7 +10,8 @@ from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import masks, python, shell
+from kubedrill.system import python, shell
+from kubedrill.system.masking import masks
 from kubedrill.terminal.console import Console
 
 _CHILD_MODULE = "kubedrill.cli.drill_runs.child"

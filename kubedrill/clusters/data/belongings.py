@@ -6,7 +6,7 @@ be kubedrill's is the user's.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from kubedrill.application.metadata import namespaced_name
@@ -41,8 +41,8 @@ _DRILL_NAMESPACES = (namespaces.DRILLS, namespaces.PROBES, namespaces.NODE_AGENT
 class Belongings:
     """The user's objects in a cluster."""
 
-    pods: list[Object]
-    claims: list[Object]
+    pods: Sequence[Object]
+    claims: Sequence[Object]
 
     def describe(self) -> list[str]:
         pods = [f"pod {namespaced_name(pod)}" for pod in self.pods]

@@ -16,7 +16,7 @@ from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers import files
 from kubedrill.providers.base import Node
 from kubedrill.system import dry_run, parallel, writable
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 _JOURNAL_FILE = "journal.txt"
 _CONSOLE_FILE = "console.txt"

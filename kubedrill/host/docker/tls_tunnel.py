@@ -85,7 +85,7 @@ def _find_directory(cluster: str, host: str) -> Path:
 
 
 def _await(is_done: Callable[[], bool], what: str) -> None:
-    until(is_done, lambda done: (done, "not yet"), within=_WAIT_SECONDS, every=0.05, what=what)
+    until(is_done, lambda done: (done, "no response"), within=_WAIT_SECONDS, every=0.05, what=what)
 
 
 def _is_in_use(key: Path) -> bool:

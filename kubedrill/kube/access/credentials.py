@@ -63,9 +63,10 @@ class Credentials:
 
     def headers(self) -> Mapping[str, str]:
         """Return a request's headers. If the login expires soon, renew it in the background."""
+        headers = self._headers
         if self._now() >= self._renew_at and self._renewal_lock.acquire(blocking=False):
             threading.Thread(target=self._renew_in_background, name="login", daemon=True).start()
-        return self._headers
+        return headers
 
     def renew(self, refused: Mapping[str, str]) -> bool:
         """Log in again after the API has answered 401, unless another thread has done so since.

@@ -11,7 +11,7 @@ from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube import objects
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.objects import Object
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.console import several
 from kubedrill.terminal.terminal_text import printable
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 # Matches only the reason, as in 'Service "web" is invalid: ...', up to the next ' && '. Both tools
 # first quote the whole patch, which may contain a Secret.

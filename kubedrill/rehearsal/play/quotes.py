@@ -8,7 +8,7 @@ from kubedrill.application import secret_objects
 from kubedrill.application.pods import all_containers
 from kubedrill.kube.objects import Object
 from kubedrill.scenario.lab import Lab
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 
 _MAX_QUOTE_LENGTH = 300
 # The kubelet sends these errors in place of a log, and `kubectl logs` prints them as a success.

@@ -24,7 +24,7 @@ from kubedrill.scenario import runner
 from kubedrill.scenario.output import narrator, repeat_command
 from kubedrill.scenario.running.run_record import PageWriter
 from kubedrill.system import dry_run, locks
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.console import Console
 
 # Subdirectories of a report: the kustomize component, and the report of the run with the fixes.

@@ -10,7 +10,7 @@ import warnings
 
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import shell
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.terminal_text import printable
 
 # With -n, bash does not run the `shopt -s extglob` that a script may have. Debian's sh is dash.

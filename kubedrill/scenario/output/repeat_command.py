@@ -13,7 +13,7 @@ from pathlib import Path
 
 from kubedrill.report.summary import stored
 from kubedrill.results.run import Run
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.system.redaction import OMITTED, shorten_url
 from kubedrill.terminal import command_line
 from kubedrill.terminal.command_line import CommandLine
@@ -35,6 +35,7 @@ HARMLESS_FLAGS = (
     "image",
     "pull_secret",
     "allow",
+    "reach",
     # Faults and measurements.
     "target",
     "good",

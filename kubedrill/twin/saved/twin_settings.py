@@ -13,7 +13,7 @@ from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
 from kubedrill.config.spec import MAX_WORKERS
 from kubedrill.config.value_types import as_number
 from kubedrill.errors import InvalidSpec
-from kubedrill.system import masks
+from kubedrill.system.masking import masks
 from kubedrill.twin.saved import corefile, twin_directory
 from kubedrill.twin.saved.twin_directory import Twin, TwinNode
 

@@ -56,7 +56,8 @@ def kubelets(world: World) -> None:
     def respond(node: FakeNode, call: Call) -> Result | None:
         if call.argv[:2] == ("kubeadm", "join"):
             world.kubernetes.put(node, KUBELET_FILE, "port: 1")
-        return OK if "systemctl stop kubelet" in call.line else None
+        succeeds = "systemctl stop kubelet" in call.line or "kubedrill-firewall" in call.line
+        return OK if succeeds else None
 
     world.kubernetes.answers = respond
 

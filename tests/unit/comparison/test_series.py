@@ -48,7 +48,7 @@ def play(pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatc
             recorded = DrillRecord(readings=(DrillFigure("fault", "workers", workers),))
             return Run("one", "", ending, "why", "", 1, {}, "", "", recorded=recorded), Path("run")
 
-        monkeypatch.setattr(fakes, "cluster", lambda drill: drill.needs["workers"])
+        monkeypatch.setattr(fakes, "cluster", lambda _, drill: drill.needs["workers"])
         monkeypatch.setattr(runner, "run", run)
         monkeypatch.setattr(runner, "runs", lambda: pytester.path)
         write(pytester, scenarios__a=drills(one="a title"))

@@ -468,6 +468,7 @@ FULL: dict[str, Any] = {
     "workers": 1,
     "hollow": 3,
     "rebootSeconds": 90,
+    "reach": ["db.example", "192.0.2.0/24"],
     "kubernetes": "1.36",
     "etcd": "external",
     "podSubnet": "10.1.0.0/16",

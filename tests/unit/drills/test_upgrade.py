@@ -53,7 +53,7 @@ def told(world: World, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> To
     made = Told(world)
     place = SimpleNamespace(provider=world.provider, docker=None, missing=())
     monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: place)
-    monkeypatch.setattr(checkpoints, "create", lambda *_: made.do("checkpoint"))
+    monkeypatch.setattr(checkpoints, "create", lambda *_, **__: made.do("checkpoint"))
     monkeypatch.setattr(whole_cluster, "put_back", lambda *_: made.do("put back"))
     monkeypatch.setattr(drill.build, "ensure", made.upgrade)
     monkeypatch.setattr(drill, "logs", SimpleNamespace(collect=lambda *_: []))

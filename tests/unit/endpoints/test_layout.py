@@ -148,7 +148,7 @@ def test_a_script_finds_the_floating_address_only_where_it_is() -> None:
     assert [str(address) for address in arranged.addresses.subnet if floating in str(address)] == [
         floating
     ]
-    for file in node_files.list_files(arranged, arranged.hosts[0], ""):
+    for file in node_files.list_files(arranged, arranged.hosts[0]):
         assert f"daddr {floating}" not in file.content, "no request to it is redirected"
 
 
@@ -168,7 +168,7 @@ def test_only_script_security_gets_its_default_user(
     arranged = arrange(
         tmp_path, {"keepalived.conf": f"global_defs {{\n{setting}\n}}\n{keepalived()}"}
     )
-    files = node_files.list_files(arranged, arranged.hosts[0], "")
+    files = node_files.list_files(arranged, arranged.hosts[0])
     assert any("user keepalived_script" in file.content for file in files) == is_needed
 
 
@@ -379,9 +379,7 @@ def test_a_users_words_are_no_commands(tmp_path: Path) -> None:
         tmp_path,
         {"haproxy.cfg": f"global\n user $(reboot)\n chroot /a;reboot\n group lb\n{haproxy()}"},
     )
-    files = {
-        file.path: file.content for file in node_files.list_files(arranged, arranged.hosts[0], "")
-    }
+    files = {file.path: file.content for file in node_files.list_files(arranged, arranged.hosts[0])}
     script = files[f"{node_files.HOME}/prepare.sh"]
     assert "\ngroup lb\n" in script
     assert "reboot" not in script

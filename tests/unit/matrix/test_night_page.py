@@ -22,7 +22,8 @@ from kubedrill.results.nights import NightCell, NightPlan
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.runbooks.inventory import InventoryMap, UserHost, UserInventory
 from kubedrill.scenario import rejudge
-from kubedrill.system import dry_run, masks, parallel, paths
+from kubedrill.system import dry_run, parallel, paths
+from kubedrill.system.masking import masks
 from kubedrill.terminal.console import Console
 
 

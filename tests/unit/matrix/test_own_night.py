@@ -32,7 +32,7 @@ from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.output import repeat_command
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import paths
-from kubedrill.system.masks import HOSTS, SECRETS
+from kubedrill.system.masking.masks import HOSTS, SECRETS
 from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console
 from kubedrill.twin.saved import twin_directory

@@ -23,7 +23,7 @@ from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.rehearsal.play import clients
 from kubedrill.results.run import Sample
 from kubedrill.system import dry_run
-from kubedrill.system.masks import SECRETS
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal.console import Console
 
 WEB = application("web", 2)
@@ -318,6 +318,7 @@ def test_dry_prints_the_plan_before_it_needs_a_cluster(
         *("images:", "  web"),
         *("installation:", "  1 Deployment, 1 Service, by kubectl apply"),
         *("adaptations:", "  all workers get the label pool=a"),
+        *("what it reaches:", "  only the cluster"),
         *("what is tested:", "  shop/web: GET /"),
         *("events:", "  drain"),
         *("left out:", "  since the cluster lacks their CRDs: Monitor"),

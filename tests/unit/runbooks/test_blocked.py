@@ -6,7 +6,7 @@ import struct
 
 import pytest
 
-from kubedrill.firewall.blocked import Attempt
+from kubedrill.firewall.blocked import BlockedConnection
 from kubedrill.runbooks import blocked
 from kubedrill.runbooks.assets import lookout
 
@@ -14,8 +14,10 @@ HOSTS = "host 172.28.0.101 lab-worker-1 Anna.Example\n"
 NODE = "172.28.0.101"
 
 
-def attempt(source: str = NODE, address: str = "10.20.0.11", protocol: str = "tcp") -> Attempt:
-    return Attempt(source, address, protocol, 22, age=0)
+def attempt(
+    source: str = NODE, address: str = "10.20.0.11", protocol: str = "tcp"
+) -> BlockedConnection:
+    return BlockedConnection(source, address, protocol, 22, age=0)
 
 
 @pytest.mark.parametrize(
@@ -52,7 +54,7 @@ def test_on_a_node_the_owner_and_the_name_decide(line: str, is_runbooks: bool) -
     ],
 )
 def test_a_connection_of_a_node_is_the_runbooks_unless_it_was_seen_not_to_be(
-    refused: Attempt, owners: list[str], is_runbooks: bool
+    refused: BlockedConnection, owners: list[str], is_runbooks: bool
 ) -> None:
     log = "".join(f"address 10.20.0.11:22 {owner}\n" for owner in owners)
     target = {"10.20.0.11:22"}

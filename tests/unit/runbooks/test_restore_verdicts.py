@@ -565,7 +565,7 @@ def test_a_timeout_in_the_output_does_not_excuse_a_restore_that_ran(
 
 def test_a_runbook_that_we_blocked_is_not_failed_for_what_it_left(restore: Restore) -> None:
     restore.members["control-plane-3"].keys = [AFTER_SNAPSHOT]
-    restore.cluster.outputs["jump-host", "lookout.log"] = "elements = { 10.20.0.13 . 22 }"
+    restore.cluster.block("jump-host", "10.20.0.13:22")
     run = restore.play(lambda: restore.restore_into("/var/lib/etcd"))
     assert run.verdict == "inconclusive"
     assert "only 2 of 3 members were restored" in run.reason

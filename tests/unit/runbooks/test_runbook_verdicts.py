@@ -477,7 +477,7 @@ def test_the_nodes_own_traffic_is_a_note(play: Drill, cluster: RunbookWorld) -> 
         cluster.block(node, "registry.example", "-")
         cluster.block(node, "dl.k8s.io", "kubeadm")
     run = play(restarts_a_kubelet(cluster))
-    text = "the guard kept lab-control-plane-1, lab-worker-1 from: dl.k8s.io, registry.example"
+    text = "the firewall kept lab-control-plane-1, lab-worker-1 from: dl.k8s.io, registry.example"
     assert run.verdict == "passed"
     assert text in run.notes
     assert run.recorded.omissions == (RunOmission("node-traffic", "", text),)

@@ -26,8 +26,9 @@ from kubedrill.rehearsal.install import refusals
 from kubedrill.results import run_files
 from kubedrill.runbooks import runbook
 from kubedrill.scenario import rejudge
-from kubedrill.system import masks, python, shell
-from kubedrill.system.masks import SECRETS
+from kubedrill.system import python, shell
+from kubedrill.system.masking import masks
+from kubedrill.system.masking.masks import SECRETS
 from kubedrill.terminal import console
 
 MARK = "Zq7-made-up-4821"

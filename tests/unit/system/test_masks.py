@@ -19,8 +19,8 @@ import pytest
 from kubedrill.probes.own_service import parse_url_flag
 from kubedrill.rehearsal import evidence
 from kubedrill.results import nights, observed, run
-from kubedrill.system import masks
-from kubedrill.system.masks import HOSTS, SECRETS
+from kubedrill.system.masking import masks
+from kubedrill.system.masking.masks import HOSTS, SECRETS
 
 AWKWARD = "Zq7 \"ü'<&/\\+4821?"
 

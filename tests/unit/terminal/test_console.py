@@ -7,7 +7,7 @@ import re
 import pytest
 
 from kubedrill.errors import KubedrillError
-from kubedrill.system import masks
+from kubedrill.system.masking import masks
 from kubedrill.terminal import console
 from kubedrill.terminal.console import Console, Passing, several
 

@@ -13,10 +13,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, is_dataclass
 from typing import Any, TypeVar, cast
 
-from kubedrill.system import secret_values
+from kubedrill.system.masking import secret_values
+from kubedrill.system.masking.secret_values import encode
+from kubedrill.system.masking.value_search import ValueSearch
 from kubedrill.system.redaction import HIDDEN
-from kubedrill.system.secret_values import encode
-from kubedrill.system.value_search import ValueSearch
 
 _Data = TypeVar("_Data")
 _JSON_STRING = re.compile(r'("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?')
