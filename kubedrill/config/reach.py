@@ -14,6 +14,8 @@ from kubedrill.config.value_types import OneOrMore
 ALL = "all"
 # A name's last label begins with a letter. Resolvers would take 10.1 for the address 10.0.0.1.
 _HOST_NAME = re.compile(r"([a-z0-9_][a-z0-9_-]{0,62}\.)*[a-z][a-z0-9-]{0,62}")
+# Who writes one of these takes the key for a switch.
+_SWITCHES = ("true", "false", "yes", "no", "on", "off", "none")
 
 IpNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -34,12 +36,12 @@ def normalize(targets: Iterable[str]) -> tuple[str, ...]:
         network = parse_network(name)
         if network and "%" not in name:  # nftables has no scoped addresses
             normalized.add(str(network if network.num_addresses > 1 else network[0]))
-        elif _HOST_NAME.fullmatch(name):
+        elif _HOST_NAME.fullmatch(name) and name not in _SWITCHES:
             normalized.add(name)
         else:
             raise ValueError(
                 f"{target!r} is no host or network: write db.example, 192.0.2.7, 192.0.2.0/24 "
-                f"or {ALL}, without a port"
+                f"or {ALL}, without a port, and a network with its first address"
             )
     return tuple(sorted(normalized))
 

@@ -125,7 +125,7 @@ TESTS: dict[str, float] = {
     "test_maintenance.py*blocked_connections": 120,
     "test_manual.py": 25,
     "test_minikube.py": 60,
-    "test_planted_secrets.py": 70,
+    "test_planted_secrets.py": 100,
     "test_network_plugin.py*ha_failover": 300,
     "test_network_plugin.py*a_card": 30,
     "test_network_plugin.py*loopback": 60,

@@ -63,7 +63,7 @@ RUNBOOK = """\
 - hosts: workers
   gather_facts: false
   tasks:
-  - shell: sudo true {{ login }} {{ extra }} {{ literal }} $(echo -n {{ login }} | base64 -w0)
+  - shell: systemd-cat echo {{ login }} {{ extra }} {{ literal }} $(echo -n {{ login }} | base64)
   - name: Patch {HOST}
     shell: echo {{ login }} {{ extra }} {{ literal }}; exit 1
 """
@@ -169,7 +169,7 @@ def test_a_night_that_fails(tmp_path: Path) -> None:
     night, runs = tmp_path / "results" / "out", tmp_path / "results" / "state"
     assert "ValueError: <secret>" in (night / "parts" / "all" / "part.json").read_text()
     journals = [file.read_text() for file in runs.rglob("journal.txt")]
-    assert any("true <secret> <secret> <secret> <secret>" in journal for journal in journals)
+    assert any("<secret> <secret> <secret> <secret>" in journal for journal in journals)
     assert find_files_with(MARK, tmp_path / "results") == []
 
     (report,) = night.rglob("*-maintenance/report.json")
