@@ -201,7 +201,8 @@ def _expect_eviction_by_taint(lab: Lab, node: str) -> None:
     # Unlike a drain, this taint evicts pods of DaemonSets, too, and respects no disruption budget.
     other_pods = bystanders.tainted_off(lab, node, key="drill")
     if other_pods:
-        lab.note(f"the taint NoExecute is left out: it would evict {', '.join(other_pods)}")
+        text = f"the taint NoExecute is left out: it would evict {', '.join(other_pods)}"
+        lab.omit(text, kind="procedure")
         return
     with lab.fault(Taint(node, "drill=yes:NoExecute")):
         lab.expect(

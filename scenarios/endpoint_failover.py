@@ -23,7 +23,7 @@ def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> Non
     elif not lab.endpoint.floats:
         lab.note("the only load balancer is a single point of failure, so its loss has no limit")
     if len(harms) < len(Harm):
-        lab.note("not all faults were played")
+        lab.omit("not all faults were played", kind="chosen")
     with check.judging():
         play_faults(lab, check, harms)
     remove_hello(lab)

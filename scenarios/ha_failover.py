@@ -1,9 +1,10 @@
-"""The drill `ha-failover`: kill etcd's leader, then two etcd members, and lose no write.
+"""The drill `ha-failover`: kill as many etcd members as it can spare, then one more; lose no write.
 
 With a stacked etcd, the drill first moves etcd's leadership to the node of the active controller
 manager, so that one node's death hits both.
 
-Without workers, one control plane survives both faults, and runs all pods of the drill.
+The first fault always includes etcd's leader. Without workers, one control plane survives both
+faults, and runs all pods of the drill.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     no acknowledged write may be lost.
 
     If etcd has nodes of its own, its leader dies together with a control-plane node. Then two of
-    etcd's three nodes die.
+    etcd's three nodes die. Of five control planes, two die at first, and then three.
 
     Args:
         balanced: False runs the negative control instead.
@@ -95,6 +96,7 @@ class FailoverSetup:
         lease_holders: for each of LEASE_COMPONENTS, the node on which it is the leader.
         leader: the node of etcd's leader.
         control_plane: the control-plane node that dies first. With a stacked etcd, it is `leader`.
+        further_victims: the control-plane nodes that die with it, since the cluster can spare them.
         survivors: the nodes of the drill's pods, which no fault hits.
     """
 
@@ -103,6 +105,7 @@ class FailoverSetup:
     lease_holders: dict[str, Target]
     leader: Target
     control_plane: Target
+    further_victims: list[Target]
     survivors: list[str]
     controllers: ControllerProbes
     agents: AgentsCheck
@@ -110,8 +113,21 @@ class FailoverSetup:
 
     @property
     def first_victims(self) -> list[Target]:
-        """The nodes that the first fault kills."""
-        return [self.leader, self.control_plane] if self.has_external_etcd else [self.leader]
+        """The nodes that the first fault kills. The leader follows those that could succeed it."""
+        if self.has_external_etcd:
+            return [*self.further_victims, self.leader, self.control_plane]
+        return [*self.further_victims, self.leader]
+
+    @property
+    def dead_nodes(self) -> list[str]:
+        return [victim.node for victim in self.first_victims]
+
+    @property
+    def first_period(self) -> str:
+        """The report's name for the time in which the limits on downtime apply."""
+        if self.further_victims and not self.has_external_etcd:
+            return f"while {len(self.first_victims)} etcd members are down"
+        return WHILE_ONE_MEMBER_IS_DOWN
 
     @property
     def election_seconds(self) -> float:
@@ -150,6 +166,7 @@ def prepare(lab: Lab) -> FailoverSetup:
         lease_holders=lease_holders,
         leader=leader,
         control_plane=control_plane,
+        further_victims=_choose_further_victims(lab, [node, *survivors]),
         survivors=survivors,
         controllers=ControllerProbes(lab),
         agents=agents,
@@ -186,7 +203,7 @@ def kill_first_nodes(lab: Lab, setup: FailoverSetup) -> AbstractContextManager[F
 
 
 def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
-    """Kill both followers of etcd, then bring them back.
+    """Kill one more follower than etcd can spare, then bring them back.
 
     Return for how many seconds no write had succeeded.
     """
@@ -194,8 +211,12 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
     lab.moments.pause()
     leader = _choose_last_member(lab, setup)
     followers = [member for member in setup.members if member != leader]
-    lab.say("now kill two of three etcd members: without a quorum, the API must stop on purpose")
-    with lab.fault(*(KillNode(follower) for follower in followers), role="etcd loses its quorum"):
+    victims = followers[: len(setup.members) // 2 + 1]
+    lab.say(
+        f"now kill {len(victims)} of {len(setup.members)} etcd members: "
+        "without a quorum, the API must stop on purpose"
+    )
+    with lab.fault(*map(KillNode, victims), role="etcd loses its quorum"):
         for expectation, probe in (("writes stop", "api-write"), ("reads stop", "api-read")):
             lab.expect(
                 expectation,
@@ -217,21 +238,20 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
 
 
 def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: FaultPeriod) -> None:
-    """Limit the outages while one member of etcd was down, and write the drill's summary."""
+    """Limit the outages during the first fault, and write the drill's summary."""
+    when = setup.first_period
     api_recovery = 0.0
     for probe, seconds in OUTAGE_LIMIT_SECONDS.items():
         limit = setup.dead_member_seconds + seconds
         recovery_limit = limit + KILL_SECONDS
-        probe_recovery = lab.require_recovery(
-            probe, recovery_limit, between=during, when=WHILE_ONE_MEMBER_IS_DOWN
-        )
+        probe_recovery = lab.require_recovery(probe, recovery_limit, between=during, when=when)
         api_recovery = max(api_recovery, probe_recovery)
-        lab.require_downtime(probe, limit, between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
-    lab.require_downtime(NODE_PORT_PROBE, 2, between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
+        lab.require_downtime(probe, limit, between=during, when=when)
+    lab.require_downtime(NODE_PORT_PROBE, 2, between=during, when=when)
 
     controllers = setup.controllers
-    pod_recovery = controllers.require_connections(between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
-    controllers.require_resumed(between=during, when=WHILE_ONE_MEMBER_IS_DOWN)
+    pod_recovery = controllers.require_connections(between=during, when=when)
+    controllers.require_resumed(between=during, when=when)
     lab.summary = _format_summary(api_recovery, pod_recovery, setup)
     controllers.require_ready_workers()
     controllers.explain(DEAD_SERVER_EXPLANATION)
@@ -276,12 +296,12 @@ def await_failover(lab: Lab, setup: FailoverSetup) -> None:
     lab.expect(
         "etcd has another leader",
         lambda: targets.etcd_leader(lab.cluster),
-        lambda leader: (leader.node != setup.leader.node, str(leader)),
+        lambda leader: (leader.node not in setup.dead_nodes, str(leader)),
         within=30 + setup.election_seconds,
         predicted=timers.etcd_election,
     )
     for component, holder in setup.lease_holders.items():
-        if holder.node == setup.control_plane.node:
+        if holder.node in setup.dead_nodes:
             _await_new_lease_holder(lab, setup, component)
     _schedule_a_third_pod(lab, setup)
 
@@ -317,6 +337,14 @@ def _choose_survivors(lab: Lab, first_victim: str) -> list[str]:
     return survivors
 
 
+def _choose_further_victims(lab: Lab, taken: list[str]) -> list[Target]:
+    """Return the control planes that die beside the first, so that just a majority is left."""
+    planes = names(lab.control_planes())
+    further_count = (len(planes) - 1) // 2 - 1
+    victims = [node for node in planes if node not in taken][:further_count]
+    return [lab.target(Target(node, "further control-plane node to kill")) for node in victims]
+
+
 def _choose_last_member(lab: Lab, setup: FailoverSetup) -> str:
     """Return the member that outlives the quorum. It leads etcd, and so could accept writes."""
     survivor = setup.survivors[-1]
@@ -327,10 +355,9 @@ def _choose_last_member(lab: Lab, setup: FailoverSetup) -> str:
 
 def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> None:
     takeover = setup.timers.election_of(component).takeover
-    dead_node = setup.control_plane.node
 
     def is_another_node(holder: str) -> CheckResult:
-        return holder != "" and holder != dead_node, f"the holder is {holder or 'nobody'}"
+        return holder not in ("", *setup.dead_nodes), f"the holder is {holder or 'nobody'}"
 
     lab.expect(
         f"another {component} holds the lease",
@@ -403,6 +430,8 @@ def _format_summary(api_seconds: float, pod_seconds: float | None, setup: Failov
     `api_seconds` is 0 if no request failed. `pod_seconds` is None if it could not be measured.
     """
     victims = EXTERNAL_ETCD_VICTIMS if setup.has_external_etcd else "a node"
+    if setup.further_victims:
+        victims = f"{len(setup.first_victims)} nodes"
     was_api_down = bool(api_seconds)
     did_pod_calls_fail = bool(pod_seconds)
     outcome = f"was back {api_seconds:.1f} s after" if was_api_down else "stayed up when"

@@ -233,11 +233,12 @@ def _find_node_with_pod(pods: Sequence[PodSnapshot], candidates: Sequence[str]) 
 
 
 def _note_missing_pod(lab: Lab, node: str, pods: Sequence[PodSnapshot]) -> None:
-    """Add a note to the report if none of the pods is on the node that will die."""
+    """Record an omission if none of the pods is on the node that will die."""
     if all(pod.node != node for pod in pods):
-        lab.note(
+        text = (
             f"{node} takes no pod of hello, so the drill does not show how fast pods are replaced"
         )
+        lab.omit(text, "replacement")
 
 
 def _await_taint(lab: Lab, setup: NodeFailureSetup) -> None:

@@ -120,12 +120,15 @@ def choose_zone(lab: Lab) -> FailingZone:
         ", ".join(worker_zones) or "none has a zone (up --zones 3)",
     )
 
+    # The control plane may not survive the loss of its zone.
+    plane_zones = {zone_by_node.get(name) for name in names(lab.control_planes())}
+    preferred = [name for name in workers if zone_by_node[name] not in plane_zones] or workers
     dns_zones = {zone_by_node.get(node) for node in _list_dns_nodes(lab)}
-    workers_without_dns = [name for name in workers if zone_by_node[name] not in dns_zones]
+    workers_without_dns = [name for name in preferred if zone_by_node[name] not in dns_zones]
     if workers_without_dns:
         default_victim = Target(workers_without_dns[-1], "is in a zone without CoreDNS")
     else:
-        default_victim = Target(workers[-1], "is the last worker")
+        default_victim = Target(preferred[-1], "is the last worker")
     watched_worker = lab.find_watched_node(list(reversed(workers)))
     victim = lab.target(watched_worker or default_victim)
 
@@ -246,9 +249,10 @@ def _select_expendable_nodes(lab: Lab, zone: str, zone_nodes: list[str]) -> list
     if keeps_quorum and keeps_api_server:
         return zone_nodes
     spared_nodes = [name for name in zone_nodes if name in (*members, *planes)]
-    lab.note(
+    lab.omit(
         f"{', '.join(spared_nodes)} is spared: "
-        f"the control plane would not survive the loss of {zone}"
+        f"the control plane would not survive the loss of {zone}",
+        "spared-control-plane",
     )
     return [name for name in zone_nodes if name not in spared_nodes]
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Annotated, Any
 
-from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
+from pydantic import Field, SerializerFunctionWrapHandler, model_serializer, model_validator
 
 from kubedrill.config import node_paths
 from kubedrill.config.edits import Edit, Edits, parse_description
@@ -49,6 +50,9 @@ class Imported(Frozen):
         unread: descriptions of the parts of the source that could not be read.
         corefile: a twin's configuration of CoreDNS; '' for kubeadm's default.
         missing_plugin: the source's network plugin, if the twin has flannel instead.
+        source_nodes: the most 'controlPlanes' and 'workers' that a twin can have without a node
+            that its source lacks. An unknown number is left out.
+        has_direct_endpoint: whether the source's nodes use only one of several API servers.
         addresses: {address in the source: the placeholder that replaces it, or ''}.
         host_digests: a digest of each address in the source. A saved twin has only these.
         contents: the text of each copied file, by its path on control planes.
@@ -67,11 +71,32 @@ class Imported(Frozen):
     unread: tuple[str, ...] = Field(default=(), strict=False)
     corefile: str = ""
     missing_plugin: str = Field(default="", alias="missingPlugin")
+    source_nodes: dict[str, int] = Field(default_factory=dict, alias="sourceNodes")
+    has_direct_endpoint: bool = Field(default=False, alias="directEndpoint")
     addresses: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     host_digests: tuple[str, ...] = Field(default=(), strict=False, exclude=True, repr=False)
     contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     unchanged: str = Field(default="", exclude=True, repr=False)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _migrate_shape(cls, stored: Any) -> Any:
+        """Add the source's shape to a kept twin of 0.10.0, which has it only in `changes`."""
+        if not isinstance(stored, dict) or stored.keys() & {"sourceNodes", "source_nodes"}:
+            return stored
+        changes = "\n".join(map(str, stored.get("changes", ())))
+        counts = {}
+        for role, key in (("control planes", "controlPlanes"), ("workers", "workers")):
+            line = re.search(rf"(?m)^{role}: the twin has \d+ instead of (\d+)$", changes)
+            if line:
+                counts[key] = int(line[1])
+        is_direct = "but your nodes reach the API at one" in changes
+        shape = {
+            "sourceNodes": counts,
+            "directEndpoint": is_direct and "controlPlanes" not in counts,
+        }
+        return {**stored, **shape} if counts or is_direct else stored
 
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:

@@ -47,6 +47,19 @@ _ERROR_PATTERNS = {
     OPERATION: "client's operation",
     NO_POD: "no pod is ready",
 }
+# An error with which the API has responded, as a probe and as kubectl report it.
+_API_ERROR = re.compile(r"Error from server|returned (400|403|422|500|507): ")
+# Such an error may still come from slowness: something has not started, come back or caught up.
+_PASSING_ERROR = re.compile(
+    r"time ?out|timed out|deadline|leader|unavailable|too ?many|shutting down|not ready|canceled"
+    r"|EOF|connection|not ?found|conflict|unable to handle|has prevented|Internal error occurred",
+    re.IGNORECASE,
+)
+
+
+def is_refusal(error: str) -> bool:
+    """Return whether the API has refused something for a reason that more cores would not end."""
+    return bool(_API_ERROR.search(error)) and not _PASSING_ERROR.search(error)
 
 
 def kind_of(sample: Sample) -> str:
@@ -60,6 +73,8 @@ def kind_of(sample: Sample) -> str:
     http_error = re.fullmatch(r"returned (?P<status>\d+)", stored_words.modernize(sample.detail))
     if http_error:
         return http_error["status"]
+    if is_refusal(sample.detail):
+        return WRONG
     grpc_error = re.fullmatch(r"gRPC status (?P<status>\d+)", sample.detail)
     if grpc_error:
         return f"grpc-{grpc_error['status']}"

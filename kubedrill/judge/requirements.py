@@ -51,7 +51,7 @@ EXPECTATION = "expectation"
 # The usual interval between two requests of a probe, in seconds. It is longer only if the host
 # cannot sustain that rate.
 USUAL_INTERVAL_SECONDS = 0.1
-# The excuse for a limit that was met only because the fault missed the Service.
+# In stored runs: the excuse for a limit that was met only because the fault missed the Service.
 NOT_HIT_EXCUSE = "the drill hit none of its pods"
 
 

@@ -108,12 +108,12 @@ def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
     return Timers(
         manager=_read_election(flags[CONTROLLER_MANAGER], leases.get(CONTROLLER_MANAGER)),
         scheduler=_read_election(flags[SCHEDULER], leases.get(SCHEDULER)),
-        etcd_timeout=_parse_seconds(etcd_timeout, "ms") or defaults.etcd_timeout,
+        etcd_timeout=parse_seconds(etcd_timeout, "ms") or defaults.etcd_timeout,
         # A kubelet renews its Lease after a quarter of the Lease's duration.
         heartbeat=_read_lease_seconds(node_lease) / 4 or defaults.heartbeat,
-        node_grace=_parse_seconds(node_grace) or defaults.node_grace,
-        node_monitor=_parse_seconds(node_monitor) or defaults.node_monitor,
-        toleration=_parse_seconds(toleration),
+        node_grace=parse_seconds(node_grace) or defaults.node_grace,
+        node_monitor=parse_seconds(node_monitor) or defaults.node_monitor,
+        toleration=parse_seconds(toleration),
     )
 
 
@@ -146,8 +146,8 @@ def _list_if_allowed(api: Kube, path: str, **query: Any) -> list[dict[str, Any]]
 
 def _read_election(flags: Mapping[str, Any], lease: Mapping[str, Any] | None) -> Election:
     duration_flag = flags.get("leader-elect-lease-duration")
-    duration = _parse_seconds(duration_flag) or _read_lease_seconds(lease)
-    retry = _parse_seconds(flags.get("leader-elect-retry-period"))
+    duration = parse_seconds(duration_flag) or _read_lease_seconds(lease)
+    retry = parse_seconds(flags.get("leader-elect-retry-period"))
     return Election(duration or Election.lease, retry or Election.retry)
 
 
@@ -155,7 +155,7 @@ def _read_lease_seconds(lease: Mapping[str, Any] | None) -> float:
     return float(lease["spec"].get("leaseDurationSeconds") or 0) if lease else 0
 
 
-def _parse_seconds(value: object, unit: str = "s") -> float:
+def parse_seconds(value: object, unit: str = "s") -> float:
     """Convert a duration such as '1m30s', or a bare number in `unit`, to seconds; 0 for None.
 
     A list holds the values of a repeated flag, of which the last one wins.

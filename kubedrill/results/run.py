@@ -195,30 +195,59 @@ class Requirement:
         return "lane" in self.rule
 
 
+# judge/findings/omissions.py explains the kinds that may be exempt. Of the others, 'harm' is known
+# to hurt production, 'connection' was blocked, 'record' could not be read, 'limit' is some nodes
+# of a role that a runbook's `--limit` left out, and 'sourced' is a file that a script did not get.
 OmissionKind = Literal[
-    "edit", "unread", "connection", "setting", "node-traffic", "record", "limit", "sourced"
+    "added-nodes",
+    "binaries",
+    "chosen",
+    "connection",
+    "edit",
+    "file",
+    "harm",
+    "limit",
+    "load-balancer",
+    "node-traffic",
+    "packages",
+    "plugin",
+    "pod-traffic",
+    "procedure",
+    "record",
+    "roles",
+    "setting",
+    "sourced",
+    "timers",
+    "unread",
+    "unread-kubelets",
+    "untested",
+    "version",
 ]
 
 
 @dataclass(frozen=True)
 class RunOmission:
-    """Something that a run has left out or blocked.
+    """Something that a run has added, left out, skipped, shortened or could not read.
 
     Args:
-        kind: 'edit' is a hand edit of the source that the twin lacks, and that an upgrade drops.
-            'unread' is a part of the source with such edits that could not be read. 'setting' is
-            any other difference from the user's cluster or file. 'connection' is one that the
-            firewall blocked, and 'node-traffic' one of the nodes' own beside a runbook.
-            'record' is a node's record of the runbook's work that could not be read. 'limit' is
-            some of the nodes of one role, which the runbook's `--limit` left out. 'sourced' is a
-            file that a script has tried to source, and did not get.
-        name: how `--accept` names it; '' if no claim can rest on it.
-        text: what was left out or blocked, as a clause.
+        name: how `--accept` names it; '' if its kind bears on no claim.
+        text: what it is, as a clause.
+        exemption: in a finished run, why it does not bear on the verdict; '' if it does.
     """
 
     kind: OmissionKind
     name: str
     text: str
+    exemption: str = ""
+
+
+@dataclass(frozen=True)
+class Expectation:
+    """A call of `Lab.expect` in a drill's own code. `seconds` is None if the state never came."""
+
+    what: str
+    within: float
+    seconds: float | None
 
 
 @dataclass(frozen=True)
@@ -482,6 +511,7 @@ class DrillRecord:
         readings: the figures that the drill has measured itself.
         placement: by watched Service and node, the number of ready pods before the first fault.
         tasks: the tasks of the user's runbook.
+        is_users: whether the user has written the drill.
     """
 
     summary: str = ""
@@ -489,6 +519,8 @@ class DrillRecord:
     placement: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     tasks: tuple[Phase, ...] = ()
     omissions: tuple[RunOmission, ...] = ()
+    expectations: tuple[Expectation, ...] = ()
+    is_users: bool = False
 
 
 @dataclass(frozen=True)

@@ -69,6 +69,8 @@ _ATTRIBUTES = {
     "plugin": "software.plugin",
     "omissions": "recorded.omissions",
     "is_cluster_temporary": "invocation.is_cluster_temporary",
+    "expectations": "recorded.expectations",
+    "is_users": "recorded.is_users",
 }
 # Keys that are left out if they are empty.
 _OPTIONAL_KEYS = {
@@ -94,6 +96,8 @@ _OPTIONAL_KEYS = {
     "plugin",
     "omissions",
     "is_cluster_temporary",
+    "expectations",
+    "is_users",
 }
 # The keys that every release has written, and without which no run can be shown.
 _REQUIRED_TYPES: Mapping[str, type | tuple[type, ...]] = {

@@ -76,6 +76,7 @@ class RunbookFiles:
         named: for each path in a playbook's arguments, as the user wrote it, the path here.
         sourced: the copied files that a script sources.
         missing: a sentence for each file that a script sources, and may not get.
+        unknown_sources: those of them for which only a run can tell.
     """
 
     directory: Path
@@ -86,6 +87,7 @@ class RunbookFiles:
     named: dict[str, str] = field(default_factory=dict)
     sourced: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
+    unknown_sources: list[str] = field(default_factory=list)
 
     def locate(self, path: str = ".", below: str = ansible_call.FILES_DIR) -> str:
         """Return where a path lies once `pack(below)` is unpacked.
@@ -274,10 +276,12 @@ class _FileReader:
         for source in sourced_files.find(file, text, variables, self._main):
             command = f"{self._to_path(file)}:{source.line} sources"
             if source.path is None:
-                files.missing.append(
+                sentence = (
                     f"{command} {source.written}, a path that only a run can tell; "
                     f"the script gets that file if it is in {self._main.parent}"
                 )
+                files.missing.append(sentence)
+                files.unknown_sources.append(sentence)
                 continue
             if not source.is_portable:
                 if str(source.path) not in _SYSTEM_FILES:

@@ -62,11 +62,16 @@ UserKnownHostsFile /dev/null
 LogLevel ERROR
 """
 # Bash sources this through BASH_ENV, and then logs each line of the user's script as a task.
-# Passing "$_" as the last argument preserves the value of $_.
+# Passing "$_" as the last argument preserves the value of $_. A missing command is logged, too,
+# since the script may discard its error.
 _BASH_TRACE_SCRIPT = f"""\
 unset BASH_ENV; set -T
 _kubedrill() {{ printf '%s\\ttask\\t%s\\t\\n' "$EPOCHREALTIME" "$1" >>{HOME}/tasks || true; }}
 trap '_kubedrill "${{BASH_SOURCE##*/}}:$LINENO" "$_"' DEBUG
+command_not_found_handle() {{
+    echo "${{BASH_SOURCE[1]}}: line $BASH_LINENO: $1: command not found" | tee -a {HOME}/missing >&2
+    return 127
+}}
 """
 # Limits on the runbook's output: the lines shown per poll, and the bytes kept at the end.
 _MAX_LINES = 2000
@@ -193,6 +198,7 @@ class JumpHost:
         start = loaded.files.locate()
         texts = {
             **loaded.texts,
+            f"{HOME}/missing": "",
             f"{HOME}/trace.sh": _BASH_TRACE_SCRIPT,
             f"{HOME}/run.sh": f"set -e\n{reset}\ncd {shlex.quote(start)}\n{call}\n",
         }

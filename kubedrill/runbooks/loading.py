@@ -87,7 +87,12 @@ def load(
         users=files.list_users(runbook),
         notes=notes,
         warnings=[*files.missing, *_require_checked(planned_work, checked_work)],
-        omissions=[RunOmission("setting", "", sentence) for sentence in files.missing],
+        omissions=[
+            RunOmission("file", "", sentence)
+            if sentence in files.unknown_sources
+            else RunOmission("sourced", "sourced", sentence)
+            for sentence in files.missing
+        ],
     )
 
 

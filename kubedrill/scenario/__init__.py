@@ -79,6 +79,18 @@ class Scenario:
         """The fewest workers that an existing cluster may have."""
         return self.chosen_workers if self.any_role else self.spec("drill").workers
 
+    def for_config(self, config: Path) -> Scenario:
+        """Return the drill for a cluster that mirrors `--config`, without its shorter timers.
+
+        A twin also has its own nodes. With a file, the drill decides these.
+        """
+        if config.is_dir():
+            return self.without_preferred_settings()
+        prefers = tuple(key for key in self.prefers if key not in COUNTS)
+        return replace(
+            replace(self, prefers=prefers).without_preferred_settings(), prefers=self.prefers
+        )
+
     def without_preferred_settings(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
         needs = {key: value for key, value in self.needs.items() if key not in self.prefers}
@@ -95,7 +107,7 @@ class Scenario:
         """
         if config is None:
             return parse(pairs)
-        needs = self.without_preferred_settings().needs
+        needs = self.for_config(config).needs
         pod_nodes = self.pod_nodes if self.any_role else None
         return read_file(config, needs, say, read_pairs(pairs), pod_nodes=pod_nodes)
 
@@ -132,8 +144,21 @@ class Scenario:
         """Return the conflicts between the user's settings and the drill's needs."""
         reasons = []
         for key in sorted(settings.keys() & self.needs.keys()):
-            reasons += self._list_conflicts_in(key, settings)
+            conflicts = self._list_conflicts_in(key, settings)
+            source_count = settings.get("imported", {}).get("sourceNodes", {}).get(key)
+            if conflicts and source_count == settings[key]:
+                conflicts = [self._describe_small_source(key, settings)]
+            reasons += conflicts
         return reasons
+
+    def _describe_small_source(self, key: str, settings: Mapping[str, Any]) -> str:
+        source = settings["imported"]["like"]
+        problem = f"needs more workers that take pods than {source} has"
+        if key == "controlPlanes":
+            problem = f"needs {self.needs[key]} control planes, but {source} has {settings[key]}"
+            if settings[key] == 1:
+                problem += ", so its API cannot survive the loss of that node"
+        return f"{problem}; to test a larger cluster, add --setting {key}={self.needs[key]}"
 
     def _list_conflicts_in(self, key: str, settings: Mapping[str, Any]) -> list[str]:
         """Return the conflict in one setting that both the user and the drill name, if any."""

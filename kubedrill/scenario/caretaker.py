@@ -31,6 +31,7 @@ from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
+from kubedrill.scenario.controllers import dns_placement
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.safeguards import other_runs
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
@@ -127,6 +128,7 @@ class Caretaker:
         self._own_namespaces = [name for name in _NAMESPACES if name not in user_namespaces]
         terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
         self._clear_leftovers(lab, terminating)
+        dns_placement.spread(lab)
         nodes = filter_by_role(self.cluster.nodes, "control-plane", "worker")
         parallel.each(lambda node: _delete_stale_conntrack_entries(node, self.console), nodes)
         if manifest.NAMESPACE in self._own_namespaces:

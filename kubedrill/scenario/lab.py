@@ -8,6 +8,7 @@ requirements (`require_*`).
 from __future__ import annotations
 
 import contextlib
+import inspect
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
@@ -26,6 +27,7 @@ from kubedrill.judge import recoveries
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.findings import omissions
 from kubedrill.judge.findings.flaws import FLAWS_KIND
+from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, Doubt, RequestLimit
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.judge.verdict import Inconclusive, Unmet
@@ -41,18 +43,20 @@ from kubedrill.providers.base import names as names
 from kubedrill.results.blocked import BlockedTarget
 from kubedrill.results.run import (
     DrillFigure,
+    Expectation,
     FaultSpan,
+    OmissionKind,
     Phase,
     ProbeFigures,
     Requirement,
     Restored,
     RunOmission,
 )
-from kubedrill.scenario import workload
+from kubedrill.scenario import timeouts, workload
 from kubedrill.scenario.checks import baseline, trust
 from kubedrill.scenario.checks import dns as dns_check
 from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.lab_parts import excusing, fault_block
+from kubedrill.scenario.lab_parts import excusing, fault_block, returning
 from kubedrill.scenario.lab_parts.waiter import Waiter
 from kubedrill.scenario.moments import HEARTBEAT_SECONDS, Moments
 from kubedrill.scenario.output.narrator import Narrator, describe_target
@@ -87,9 +91,11 @@ class Lab:
         excuses: missed time limits for which the host may be at fault. Their requirements are
             undecided.
         slow: whether the user has asked for slow drills.
+        only_measures: whether the run has no limits but the user's.
         readings: further figures for the result's table.
         spans: when each fault was in place.
         tasks: the tasks of the user's runbook, for the report's timeline.
+        omissions: at the end of the run, each is judged by the run's `claims`.
     """
 
     namespace = workload.NAMESPACE
@@ -121,6 +127,9 @@ class Lab:
         self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""
         self.has_verified = False
+        self.only_measures = False
+        self.is_dns_moving = False
+        self.expectations: list[Expectation] = []
         self.readings: list[DrillFigure] = []
         self.rollbacks = Rollbacks(self)
         self.controllers = ControllerDemands()
@@ -128,6 +137,7 @@ class Lab:
         self.spans: list[FaultSpan] = []
         self.tasks: list[Phase] = []
         self.omissions: list[RunOmission] = []
+        self.claims: set[DrillClaim] = set()
         # None until a firewall's record has been read.
         self.blocked_targets: list[BlockedTarget] | None = None
         self.accepted_omissions: Sequence[str] = ()
@@ -216,6 +226,8 @@ class Lab:
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
         secret_objects.register(objects)
+        if any(item.get("kind") == "NetworkPolicy" for item in objects):
+            self.claims.add(DrillClaim.POD_NETWORK)
         slowdown = self.cluster.slowdown
         tuned_objects = [workload.tune_for_slow_nodes(item, slowdown) for item in objects]
         manifest = workload.manifest(*tuned_objects)
@@ -270,10 +282,20 @@ class Lab:
         self.facts[name] = str(value)
 
     def note(self, text: str) -> None:
-        """Add a line to the event log that the verdict repeats, such as what the run left out."""
+        """Add a line to the event log that the verdict repeats: a fact of the result."""
         if text not in self.notes:
             self.notes.append(text)
             self._narrator.detail(text)
+
+    def omit(self, text: str, name: str = "", kind: OmissionKind = "untested") -> None:
+        """Record what the run has added, left out, skipped or shortened.
+
+        That prevents a pass, unless its kind is exempt, or the user gives `--accept NAME`.
+        """
+        omission = RunOmission(kind, name or kind, text)
+        self.omissions.append(omission)
+        if omissions.explain_exemption(omission, set(DrillClaim)):
+            self.note(text)
 
     @old_parameters(found="chosen")
     def target(self, chosen: Target) -> Target:
@@ -364,7 +386,12 @@ class Lab:
         self._narrator.enter("baseline")
         self.from_now()
         with self.quietly():
+            if self.is_dns_moving:
+                baseline.await_coredns(self)
             baseline.await_cluster(self, self.cluster)
+        if self.probe_limits.hello_linger_seconds:
+            # No request may fail, but any end of a pod of CoreDNS can cost a lookup.
+            self.monitor.hello_address = baseline.read_hello_address(self)
         pod_node = self._choose_pod_node(inside)
         has_probe_pod = pod_node != ""
         self._start_sampling(pod_node, every, seconds)
@@ -489,7 +516,18 @@ class Lab:
                 was overloaded. Before any fault, the wait ends early if the API refuses the awaited
                 pods.
         """
-        return self._waiter.expect(what, read, check, within, predicted, every)
+        began_at = self.now()
+        # The report has a row for each call of a drill's own.
+        frame = inspect.currentframe()
+        caller = frame.f_back.f_globals.get("__name__", "") if frame and frame.f_back else ""
+        record = [] if caller.startswith("kubedrill.") else self.expectations
+        try:
+            state = self._waiter.expect(what, read, check, within, predicted, every)
+        except (Unmet, Inconclusive):
+            record.append(Expectation(what, within, None))
+            raise
+        record.append(Expectation(what, within, round(self.now() - began_at, 2)))
+        return state
 
     def _adapt_cause(self, cause: KubedrillError) -> KubedrillError:
         """Return why pods are missing, with advice that suits this kind of cluster."""
@@ -547,17 +585,28 @@ class Lab:
         kinds = (rules.CLUSTER_INTACT, FLAWS_KIND)
         return any(item.kind in kinds and not item.ok for item in self.requirements)
 
+    @property
+    def has_default_limits(self) -> bool:
+        """Whether probes are judged without being named. A rehearsal judges its own rows."""
+        return not (self.only_measures or self.services.has_table or self.services.is_rehearsal)
+
     def verify(self) -> None:
-        """Stop sampling, and begin to check requirements.
+        """Wait until all probes work again, stop sampling, and begin to check requirements.
 
         Call this once all faults are undone and all is settled.
         """
+        began_at = self.now()
+        down_probes: Sequence[str] = ()
         if not self.is_judged_broken:
-            self.monitor.await_proven_recoveries()
+            down_probes = self.monitor.await_proven_recoveries()
+        # While a fault is in place, probes are meant to stay down.
+        must_return = bool(down_probes) and self.has_default_limits and self._journal.is_empty()
+        down_probes = returning.await_probes(self, down_probes) if must_return else ()
         self._narrator.enter("verify")
         self.monitor.stop()
         self.monitor.complete(tries_once=self.is_judged_broken)
         self.has_verified = True
+        returning.require_probes(self, down_probes, began_at)
         # Check the user's pods now, since the drill may restore a checkpoint next.
         self.services.watched.detect_hits(self.api)
 
@@ -712,7 +761,8 @@ class Lab:
                 self.expect_quietly(read, check, within=within)
         except TimedOut as error:
             requirement = Requirement(text, "; ".join(error.evidence), False)
-            self.add_requirement(requirement, [(began_at, self.now())])
+            may_be_slowness = timeouts.ran_out_of_time(error)
+            self.add_requirement(requirement, [(began_at, self.now())] if may_be_slowness else ())
             return False
         self.require(text, True, f"after {self.now() - self._waiter.timed_from:.1f} s")
         return True
@@ -738,7 +788,10 @@ class Lab:
             moments: the (start, end) of each delay. By default, the whole run counts.
             at_most: the seconds that each delay was allowed to take.
         """
-        return excusing.for_delays(self.host_load(), moments or [(0.0, self.now())], at_most)
+        delays = moments or [(0.0, self.now())]
+        excuse = excusing.for_delays(self.host_load(), delays, at_most)
+        is_refused = bool(excuse and moments) and excusing.end_in_refusals(delays, self.monitor)
+        return None if is_refused else excuse
 
     @old_parameters(one="requirement")
     def add_requirement(

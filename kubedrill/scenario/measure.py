@@ -51,6 +51,7 @@ def measurement(seconds: float) -> Scenario:
 
 def _measure(lab: Lab, seconds: float) -> None:
     """Deploy `hello`, sample for some seconds, and report the outages."""
+    lab.only_measures = True
     lab.apply(workload.deployment("hello", replicas=2), workload.service("hello"))
     workload.await_hello(lab, replicas=2, within=300, every=1)
     try:

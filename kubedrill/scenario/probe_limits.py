@@ -8,7 +8,8 @@ from typing import NamedTuple, Protocol
 
 from kubedrill._renamed import OldName
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.judge import causes, failures, limits, recovery_limits, requirements
+from kubedrill.judge import causes, dns_outages, failures, limits, recovery_limits, requirements
+from kubedrill.judge.dns_outages import DNS_PROBE
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
 from kubedrill.judge.load import HostLoad
 from kubedrill.judge.measurement import from_stored
@@ -78,6 +79,8 @@ class ProbeLimits:
         # How long the pods of `hello` keep serving after an eviction. Only drills that do nothing
         # worse than evict these pods set it.
         self.hello_linger_seconds = 0.0
+        # The nodes' grace period, if it was shortened for the drill.
+        self.short_grace: float | None = None
 
     def pop_user_limit(self, probe: str, kind: str, default: float) -> float:
         """Remove the user's limits of one kind on a probe, and return the strictest, or `default`.
@@ -162,10 +165,20 @@ class ProbeLimits:
         history = lab.monitor.recorder.read()
         outages = lab.figures(probe.name).windows
         explanations += causes.explain(probe, outages, history)
+        if self._needs_names(probe):
+            explanations += dns_outages.explain(lab.figures(DNS_PROBE).windows, history)
         explanations += self.explanations_by_probe.get(probe.name, [])
         if failures.calls_api(probe):
             explanations += self.api_explanations
         return explanations
+
+    def _needs_names(self, probe: ProbeInfo) -> bool:
+        """Return whether a probe's requests depend on CoreDNS, whose lookups were sampled."""
+        monitor = self._lab.monitor
+        is_by_address = probe.name == POD_SERVICE_PROBE and bool(monitor.hello_address)
+        is_from_pod = probe.name in monitor.list_pod_probe_names()
+        is_by_name = is_from_pod and probe.kind in ("service", "dns") and not is_by_address
+        return is_by_name and DNS_PROBE in monitor.samples()
 
     def preview_recovery(self, probe: str, at_most: float, *, of_undo: bool) -> limits.LimitResult:
         """Judge a probe's recovery from the newest fault while sampling goes on. Record nothing.

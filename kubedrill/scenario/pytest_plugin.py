@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -197,13 +198,18 @@ class DrillItem(pytest.Item):
 
     def _run_on(self, cluster: Cluster) -> tuple[Run, Path]:
         """Run the drill on a cluster that kubedrill created. Return the run and its directory."""
-        from kubedrill.scenario import runner
+        from kubedrill.scenario import runner, settings
         from kubedrill.scenario.safeguards import consent
+        from kubedrill.twin.running import shape
 
         # Skip the cleanup if the cluster is deleted right after this drill anyway.
         is_only_use = len(self.session.items) == 1 and self.pool.will_remove(cluster)
         may_destroy = self.request.has_typed_name or self.pool.has_created(cluster)
         drill = self.drill if may_destroy else consent.with_consent_check(self.drill)
+        # Who sets a twin's nodes or endpoint asks about another cluster than its source.
+        keys = [settings.split_key(pair)[0] for pair in self.settings]
+        requested = shape.list_requested(keys, has_endpoint=bool(self.endpoint))
+        watching = self.request.watching
         try:
             return runner.run(
                 drill,
@@ -211,7 +217,7 @@ class DrillItem(pytest.Item):
                 self.pool.console,
                 slow=self.request.slow,
                 parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
-                watching=self.request.watching,
+                watching=replace(watching, accepted=(*watching.accepted, *requested)),
                 entry=self.request.entry,
                 summary=self.shows_result,
                 is_cluster_temporary=self.pool.will_remove(cluster),

@@ -109,13 +109,13 @@ def read_file(
         pod_nodes: as for the decorator `scenario`.
     """
     chosen = dict(chosen or {})
-    counts = {key: needs[key] for key in ("controlPlanes", "workers")}
+    # A drill that only prefers a number has no need of it.
+    counts = {"controlPlanes": needs.get("controlPlanes", 1), "workers": needs.get("workers", 2)}
     left_out = {"name"}
     if file.is_dir():
         counts = twin_settings.enlarge(
             twin_directory.read(file),
             chosen,
-            counts["controlPlanes"],
             counts["workers"] if pod_nodes is None else pod_nodes,
             any_role=pod_nodes is not None,
         )

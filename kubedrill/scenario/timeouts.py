@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, TimedOut
+from kubedrill.judge import failures
 from kubedrill.kube import client
 
 # How kubectl, etcdctl, curl and the API say that their own time limit has passed.
@@ -17,7 +18,7 @@ def ran_out_of_time(error: BaseException | None) -> bool:
     """Return whether an error is merely a timeout."""
     # A polling wait has expired. Its cause is the error of its last attempt, if there was one.
     if isinstance(error, TimedOut):
-        return not _is_permanent(error.__cause__)
+        return not (_is_permanent(error.__cause__) or failures.is_refusal(error.last_seen))
     if isinstance(error, CommandFailed):
         # A command has no exit status if kubedrill has ended it at its time limit.
         was_ended_at_limit = error.status is None

@@ -84,7 +84,9 @@ class FakeMonitor:
         self.missing: dict[str, str] = {}
         self.inside: list[str] = []
         self.own_services: list[Any] = []
+        self.hello_address = ""
         self.stops = 0
+        self.down: list[str] = []
         self.silent: set[str] = set()
         self.dead: set[str] = set()
         self.gaps: tuple[tuple[float, float], ...] = ()
@@ -119,8 +121,18 @@ class FakeMonitor:
     def complete(self, *, tries_once: bool = False) -> None:
         assert self.stops
 
-    def await_proven_recoveries(self) -> None:
+    def await_proven_recoveries(self) -> list[str]:
         """All samples are there already."""
+        return self.list_down_probes()
+
+    def list_down_probes(self) -> list[str]:
+        return self.down
+
+    def list_pod_probe_names(self) -> list[str]:
+        return self.pod_probes
+
+    def samples_so_far(self, name: str) -> Sequence[Sample]:
+        return self.samples()[name]
 
     def explain_missing_requests(self, name: str) -> str:
         return self.missing.get(name, "")

@@ -80,7 +80,7 @@ def check(
             endpoint.check(variant.endpoint, drills, all_drills, variant.settings, config)
     drill = series.widen(drills[0])
     if config:
-        drill = drill.without_preferred_settings()
+        drill = drill.for_config(config)
     for variant in series.variants:
         settings = drill.read_settings(config, variant.settings)
         reasons = drill.conflicts(settings)

@@ -1,10 +1,11 @@
-"""Decide which omissions of a run bear on its verdict."""
+"""Decide which omissions of a run bear on its verdict: all, unless `_EXEMPTIONS` says why not."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 from enum import Enum
+from typing import NamedTuple
 
 from kubedrill.config.value_types import did_you_mean
 from kubedrill.judge.requirements import mark_undecided
@@ -15,36 +16,66 @@ OMISSION_KIND = "omission"
 
 
 class DrillClaim(Enum):
-    """What a pass would tell the user about production."""
+    """What a pass would tell the user about production. It follows from what a run does."""
 
-    KEEPS_SETTINGS = "the upgrade keeps every setting of the source"
-    RUNBOOK_HAS_WORKED = "the runbook does all its work"
-    PREPARATION_HAS_WORKED = "the preparation does all its work"
+    CONTROL_PLANE = "the API outlasts a fault of the control plane"
+    POD_NETWORK = "the network plugin does its work"
+    UPGRADE = "the upgrade works, and keeps every setting"
 
 
-# The omissions on which a claim rests. True if the omission refutes the claim, and False if it only
-# leaves it open. All others stay notes.
-_REFUTES: dict[tuple[DrillClaim, OmissionKind], bool] = {
-    (DrillClaim.KEEPS_SETTINGS, "edit"): True,
-    (DrillClaim.KEEPS_SETTINGS, "unread"): False,
-    (DrillClaim.RUNBOOK_HAS_WORKED, "connection"): False,
-    (DrillClaim.RUNBOOK_HAS_WORKED, "record"): False,
-    (DrillClaim.RUNBOOK_HAS_WORKED, "limit"): False,
-    (DrillClaim.RUNBOOK_HAS_WORKED, "sourced"): False,
-    (DrillClaim.PREPARATION_HAS_WORKED, "connection"): False,
+class _Exemption(NamedTuple):
+    """Why a kind of omission does not matter, and the one claim for which it does."""
+
+    reason: str
+    but_for: DrillClaim | None = None
+
+
+_EXEMPTIONS: dict[OmissionKind, _Exemption] = {
+    # What a twin, or a cluster from a file of kubeadm, lacks.
+    "setting": _Exemption(
+        "it concerns production's servers, secrets, hardware or size, and no fault goes through it"
+    ),
+    "edit": _Exemption("the same holds for a hand edit that the twin lacks", DrillClaim.UPGRADE),
+    "unread-kubelets": _Exemption("their ConfigMap has the timers", DrillClaim.UPGRADE),
+    "version": _Exemption("versions fail over alike, and the verdict says so", DrillClaim.UPGRADE),
+    "plugin": _Exemption("Kubernetes moves pods alike with any plugin", DrillClaim.POD_NETWORK),
+    "load-balancer": _Exemption("it acts only if an API server fails", DrillClaim.CONTROL_PLANE),
+    # What the firewall has blocked.
+    "pod-traffic": _Exemption("an application that meets its limits has not needed it"),
+    "node-traffic": _Exemption("no step of the runbook has sent it"),
+    # What a runbook does not get.
+    "file": _Exemption("a step that needs it fails, or is an omission of its own"),
+    "packages": _Exemption("clients feel the drains, restarts and reboots, which are real"),
+    "binaries": _Exemption("the components are restarted all the same"),
+    "roles": _Exemption("the runbook leaves these nodes out in production, too"),
+    # What a drill does differently.
+    "timers": _Exemption("the drill's limits follow its timers, and yours follow production's"),
+    "procedure": _Exemption("the verdict is on the drill's own procedure"),
+    "chosen": _Exemption("the verdict names only what was asked for"),
 }
+# These kinds do not leave a claim open, but refute it.
+_HARMS: tuple[OmissionKind, ...] = ("edit", "harm")
 
 
-def list_requirements(claim: DrillClaim, omissions: Iterable[RunOmission]) -> list[Requirement]:
-    """Return a missed or undecided requirement for each omission on which a claim rests."""
+def explain_exemption(omission: RunOmission, claims: Collection[DrillClaim]) -> str:
+    """Return why an omission does not bear on a run with these claims; '' if it does."""
+    exemption = _EXEMPTIONS.get(omission.kind)
+    return exemption.reason if exemption and exemption.but_for not in claims else ""
+
+
+def list_requirements(
+    omissions: Iterable[RunOmission], claims: Collection[DrillClaim]
+) -> list[Requirement]:
+    """Return a missed or undecided requirement for each omission that bears on the verdict."""
     requirements = []
-    for omission in omissions:
-        refutes = _REFUTES.get((claim, omission.kind))
-        if refutes is None:
+    for omission in dict.fromkeys(omissions):
+        if explain_exemption(omission, claims):
             continue
+        is_harm = omission.kind in _HARMS
+        text = f"{'harm' if is_harm else 'not tested'}: {omission.name}"
         rule = {"kind": OMISSION_KIND, "omission": omission.kind, "name": omission.name}
-        requirement = Requirement(claim.value, omission.text, False, rule, proven=refutes)
-        requirements.append(requirement if refutes else mark_undecided(requirement, ""))
+        requirement = Requirement(text, omission.text, False, rule, proven=is_harm)
+        requirements.append(requirement if is_harm else mark_undecided(requirement, ""))
     return requirements
 
 

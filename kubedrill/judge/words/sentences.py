@@ -22,7 +22,15 @@ from kubedrill.results.run import Requirement, Run
 
 def headline(run: Run) -> str:
     """Return the verdict and its sentence: 'FAILED: default/web was down for 4.5 s ...'."""
-    return f"{run.verdict.upper()}: {describe_verdict(run)}"
+    return f"{name_verdict(run)}: {describe_verdict(run)}"
+
+
+def name_verdict(run: Run) -> str:
+    """Return the word of the verdict. A measurement without a limit has passed nothing."""
+    has_limit = any(item.is_on_probe for item in run.requirements)
+    if run.drill == notes.MEASURE_DRILL and run.verdict == "passed" and not has_limit:
+        return "MEASURED"
+    return run.verdict.upper()
 
 
 def describe_verdict(run: Run) -> str:

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill.judge import failures, outages, windows
+from kubedrill.judge import dns_outages, failures, outages, windows
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report.summary import on_purpose
 from kubedrill.report.summary.model import NextStep
@@ -39,13 +39,9 @@ class CauseAndCure:
 _DRAIN_FIRST = NextStep(
     "drain each node before it goes down, one at a time, and without --disable-eviction"
 )
-_DNS_WAS_DOWN = CauseAndCure(
-    "pods call it by name, and DNS lookups failed at the same times",
-    NextStep(
-        "look for CoreDNS in the report's events. It needs a drain before its node goes down, a "
-        "PodDisruptionBudget if both pods share a node, and a controller manager that leads: "
-        "wait for that after a control plane has rebooted"
-    ),
+_KEEP_DNS_UP = NextStep(
+    "spread the pods of CoreDNS, give them a PodDisruptionBudget, and drain a node before it goes "
+    "down; after a control plane has rebooted, wait until a controller manager leads"
 )
 
 
@@ -62,15 +58,15 @@ def explain(
     failed = outages.select_failed(samples_in_window)
     pods = [pod for pod in history.pods if probe in pod.probes]
     has_runbook = "runbook" in run.facts
-    if has_runbook and probe == "pod-service" and _has_dns_failed_with(run, failed):
-        return _DNS_WAS_DOWN
+    # The judge may have found a cause already, such as the loss of etcd's quorum.
+    explanation = missed.found.get("explanation", "")
+    if explanation in _list_dns_causes(run, history):
+        return CauseAndCure(explanation, _KEEP_DNS_UP)
     cause = _blame_pods(run, pods, failed, history) if failed else ""
     if cause:
         counts = Counter(map(failures.kind_of, failed))
         step = _DRAIN_FIRST if has_runbook and _lacked_a_drain(pods, failed, history) else None
         return CauseAndCure(f"{cause} ({failures.describe(counts)})", step)
-    # The judge may have found a cause already, such as the loss of etcd's quorum.
-    explanation = missed.found.get("explanation")
     if explanation:
         return CauseAndCure(explanation)
     if failed and probe in _LOAD_BALANCED_PROBES:
@@ -110,13 +106,10 @@ def _list_cluster_flags(run: Run) -> Sequence[str]:
     return ()
 
 
-def _has_dns_failed_with(run: Run, failed: Sequence[Sample]) -> bool:
-    """Return whether each of some failed requests overlaps an outage of DNS."""
-    dns_outages = [
-        window for figures in run.figures if figures.lane == "pod-dns" for window in figures.windows
-    ]
-    times = [(sample.start, sample.end) for sample in failed]
-    return bool(times) and all(windows.overlap(dns_outages, [time]) for time in times)
+def _list_dns_causes(run: Run, history: ClusterHistory) -> list[str]:
+    lookups = next((item for item in run.figures if item.lane == dns_outages.DNS_PROBE), None)
+    explanations = dns_outages.explain(lookups.windows, history) if lookups else []
+    return [explanation.reason for explanation in explanations]
 
 
 def _lacked_a_drain(

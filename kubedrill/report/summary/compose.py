@@ -57,6 +57,7 @@ def summarize(run: Run, context: RunContext) -> RunSummary:
 
     return RunSummary(
         verdict=run.verdict,
+        word=sentences.name_verdict(run),
         sentence=shorten(sentence),
         details=tuple(map(shorten, _list_details(run))),
         causes=tuple(map(shorten, all_causes)),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from textwrap import shorten
 
 from kubedrill.judge import outages
 from kubedrill.judge.limit_words import milliseconds
@@ -13,12 +14,13 @@ from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report.summary.model import LimitRow, Mark
 from kubedrill.report.summary.on_purpose import IntendedOutage
 from kubedrill.results.old_requirements import read_found
-from kubedrill.results.run import ProbeFigures, Requirement, Run, find_longest_window
+from kubedrill.results.run import Expectation, ProbeFigures, Requirement, Run, find_longest_window
 
 _MARKS: dict[str, Mark] = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
 _OUTAGE = "longest outage"
 _RECOVERY = "time to recover"
 _FAILED = "failed requests"
+_MAX_WIDTH = 30
 
 
 def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None:
@@ -47,9 +49,28 @@ def build_requirement_row(run: Run, requirement: Requirement) -> LimitRow | None
             # A full `share_used` keeps this row from being dropped when the table is shortened.
             return LimitRow(mark, "writes lost", lost, "0", share_used=1)
     # The verdict's sentence tells an `Unmet`, which has no name of its own.
-    if requirement.ok or requirement.kind == EXPECTATION:
+    if requirement.kind == EXPECTATION:
         return None
-    return LimitRow(mark, requirement.text)
+    # A requirement without a kind comes from `Lab.require`.
+    if run.recorded.is_users and not requirement.kind:
+        return LimitRow(
+            mark, requirement.text, shorten(requirement.measured, _MAX_WIDTH, placeholder="...")
+        )
+    return None if requirement.ok else LimitRow(mark, requirement.text)
+
+
+def build_expectation_row(run: Run, expectation: Expectation) -> LimitRow:
+    allowed = f"{expectation.within:g} s"
+    if expectation.seconds is None:
+        mark: Mark = "FAIL" if run.verdict == "failed" else "undecided"
+        return LimitRow(mark, expectation.what, "never", allowed)
+    return LimitRow("PASS", expectation.what, words.format_seconds(expectation.seconds), allowed)
+
+
+def build_failed_probe_row(run: Run, figures: ProbeFigures) -> LimitRow:
+    """Return the one row of a probe that has lost requests, and has no other row."""
+    outage = build_unlimited_rows(run, figures)[0]
+    return replace(outage, name=f"{outage.name} ({figures.bad} of {figures.samples} failed)")
 
 
 def build_unlimited_rows(run: Run, figures: ProbeFigures) -> list[LimitRow]:

@@ -14,10 +14,10 @@ from kubedrill.judge.words import notes
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report.summary import limit_rows, on_purpose
 from kubedrill.report.summary.model import LimitGroup, LimitRow
-from kubedrill.results.run import FaultSpan, ProbeFigures, Requirement, Run
+from kubedrill.results.run import USER_PROBE_PREFIX, FaultSpan, ProbeFigures, Requirement, Run
 
 WHOLE_RUN = "the whole run"
-# The maximum number of titles and rows in the table, so that a summary fits into 15 lines.
+# Beyond this number of titles and rows, those of met limits without a failed request are dropped.
 _MAX_LINES = 10
 # A title names up to this many nodes. Beyond that, it gives only their number.
 _MAX_NAMED_TARGETS = 2
@@ -69,7 +69,9 @@ def arrange(run: Run) -> tuple[list[LimitGroup], int]:
     """
     entries = [entry for entry in _list_entries(run) if not _is_shown_elsewhere(run, entry)]
     entries = [entry for entry in entries if not _repeats_another(entry, entries)]
-    entries = _shorten(entries)
+    if not run.recorded.is_users:
+        entries = _shorten(run, entries)
+    entries += _list_failed_probes(run, entries)
     shown = [entry.requirement for entry in entries]
     met = [item for item in run.requirements if item.ok and not _has_own_table(run, item)]
     return _group_by_period(entries), sum(item not in shown for item in met)
@@ -99,7 +101,12 @@ def _rank(row: LimitRow) -> tuple[int, bool]:
 
 def _list_entries(run: Run) -> list[_Entry]:
     """Return all entries, each with a label that is the same in each run."""
-    entries = [*_list_judged(run), *_list_unlimited(run), *_list_intended(run)]
+    entries = [
+        *_list_expected(run),
+        *_list_judged(run),
+        *_list_unlimited(run),
+        *_list_intended(run),
+    ]
     labelled = []
     for entry in entries:
         # Remove node numbers, because a fault may hit a different node in each run.
@@ -107,6 +114,27 @@ def _list_entries(run: Run) -> list[_Entry]:
         label += f", {entry.period.label}" if entry.period.label else ""
         labelled.append(replace(entry, row=replace(entry.row, label=label)))
     return labelled
+
+
+def _list_expected(run: Run) -> Iterator[_Entry]:
+    for expectation in run.recorded.expectations:
+        row = limit_rows.build_expectation_row(run, expectation)
+        yield _Entry(_Period(WHOLE_RUN, "", math.inf), row)
+
+
+def _list_failed_probes(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
+    """Return an entry for each probe that has lost requests, and is in none of `entries`."""
+    shown_probes = {entry.row.probe for entry in entries}
+    shown_probes |= {
+        item.rule.get("lane", "") for item in run.requirements if _has_own_table(run, item)
+    }
+    failed = []
+    for figures in run.figures:
+        is_rehearsed = run.is_rehearsal and figures.lane.startswith(USER_PROBE_PREFIX)
+        if figures.has_failed_requests and figures.lane not in shown_probes and not is_rehearsed:
+            row = limit_rows.build_failed_probe_row(run, figures)
+            failed.append(_Entry(_Period(WHOLE_RUN, "", math.inf), row))
+    return failed
 
 
 def _list_judged(run: Run) -> Iterator[_Entry]:
@@ -255,11 +283,13 @@ def _rank_outage(entry: _Entry) -> tuple[tuple[int, bool], int]:
     return _rank(entry.row), _OUTAGE_KINDS.index(entry.kind)
 
 
-def _shorten(entries: Sequence[_Entry]) -> list[_Entry]:
+def _shorten(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
     """Drop passed rows until the table fits, those furthest from their limit first.
 
-    Rows of the user's Services are never dropped, and do not count toward the size.
+    Rows of the user's Services are never dropped, and do not count toward the size. Nor is the last
+    row of a probe that has lost requests.
     """
+    failed_probes = {figures.lane for figures in run.figures if figures.has_failed_requests}
     kept = list(entries)
     dispensable = [
         entry for entry in kept if entry.row.mark == "PASS" and not entry.row.is_user_service
@@ -269,5 +299,7 @@ def _shorten(entries: Sequence[_Entry]) -> list[_Entry]:
         titles = {other.period for other in drill_rows}
         if len(drill_rows) + len(titles) <= _MAX_LINES:
             break
-        kept.remove(entry)
+        is_last = sum(other.row.probe == entry.row.probe for other in kept) == 1
+        if not (is_last and entry.row.probe in failed_probes):
+            kept.remove(entry)
     return kept

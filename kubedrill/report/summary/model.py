@@ -82,6 +82,7 @@ class RunSummary:
     """The summary of a run.
 
     Args:
+        word: the verdict as the headline names it.
         sentence: the reason for the verdict.
         details: further lines of the verdict, such as evidence, and other missed requirements.
         groups: the table of limits.
@@ -91,6 +92,7 @@ class RunSummary:
     """
 
     verdict: Verdict
+    word: str
     sentence: str
     details: tuple[str, ...]
     causes: tuple[str, ...]
@@ -106,7 +108,7 @@ class RunSummary:
     @property
     def headline(self) -> str:
         """The verdict and its sentence."""
-        return f"{self.verdict.upper()}: {self.sentence}"
+        return f"{self.word}: {self.sentence}"
 
     @property
     def rows(self) -> list[LimitRow]:

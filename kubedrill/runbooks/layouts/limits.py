@@ -31,7 +31,7 @@ def list_omissions(
     selected_roles = {node.role for node in nodes if node.name in within_limit}
     if any(node.role in selected_roles for node in left_out):
         return [RunOmission("limit", _NAME, f"{text}, so a run on all nodes is not tested")]
-    return [RunOmission("setting", "", f"{text}; the verdict is for a run on the other nodes")]
+    return [RunOmission("roles", "", f"{text}; the verdict is for a run on the other nodes")]
 
 
 def describe(omission: RunOmission) -> str:

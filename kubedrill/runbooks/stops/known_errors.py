@@ -47,6 +47,9 @@ class _MissingThing:
     before: str
     supply: str
 
+    def describe(self, name: str) -> str:
+        return f"the {self.kind} {name}" if name else f"a {self.kind}"
+
 
 _MISSING_THINGS = (
     _MissingThing(
@@ -124,6 +127,17 @@ def find_lack(output: str) -> str:
         if re.search(pattern, output):
             return lack
     return ""
+
+
+def list_missing(output: str, context: StopContext) -> list[tuple[str, str]]:
+    """Return each thing that some step lacked here: its name for `--accept`, and in words."""
+    missing = {}
+    for line in output.splitlines():
+        found = _match_missing_thing(line, context)
+        if found:
+            thing, name = found
+            missing[f"missing:{name or thing.kind.split()[0]}"] = thing.describe(name)
+    return list(missing.items())
 
 
 def find_excuse(output: str) -> str:
@@ -324,15 +338,21 @@ def _find_missing_object(step: FailedStep, context: StopContext) -> StopCause | 
 
 
 def _find_missing_thing(step: FailedStep, context: StopContext) -> StopCause | None:
+    found = _match_missing_thing(step.error, context)
+    if not found:
+        return None
+    thing, name = found
+    cure = (
+        "if your servers have it, add --prepare FILE, "
+        f"with a playbook or script that {thing.supply}"
+    )
+    return StopCause(StopSide.TEST_CLUSTER, f"{thing.describe(name)} is missing", cure)
+
+
+def _match_missing_thing(text: str, context: StopContext) -> tuple[_MissingThing, str] | None:
+    """Return what an error says is missing, with its name if a report may show that."""
     for thing in _MISSING_THINGS:
-        match = next(filter(None, (re.search(error, step.error) for error in thing.errors)), None)
-        if not match:
-            continue
-        name = _disclose(match[1] if match.groups() else "", thing.before, context)
-        subject = f"the {thing.kind} {name}" if name else f"a {thing.kind}"
-        cure = (
-            "if your servers have it, add --prepare FILE, "
-            f"with a playbook or script that {thing.supply}"
-        )
-        return StopCause(StopSide.TEST_CLUSTER, f"{subject} is missing", cure)
+        match = next(filter(None, (re.search(error, text) for error in thing.errors)), None)
+        if match:
+            return thing, _disclose(match[1] if match.groups() else "", thing.before, context)
     return None

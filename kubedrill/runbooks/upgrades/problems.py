@@ -192,7 +192,7 @@ def _describe_missing_restart(state: str, moment: str, nodes: Sequence[str]) -> 
 
 
 def describe_early_kubelets(nodes: Sequence[UpgradedNode], log: TaskLog) -> str:
-    """Warn of kubelets that were installed while their API servers were older; '' if none was."""
+    """Describe kubelets that were installed while their API servers were older; '' if none was."""
     control_planes = {node.address: node for node in nodes if node.role == "control-plane"}
     early = [node for node in nodes if _was_installed_early(node, control_planes)]
     if not early:

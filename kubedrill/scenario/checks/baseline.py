@@ -49,6 +49,25 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
         )
 
 
+def await_coredns(lab: Observer) -> None:
+    """Wait until a pod of CoreDNS has been replaced. The end of the old one can cost a lookup."""
+    lab.expect(
+        "CoreDNS is spread",
+        lambda: lab.api.pods("kube-system", "k8s-app=kube-dns"),
+        lambda pods: (all(pod.ready and not pod.deleting for pod in pods), "a pod is moving"),
+        within=90,
+    )
+
+
+def read_hello_address(lab: Observer) -> str:
+    """Return the ClusterIP of the drill's Service; '' if there is none."""
+    services = lab.read(lambda: lab.api.items(f"/api/v1/namespaces/{lab.namespace}/services"))
+    for service in services:
+        if service["metadata"]["name"] == dns.SERVICE:
+            return str(service["spec"].get("clusterIP", ""))
+    return ""
+
+
 def await_probe_pods(lab: Observer) -> None:
     """Wait until the probe pods have started, or were rejected."""
 

@@ -252,7 +252,8 @@ class FailoverCheck:
             if link:
                 self._lab.monitor.use_connection(probe, link)
             else:
-                self._lab.note(f"{PROBES[probe]} may have used another server when {title}")
+                text = f"{PROBES[probe]} may have used another server when {title}"
+                self._lab.omit(text, "open-connections")
         self._lab.hold(1)
 
     def _await_one_holder(self) -> bool:

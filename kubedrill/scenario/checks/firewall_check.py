@@ -24,7 +24,7 @@ def record(lab: Lab, purpose: Purpose) -> None:
         lab.note(f"what the firewall has blocked could not be read: {error.what}")
     for target in lab.blocked_targets:
         lab.omissions.append(
-            RunOmission("connection", str(target), f"the firewall blocked {target}")
+            RunOmission("pod-traffic", str(target), f"the firewall blocked {target}")
         )
     if lab.blocked_targets:
         lab.note(blocked_targets.describe(lab.blocked_targets))

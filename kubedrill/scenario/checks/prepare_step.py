@@ -10,9 +10,8 @@ import contextlib
 from dataclasses import replace
 
 from kubedrill.errors import TimedOut
-from kubedrill.judge.findings import flaws, omissions
+from kubedrill.judge.findings import flaws
 from kubedrill.judge.findings.flaws import Flaw
-from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.results.run import RunOmission
 from kubedrill.runbooks import loading, manifests, work
@@ -107,8 +106,6 @@ def _judge_connections(lab: Lab, step: RunbookSession) -> Flaw | None:
         if target in lab.accepted_omissions
     ]
     lab.omissions += accepted
-    for requirement in omissions.list_requirements(DrillClaim.PREPARATION_HAS_WORKED, accepted):
-        lab.add_requirement(requirement)
     others = [target for target in targets if target not in lab.accepted_omissions]
     if not others:
         return None

@@ -83,7 +83,8 @@ def say_own_toleration(lab: Lab, timers: Timers, seconds: float) -> None:
     """Add a note if the drill's pods tolerate a dead node for other than the default time."""
     if seconds != timers.toleration:
         other_pods = f"other pods stay for {timers.toleration:g} s, unless they say otherwise"
-        lab.note(f"the drill's pods tolerate a dead node for {seconds:g} s; {other_pods}")
+        text = f"the drill's pods tolerate a dead node for {seconds:g} s; {other_pods}"
+        lab.omit(text, kind="timers")
 
 
 def silent(lab: Lab) -> Callable[[float], CheckResult]:
@@ -285,9 +286,10 @@ def require_quorum(lab: Lab) -> None:
 def note_help_of_balancer(lab: Lab) -> None:
     """Note that the drill took API servers out of the load balancer, as kubeadm would not."""
     if len(lab.control_planes()) > 1:
-        lab.note(
+        lab.omit(
             "the drill took each API server out of the load balancer before its restart; "
-            "kubeadm does not"
+            "kubeadm does not",
+            kind="procedure",
         )
 
 

@@ -170,7 +170,7 @@ class RestoreCheck:
             f"{self._session.name} restored the snapshot, "
             f"and the cluster worked again after {took:.0f} s"
         )
-        self._warn_of_lower_revision()
+        self._require_higher_revision()
 
     def _record_what_is_left(self) -> None:
         """Say in which state a runbook has broken off. No wait could lead to a verdict."""
@@ -350,14 +350,14 @@ class RestoreCheck:
             traces.append(RestoreTrace(node.name, directory, moment))
         return traces
 
-    def _warn_of_lower_revision(self) -> None:
+    def _require_higher_revision(self) -> None:
         # The old revision counts as compacted only if the restore has bumped the revision.
         if not members.is_compacted(self._etcd_nodes[0], self._old_revision):
-            self._lab.note(
-                "warning: the restore lowered etcd's revision, "
-                "so any client that was not restarted may keep stale "
-                f"data; {problems.BUMP_REVISION_ADVICE}"
+            harm = (
+                "the restore lowered etcd's revision, so any client that was not restarted "
+                f"may keep stale data; {problems.BUMP_REVISION_ADVICE}"
             )
+            self._lab.omit(harm, "lower-revision", "harm")
 
     def _note_removed_commands(self) -> None:
         commands, version = self._read_removed_commands()

@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.judge import outages, quorum
 from kubedrill.judge import requirements as rules
+from kubedrill.judge.dns_outages import DNS_PROBE
 from kubedrill.judge.findings import flaws
 from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.judge.limits import DOWNTIME
@@ -22,6 +23,7 @@ from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import checks
 from kubedrill.kube.components import etcd
 from kubedrill.kube.namespaces import PROBE_APP_NAME
+from kubedrill.kube.snapshots import EventSnapshot
 from kubedrill.probes import manifest
 from kubedrill.results.run import Requirement, Window
 from kubedrill.runbooks import evidence, work
@@ -34,6 +36,8 @@ from kubedrill.scenario.checks import prepare_step, recovery, wholeness
 from kubedrill.scenario.checks.runbook_session import RunbookSession
 from kubedrill.scenario.checks.upgrade_check import UpgradeCheck
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.probe_limits import POD_SERVICE_PROBE
+from kubedrill.scenario.user_services.default_limits import DNS_OUTAGE_SECONDS
 from kubedrill.system import live_line
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
@@ -67,6 +71,10 @@ class RunbookCheck:
         self._upgrade: UpgradeCheck | None = None
         self._certificates: dict[str, set[str]] = {}
         self._pods_before: set[str] = set()
+        # The nodes that took pods before the runbook, and those that it has drained or rebooted.
+        self._pod_nodes: set[str] = set()
+        self._disturbed_nodes: set[str] = set()
+        self._began_timestamp = 0.0
         # Phrases for what the runbook has changed, such as 'rebooted 3 nodes'.
         self._changes: list[str] = []
         # When each harm began, as (earliest, latest) in seconds of the run.
@@ -104,11 +112,14 @@ class RunbookCheck:
             node.name: wholeness.read_certificates(node) for node in session.servers
         }
         self._pods_before = self._list_pods()
+        self._pod_nodes = {node.name for node in lab.pod_nodes()}
         if session.offer:
             self._upgrade = UpgradeCheck(lab, session, session.offer)
 
     def run_runbook(self) -> None:
+        began_at = self._lab.now()
         self._session.run()
+        self._began_timestamp = self._session.start_timestamp + began_at
 
     def await_whole_cluster(self) -> None:
         """Wait for the cluster to recover by itself, and require that no damage is left."""
@@ -204,6 +215,15 @@ class RunbookCheck:
         lab = self._lab
         limits = lab.probe_limits
         probes_of_user = [probe for probe, _, _ in limits.user_limits]
+        # The defaults are judged here, so that the result can tell when their harm began.
+        defaults = {DNS_PROBE: DNS_OUTAGE_SECONDS} if lab.monitor.hello_address else {}
+        for service in lab.monitor.own_services:
+            if service.probe_name not in probes_of_user:
+                defaults[service.probe_name] = 0
+        seconds = {
+            **seconds,
+            **{name: limit for name, limit in defaults.items() if name not in seconds},
+        }
         for probe in dict.fromkeys([*seconds, *probes_of_user]):
             user_limit_kinds = [kind for name, kind, _ in limits.user_limits if name == probe]
             is_limited_by_user = DOWNTIME in user_limit_kinds
@@ -221,7 +241,8 @@ class RunbookCheck:
         lab = self._lab
         monitor = lab.monitor
         requirement = lab.requirements[-1]
-        if requirement.ok or requirement.proven or probe not in monitor.list_pod_probe_names():
+        is_by_name = probe in monitor.list_pod_probe_names() and probe != POD_SERVICE_PROBE
+        if requirement.ok or requirement.proven or not is_by_name:
             return
         senders = {
             node: history
@@ -246,6 +267,7 @@ class RunbookCheck:
         """Keep a runbook from passing if it missed hosts, changed nothing, or upgraded wrongly."""
         session = self._session
         session.flag_unknown_groups()
+        self._require_pods_hit()
         if self._upgrade:
             self._upgrade.require_upgraded(is_healthy=self._is_healthy)
             return
@@ -261,13 +283,35 @@ class RunbookCheck:
                 "or create it with --prepare FILE",
             )
 
+    def _require_pods_hit(self) -> None:
+        """Keep a runbook from passing if it drained or rebooted only nodes without our pods."""
+        lab = self._lab
+        session = self._session
+        if session.has_broken_off or self._disturbed_nodes.isdisjoint(self._pod_nodes):
+            return
+        lab.services.must_be_hit = True
+        if POD_SERVICE_PROBE not in lab.services.list_disturbed_probes():
+            nodes = ", ".join(sorted(self._disturbed_nodes))
+            text = f"the drill's Service had no pod on {nodes}, which the runbook took out of use"
+            lab.omit(text, f"spared:{lab.namespace}/hello")
+
+    def _list_cordoned_during_run(self) -> set[str]:
+        events: Sequence[EventSnapshot] = ()
+        with contextlib.suppress(TimedOut):
+            events = self._lab.read(self._lab.api.events, within=0)
+        return {
+            event.subject.removeprefix("Node ")
+            for event in events
+            if event.reason == "NodeNotSchedulable" and event.at >= self._began_timestamp
+        }
+
     def sum_up(self) -> None:
         """Say what the runbook did, and during which task the harm began."""
         lab = self._lab
         session = self._session
         session.note_skipped_parts()
         if not session.offer and session.has_used_apt():
-            lab.note("no package was really changed: apt has no sources here")
+            lab.omit("no package was really changed: apt has no sources here", kind="packages")
         if self._harm_windows:
             first_harm = min(self._harm_windows)
             down_nodes = evidence.list_down_together(session.histories, first_harm)
@@ -368,6 +412,7 @@ class RunbookCheck:
             restarted.update(history.restarted)
         if restarted:
             self._changes.insert(0, f"restarted {', '.join(sorted(restarted))}")
-        rebooted = sum(bool(history.reboots) for history in histories.values())
+        rebooted = {node for node, history in histories.items() if history.reboots}
         if rebooted:
-            self._changes.insert(0, f"rebooted {several(rebooted, 'node')}")
+            self._changes.insert(0, f"rebooted {several(len(rebooted), 'node')}")
+        self._disturbed_nodes = rebooted | self._list_cordoned_during_run()

@@ -11,9 +11,8 @@ from typing import TypeVar
 from kubedrill.clusters.health import logs
 from kubedrill.config import reach
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.judge.findings import flaws, omissions
+from kubedrill.judge.findings import flaws
 from kubedrill.judge.findings.flaws import Flaw
-from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 from kubedrill.results.run import FaultSpan, RunOmission
@@ -111,6 +110,7 @@ class RunbookSession:
         self.output = ""
         self._work: list[Work] = []
         self._has_package_tasks = False
+        self._missing_commands: list[str] = []
         # By node, and for the jump host: the targets from which the firewall has kept the runbook.
         self._blocked: dict[str, list[str]] = {}
         # By node: the targets of all other traffic that the firewall has blocked.
@@ -211,9 +211,10 @@ class RunbookSession:
         )
         lab.fact("upgrade", f"from {upgrade.old} to {upgrade.new}")
         if unchanged_components:
-            lab.note(
+            lab.omit(
                 f"{' and '.join(unchanged_components)} kept the same binaries: "
-                "these nodes lack the official images"
+                "these nodes lack the official images",
+                kind="binaries",
             )
 
     def _note_preparation(self, loaded: LoadedRunbook) -> None:
@@ -225,11 +226,12 @@ class RunbookSession:
                 lab.note(note)
         left_out = [f"{path} ({why})" for path, why in self._files.left_out.items()]
         if left_out:
-            lab.note(f"left out of the runbook's directory: {join_first_items(left_out)}")
+            text = f"left out of the runbook's directory: {join_first_items(left_out)}"
+            lab.omit(text, kind="file")
         for note in loaded.notes:
             lab.note(printable(note))
         for omission in loaded.omissions:
-            lab.note(printable(omission.text))
+            lab.omit(printable(omission.text), omission.name, omission.kind)
 
     def create_preparation(self) -> RunbookSession | None:
         """Return a session for `--prepare` that has begun with this one; None without that flag."""
@@ -245,7 +247,8 @@ class RunbookSession:
         own_files = self._preparation.own_files
         if own_files and own_files.left_out:
             left_out = [f"{path} ({why})" for path, why in own_files.left_out.items()]
-            self._lab.note(f"left out of the preparation's directory: {join_first_items(left_out)}")
+            text = f"left out of the preparation's directory: {join_first_items(left_out)}"
+            self._lab.omit(text, kind="file")
         return session
 
     def end(self) -> None:
@@ -288,6 +291,7 @@ class RunbookSession:
             self.jump_host.read("tasks"), self.start_timestamp, self.ended_at
         )
         self.output = self.jump_host.read_output()
+        self._missing_commands = self.jump_host.read("missing").splitlines()
         self._work = self.jump_host.list_work()
         self._has_package_tasks = bool(self.jump_host.read("package-tasks"))
         self._lab.tasks = [
@@ -403,18 +407,19 @@ class RunbookSession:
         """
         cause = self._stop
         if isinstance(cause, FailedStep):
-            accepted = list(self._lab.accepted_omissions)
-            context = StopContext(
-                self.runbook,
-                self._files.contents,
-                self.output,
-                self.list_blocked_targets(),
-                accepted,
-                has_inventory=bool(self._loaded and self._loaded.inventory.has_hosts_of_user),
-            )
-            cause = diagnosis.diagnose(cause, context, explain(cause))
+            cause = diagnosis.diagnose(cause, self._build_context(), explain(cause))
         if cause:
             self._lab.add_requirement(diagnosis.build_requirement(self.problem, cause))
+
+    def _build_context(self) -> StopContext:
+        return StopContext(
+            self.runbook,
+            self._files.contents,
+            self.output,
+            self.list_blocked_targets(),
+            list(self._lab.accepted_omissions),
+            has_inventory=bool(self._loaded and self._loaded.inventory.has_hosts_of_user),
+        )
 
     def find_hindrance(self) -> str:
         """Return why the runbook is not to blame for the state that it has left; '' if it is.
@@ -472,14 +477,10 @@ class RunbookSession:
                 lab.spans.append(FaultSpan(name, node, "", start, end if has_ended else None))
         lab.spans.sort(key=lambda span: span.injected)
         self._read_blocked()
-        self._add_omissions(blocked.list_connections(self._blocked))
+        lab.omissions += blocked.list_connections(self._blocked)
         self._note_node_traffic()
         self._note_changed_manifests()
-        self._add_omissions(self._list_unread_records())
-        self._add_omissions(self._loaded.omissions if self._loaded else ())
-        if self._files.missing and sourced_files.has_failed(self.output):
-            text = "the script ran without a file that it sources"
-            self._add_omissions([RunOmission("sourced", "sourced", text)])
+        lab.omissions += self._list_unread_records()
 
     def add_undecided(self, wanted: str, seen: str, next_step: str) -> None:
         """Add an undecided requirement, which keeps the run from passing.
@@ -508,19 +509,24 @@ class RunbookSession:
             )
 
     def note_skipped_parts(self) -> None:
-        """Name the plays without hosts, and the failures that the runbook ignored."""
+        """Record the plays without hosts, and the failed steps after which the runbook went on."""
+        lab = self._lab
         for play in self.log.plays_without_hosts:
-            self._lab.note(f'the play "{play}" had no hosts')
+            lab.omit(f'the play "{play}" had no hosts', kind="roles")
         ignored = [failure for failure in self.log.failures if failure.is_ignored]
         for failure in ignored[:_MAX_NAMED_ITEMS]:
-            self._lab.note(
+            lab.note(
                 f'the task "{failure.task}" failed on {failure.node}, and {self._subject} went on'
             )
-
-    def _add_omissions(self, items: Sequence[RunOmission]) -> None:
-        self._lab.omissions += items
-        for requirement in omissions.list_requirements(DrillClaim.RUNBOOK_HAS_WORKED, items):
-            self._lab.add_requirement(requirement)
+        if self.has_broken_off:  # the stop has its own diagnosis
+            return
+        errors = [failure.full_error for failure in ignored]
+        if not self.runbook.is_playbook:
+            errors += [self.output, *self._missing_commands]
+        if self._files.unknown_sources and sourced_files.has_failed(self.output):
+            lab.omit("the script ran without a file that it sources", "sourced", "sourced")
+        for name, thing in known_errors.list_missing("\n".join(errors), self._build_context()):
+            lab.omit(f"{self._subject} went on without {thing}, which is missing here", name)
 
     def _list_unread_records(self) -> list[RunOmission]:
         return [
@@ -540,8 +546,7 @@ class RunbookSession:
                 sources_by_targets.setdefault(join_first_items(targets), []).append(source)
         for named_targets, sources in sources_by_targets.items():
             text = f"the firewall kept {', '.join(sources)} from: {named_targets}"
-            self._lab.omissions.append(RunOmission("node-traffic", "", text))
-            self._lab.note(text)
+            self._lab.omit(text, kind="node-traffic")
 
     def _note_changed_manifests(self) -> None:
         """List the changes. A runbook may mean them, so none fails the run."""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from kubedrill.config import edits
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.judge.findings import lost_settings
-from kubedrill.judge.findings.omissions import DrillClaim, list_requirements
+from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.judge.requirements import mark_undecided
 from kubedrill.twin.components import comparison, live
 from kubedrill.twin.components.comparison import NodeState
@@ -28,6 +28,9 @@ class SettingsCheck:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
+        lab.claims.add(DrillClaim.UPGRADE)
+        # Whether the source would lose its edits is known only after the upgrade.
+        lab.omissions = [omission for omission in lab.omissions if omission.kind != "edit"]
         self._states_before = self._read_nodes()
         # By a node's short name: its non-default settings before the upgrade.
         self._settings_before = {
@@ -66,11 +69,12 @@ class SettingsCheck:
         kept = lost_settings.require_none(descriptions, compared_count)
 
         dropped = omissions.list_edits(self._find_dropped_in_source(states), spec)
-        untested = [*dropped, *omissions.list_unread(spec)]
-        for requirement in [kept, *list_requirements(DrillClaim.KEEPS_SETTINGS, untested)]:
-            is_excused = bool(excuse) and requirement.state == "not met"
-            undecided = mark_undecided(replace(requirement, proven=False), excuse)
-            self._lab.add_requirement(undecided if is_excused else requirement)
+        if excuse:
+            dropped = [replace(omission, kind="untested") for omission in dropped]
+        self._lab.omissions += dropped
+        if excuse and kept.state == "not met":
+            kept = mark_undecided(replace(kept, proven=False), excuse)
+        self._lab.add_requirement(kept)
         is_twin = bool(spec.imported.like)
         if is_twin and (descriptions or dropped):
             # This note explains how to declare that an edit survives.

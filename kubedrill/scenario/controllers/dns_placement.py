@@ -1,7 +1,7 @@
-"""Report where CoreDNS runs, and move it to the workers before the control plane is killed.
+"""Report where CoreDNS runs, and move it if chance would decide the outcome of a drill.
 
-CoreDNS pods on a control plane die with it, and without an API nothing replaces them. That would
-decide the outcome of a drill that takes the control plane down.
+Both of its pods start on the first node that is Ready, and one fault then hits both. Pods on a
+control plane die with it, and without an API nothing replaces them.
 """
 
 from __future__ import annotations
@@ -39,6 +39,29 @@ def _build_patch_command(affinity: object) -> str:
 
 def _list_dns_pods(lab: Lab) -> Sequence[PodSnapshot]:
     return lab.api.pods("kube-system", "k8s-app=kube-dns")
+
+
+def spread(lab: Lab) -> None:
+    """Replace one pod of CoreDNS if all share a node that a drill may hit, and no rule says so.
+
+    kubeadm's anti-affinity takes the new pod to another node. `baseline` waits for it.
+    """
+    pods = [pod for pod in lab.read(lambda: _list_dns_pods(lab)) if pod.ready and not pod.deleting]
+    nodes = {pod.node for pod in pods}
+    # A drill that takes the only control plane down calls `move_to_workers`.
+    is_safe = nodes == set(names(lab.control_planes()))
+    if len(pods) < 2 or len(nodes) > 1 or is_safe or _has_placement_rules(lab):
+        return
+    lab.fact("CoreDNS was spread", f"all its pods ran on {pods[0].node}")
+    lab.kubectl_retrying(
+        "delete",
+        "pod",
+        "--namespace=kube-system",
+        pods[0].name,
+        "--wait=false",
+        "--ignore-not-found",
+    )
+    lab.is_dns_moving = True
 
 
 def note_place(lab: Lab) -> None:
@@ -89,6 +112,8 @@ def _has_placement_rules(lab: Lab) -> bool:
     """Return whether CoreDNS has a node name, node affinity, or selector other than the OS."""
     path = "/apis/apps/v1/namespaces/kube-system/deployments"
     deployments = lab.read(lambda: lab.api.items(path, fieldSelector="metadata.name=coredns"))
+    if not deployments:  # the user has replaced it
+        return True
     pod_spec = deployments[0]["spec"]["template"]["spec"]
     selectors = pod_spec.get("nodeSelector", {}).keys() - {"kubernetes.io/os"}
     return bool(

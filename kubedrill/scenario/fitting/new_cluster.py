@@ -25,9 +25,7 @@ def combine_settings(
     """
     settings = drill.read_settings(request.config, pairs)
     if request.config:
-        # The cluster must mirror the user's configuration, so drop the settings that the drill
-        # only prefers, such as shorter timers.
-        drill = drill.without_preferred_settings()
+        drill = drill.for_config(request.config)
     drill = runbook_drills.choose_cluster(
         drill, request.runbook, settings, is_new=not request.cluster, has_endpoint=has_endpoint
     )

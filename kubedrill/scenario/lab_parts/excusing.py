@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from kubedrill.judge import failures, outages
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.results.run import (
     Requirement,
 )
 from kubedrill.scenario.sampling.monitor import Monitor
+
+# For so long the API must have refused writes.
+_REFUSAL_SECONDS = 3
 
 
 def for_delays(
@@ -21,6 +25,16 @@ def for_delays(
         excess = end - start - at_most if at_most else None
         excuses.append(load.excuse((start, end), excess))
     return excuses[0] if all(excuses) else None
+
+
+def end_in_refusals(delays: Sequence[tuple[float, float]], monitor: Monitor) -> bool:
+    """Return whether the API was refusing all writes when one of these delays ended."""
+    writes = monitor.samples_so_far("api-write") if "api-write" in monitor.names() else ()
+    for _, end in delays:
+        last_writes = outages.select(writes, (end - _REFUSAL_SECONDS, end))
+        if last_writes and all(failures.is_refusal(write.detail) for write in last_writes):
+            return True
+    return False
 
 
 def mark_if_untested(

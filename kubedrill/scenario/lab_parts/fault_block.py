@@ -11,12 +11,13 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.injection import inject
 from kubedrill.faults.model import Fault
 from kubedrill.faults.undo.journal import Entry, Journal
+from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.providers.base import ClusterNodes
 from kubedrill.results.run import (
     FaultSpan,
 )
 from kubedrill.scenario.output.narrator import Narrator
-from kubedrill.scenario.recording.periods import FaultPeriod
+from kubedrill.scenario.recording.periods import Crash, FaultPeriod
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 from kubedrill.scenario.sampling import fault_effects
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -27,6 +28,7 @@ from kubedrill.system import live_line
 class _BreakingLab(Protocol):
     """The members of `Lab` that this module uses."""
 
+    claims: set[DrillClaim]
     cluster: Cluster
     cluster_nodes: ClusterNodes
     monitor: Monitor
@@ -54,6 +56,8 @@ def in_place(
 ) -> Iterator[FaultPeriod]:
     """Inject faults in order, and undo them after the block, as `Lab.fault` describes."""
     narrator.enter("fault")
+    claims = fault_effects.list_claims(faults, lab.cluster)
+    lab.claims.update(claims)
     period = FaultPeriod(lab.now)
     injections: list[_Injection] = []
     stopped_nodes = fault_effects.list_stopped_nodes(faults, lab.cluster)
@@ -66,12 +70,22 @@ def in_place(
             with polling_often():
                 for fault in faults:
                     injections.append(_inject(lab, fault, undos, journal, narrator))
-            lab.from_now()
+            injected_at = lab.from_now()
             if injections:
                 period.start = injections[0].start
             try:
                 yield period
+                lab.services.require_emptied(fault_effects.list_drained_nodes(faults, lab.cluster))
             finally:
+                if not fault_effects.are_planned(faults):
+                    crash = Crash(
+                        period.start,
+                        injected_at,
+                        lab.now(),
+                        hits_control_plane=DrillClaim.CONTROL_PLANE in claims,
+                        is_aimed_at_service=fault_effects.aim_at_service(faults),
+                    )
+                    lab.services.crashes.append(crash)
                 during_undo.enter_context(polling_often())
                 narrator.enter("heal")
                 during_undo.enter_context(live_line.waiting_for("the fault to be undone"))

@@ -150,13 +150,13 @@ class Waiter:
     ) -> Unmet | Inconclusive:
         """Return the exception that ends the drill after a wait of `expect` has timed out."""
         reason = "; ".join([error.what, *error.evidence, *error.todo])
-        excuse = self._lab.excuse([(began_at, self._lab.now())])
+        # An overloaded host explains only slowness, and not an error that kept recurring.
+        may_be_slowness = timeouts.ran_out_of_time(error) or self._lab.cluster.slowdown > 1
+        excuse = self._lab.excuse([(began_at, self._lab.now())]) if may_be_slowness else None
         own_pods_lack_room = bool(self.awaited_workloads) and awaited_pods.lacks_room(reason)
         if not is_before_faults and not excuse and not own_pods_lack_room:
             return Unmet(reason)
-        # An overloaded host explains only slowness, and not an error that kept recurring.
-        valid_excuse = excuse if timeouts.ran_out_of_time(error) else None
-        return Inconclusive(reason, valid_excuse)
+        return Inconclusive(reason, excuse)
 
     def _explain_missing_pods(
         self, began_at: float, is_before_faults: bool

@@ -166,9 +166,10 @@ class RemoteLab(Lab):
         """Tell the user that their pods survive: here, "killing" a node only stops its kubelet."""
         for fault in faults:
             if isinstance(fault, SilenceNode) and self.services.watched.had_pod_on(fault.subject):
-                self.note(
+                text = (
                     f"only the kubelet of {fault.subject} was stopped: your pods there kept running"
                 )
+                self.omit(text, "kubelet-only")
 
     def _require_dispensable(self, node: str) -> None:
         """Raise FaultRefused if the cluster cannot do without a node right now."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 from kubedrill.results.run import Window
 
@@ -26,6 +27,22 @@ class FaultPeriod:
 
     def close(self, undone_at: float) -> None:
         self._undone_at = undone_at
+
+
+class Crash(NamedTuple):
+    """Faults of one block that no operator would plan.
+
+    Args:
+        in_place: when they had all been injected.
+        undo: when their undo began.
+        is_aimed_at_service: whether they stop or slow a Service as a whole.
+    """
+
+    start: float
+    in_place: float
+    undo: float
+    hits_control_plane: bool
+    is_aimed_at_service: bool
 
 
 # None stands for the whole run.

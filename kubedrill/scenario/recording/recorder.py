@@ -13,6 +13,7 @@ from itertools import chain
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.judge import timelines, windows
+from kubedrill.judge.dns_outages import DNS_PROBE
 from kubedrill.kube import namespaces, selectors
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import etcd
@@ -34,6 +35,10 @@ class ServiceSelector:
     probe: str
     namespace: str
     labels: Mapping[str, str]
+
+    @property
+    def is_users(self) -> bool:
+        return self.namespace != namespaces.DRILLS and self.probe != DNS_PROBE
 
     def selects(self, pod: Object) -> bool:
         metadata = pod["metadata"]
@@ -158,10 +163,10 @@ class HistoryRecorder:
 
     def _watch_services(self) -> None:
         services = self.services
-        # A reused watch covers the user's pods, so only the drill's own pods need a new one.
+        # A reused watch covers the user's pods, so only the others need a new one.
         has_reused_watch = bool(self._pod_watches)
         if has_reused_watch:
-            services = [service for service in services if service.namespace == namespaces.DRILLS]
+            services = [service for service in services if not service.is_users]
         if not services:
             return
         # Use a separate client, so that no request of the drill waits for a watch's connection.

@@ -9,6 +9,7 @@ from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import entering
 from kubedrill.faults.errors import FaultRefused, HealFailed
+from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.judge.limits import DOWNTIME
 from kubedrill.judge.requirements import missed_expectation
 from kubedrill.judge.verdict import (
@@ -22,6 +23,7 @@ from kubedrill.scenario import Scenario, discovery, timeouts
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import mistakes
 from kubedrill.scenario.probe_limits import UserLimit
+from kubedrill.scenario.user_services import production_timers
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system.check_results import VacuousCheck
 
@@ -44,7 +46,9 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         UserLimit(limit.probe_name, limit.kind or DOWNTIME, limit.seconds)
         for limit in watching.parse_limits()
     ]
+    lab.probe_limits.short_grace = production_timers.find_short_grace(drill, lab)
     try:
+        _claim_control_plane(drill, lab)
         for service in watching.services:
             lab.add_service(service)
         _reject_false_result(drill.body(lab))
@@ -74,6 +78,16 @@ def _call_body(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         excuse = lab.excuse([_recent_window(lab)]) if timeouts.ran_out_of_time(error) else None
         return _end_inconclusively(lab, Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
+
+
+def _claim_control_plane(drill: Scenario, lab: Lab) -> None:
+    """Record that a drill restarts or stops API servers. End it if production cannot bear that."""
+    if drill.endpoint or not drill.reuse:
+        lab.claims.add(DrillClaim.CONTROL_PLANE)
+    for omission in lab.omissions:
+        is_open = omission.name not in lab.accepted_omissions
+        if drill.endpoint and omission.kind == "load-balancer" and is_open:
+            raise Inconclusive(omission.text)
 
 
 def _check_faults_began(

@@ -11,6 +11,7 @@ from typing import Protocol
 from kubedrill.errors import TimedOut
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
+from kubedrill.judge.findings import omissions
 from kubedrill.judge.verdict import (
     Ending,
     RunDoubt,
@@ -26,7 +27,7 @@ from kubedrill.results.run import (
     RunSoftware,
     Sample,
 )
-from kubedrill.scenario import Scenario, rejudge
+from kubedrill.scenario import Scenario, discovery, rejudge
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import removed_cluster
@@ -69,6 +70,7 @@ def build(
         reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
         for reason in reasons:
             lab.note(f"also: {reason}")
+    is_users = discovery.is_users(drill)
     events = _read_events(lab, clock)
     if events is not None:  # the API responds
         caretaker.register_secrets(lab)
@@ -105,8 +107,13 @@ def build(
             summary=lab.summary,
             readings=tuple(lab.readings),
             tasks=tuple(lab.tasks),
+            expectations=tuple(lab.expectations) if is_users else (),
+            is_users=is_users,
             placement=lab.services.watched.placement,
-            omissions=tuple(dict.fromkeys(lab.omissions)),
+            omissions=tuple(
+                replace(item, exemption=omissions.explain_exemption(item, lab.claims))
+                for item in dict.fromkeys(lab.omissions)
+            ),
         ),
         endpoint=EndpointRecord(
             name=lab.endpoint.swapped.name if lab.endpoint.swapped else "",

@@ -19,9 +19,11 @@ from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks import firewall_check
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling import probe_pod
+from kubedrill.scenario.user_services import default_limits, production_timers
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import live_line
 from kubedrill.terminal.console import Console
+from kubedrill.twin.running import shape
 
 
 def finish(
@@ -66,6 +68,7 @@ def finish(
     )
     doubts += map(RunDoubt.of_pass, unused_flags)
     doubts += firewall_check.list_doubts(lab)
+    _judge_omissions(lab, has_finished=not ending.error)
     return ending, doubts
 
 
@@ -137,17 +140,24 @@ def _excuse_late_recovery(
     return replace(Ending.of(late_recovery), spoils="nothing")
 
 
+def _judge_omissions(lab: Lab, *, has_finished: bool) -> None:
+    for requirement in omissions.list_requirements(lab.omissions, lab.claims):
+        lab.add_requirement(requirement)
+    if has_finished:
+        # `--setting` implies the names of the twin's shape, whether they are needed or not.
+        names = [name for name in lab.accepted_omissions if name not in shape.NAMES]
+        for note in omissions.describe_unused(names, lab.requirements):
+            lab.note(note)
+
+
 def _check_user_flags(
     lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool
 ) -> list[str]:
-    """Check the user's limits from `--within`.
+    """Check the user's limits from `--within`, or else the default ones.
 
     Return a reason for each flag (`--within`, `--target`) that had no effect in this drill.
     """
     lab.services.add_final_notes()
-    if has_finished:
-        for note in omissions.describe_unused(watching.accepted, lab.requirements):
-            lab.note(note)
     doubts = []
     if watching.target and has_finished and not lab.services.watched.was_asked_for_target:
         doubts.append(
@@ -158,4 +168,11 @@ def _check_user_flags(
             lab.services.require_limit(probe, at_most, kind)
         elif expects_samples:
             doubts.append(f"--within {probe} was not checked: this drill has no probe pod")
+    checked = [
+        limit for limit in lab.probe_limits.user_limits if limit.probe in lab.monitor.samples()
+    ]
+    if lab.probe_limits.short_grace and not lab.services.has_table:
+        production_timers.check(lab, checked, lab.probe_limits.short_grace)
+    if lab.has_verified and lab.has_default_limits:
+        default_limits.require(lab)
     return doubts

@@ -81,7 +81,10 @@ class ControllerProbes:
             )
         if _is_binary_too_old(newest_samples):
             lab.monitor.api_servers = []
-            lab.note("the API was not measured from pods: an older kubedrill created this cluster")
+            lab.omit(
+                "the API was not measured from pods: an older kubedrill created this cluster",
+                "pod-api",
+            )
 
     def await_resumed(self, *, predicted: float | None = None) -> None:
         """Wait until all watches with pings report changes again."""

@@ -6,7 +6,7 @@ down.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from types import UnionType
 
 from kubedrill.clusters.cluster import Cluster
@@ -23,14 +23,17 @@ from kubedrill.faults.node.nodes import (
     list_affected_nodes,
 )
 from kubedrill.faults.node.processes import FreezeProcess
-from kubedrill.faults.node.scheduling import Drain
+from kubedrill.faults.node.scheduling import Cordon, Drain, Taint
 from kubedrill.faults.node.vms import KernelPanic, PowerCut
 from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.faults.service_down import ServiceDown
+from kubedrill.judge.findings.omissions import DrillClaim
 from kubedrill.scenario.user_services.watched import WatchedServices
 
 # Faults that stop all pods of their nodes.
 _STOPS_NODE = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPanic | StopDocker
+# Faults that an operator causes on purpose, to empty a node.
+_PLANNED = Drain | Cordon | Taint
 # Faults that let the pods run, but drop or delay their packets.
 _CUTS_NETWORK = Partition | PacketLoss | DropForward | SlowNetwork
 
@@ -45,6 +48,33 @@ def list_emptied_nodes(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
     # A drain with `only` evicts just some pods, so it does not empty its node.
     whole_nodes = [fault for fault in faults if not (isinstance(fault, Drain) and fault.only)]
     return _list_nodes(whole_nodes, _STOPS_NODE | Drain, cluster)
+
+
+def list_drained_nodes(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
+    """Return the nodes from which faults evict all pods."""
+    drains = [fault for fault in faults if isinstance(fault, Drain) and not fault.only]
+    return _list_nodes(drains, Drain, cluster)
+
+
+def are_planned(faults: Iterable[Fault]) -> bool:
+    return all(isinstance(_unwrap(fault), _PLANNED) for fault in faults)
+
+
+def aim_at_service(faults: Iterable[Fault]) -> bool:
+    return any(isinstance(_unwrap(fault), SlowService | ServiceDown) for fault in faults)
+
+
+def list_claims(faults: Sequence[Fault], cluster: Cluster) -> set[DrillClaim]:
+    """Return what a run that passes with these faults says of production."""
+    claims = set()
+    unwrapped = [_unwrap(fault) for fault in faults]
+    beyond_pods = [fault for fault in unwrapped if not isinstance(fault, _PLANNED)]
+    nodes = _list_nodes(beyond_pods, object, cluster)
+    if any(node.name in nodes and node.role == "control-plane" for node in cluster.nodes):
+        claims.add(DrillClaim.CONTROL_PLANE)
+    if any(isinstance(fault, DropForward) for fault in unwrapped):
+        claims.add(DrillClaim.POD_NETWORK)
+    return claims
 
 
 def require_effect(fault: Fault, cluster: Cluster) -> None:
@@ -69,7 +99,7 @@ def record_hits(fault: Fault, cluster: Cluster, watched: WatchedServices) -> Non
         watched.has_drained = True
 
 
-def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> list[str]:
+def _list_nodes(faults: Iterable[Fault], kinds: UnionType | type, cluster: Cluster) -> list[str]:
     """Return the host names of the nodes at which the faults of these types are aimed.
 
     Names of nodes that do not exist are skipped here: the fault itself refuses them.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -76,6 +76,7 @@ class Monitor:
         node_port: port of that Service on all nodes.
         node_port_hosts: the nodes at which that port is called; empty for the default.
         address: the address that a load balancer gave to the pods of `hello`; '' for none.
+        hello_address: the ClusterIP at which the probe pod calls `hello`; '' to call it by name.
         own_services: the user's own services to sample.
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not
             use the API.
@@ -118,6 +119,7 @@ class Monitor:
         self.node_port = workload.NODE_PORT
         self.node_port_hosts: list[str] = []
         self.address = ""
+        self.hello_address = ""
         self.own_services: list[UserService] = []
         self.api_servers: list[str] = []
         self.dense = False
@@ -318,34 +320,48 @@ class Monitor:
         self._samplers[probe.probe_info.name] = sampler
         return sampler
 
-    def await_proven_recoveries(self) -> None:
-        """Keep sampling for a little while if a probe has only just begun to recover."""
+    def await_proven_recoveries(self) -> list[str]:
+        """Keep sampling for a little while if a probe has only just begun to recover.
+
+        Return `list_down_probes` as it was then.
+        """
         if not self._is_sampling:
-            return
+            return []
         # Add time for the requests that are still open.
         needed = (SUCCESSES_NEEDED + 1) * self._interval + 2 * self._timeout
         seconds = min(needed, _MAX_EXTENSION_SECONDS * self._cluster.slowdown)
+        samples: dict[str, list[Sample]] = {}
+
+        def list_unproven() -> list[str]:
+            samples.update(self._read_running_samples())
+            return [name for name in samples if not has_clear_ending(samples[name])]
+
         with (
             suppress(KubedrillError),
             live_line.waiting_for("enough requests to show each recovery"),
         ):
             until(
-                self._list_unproven_recoveries,
-                lambda names: not names,
+                list_unproven,
+                lambda names: (not names, ", ".join(names)),
                 within=seconds,
                 every=1,
                 what="recoveries",
                 clock=self._cluster.clock,
             )
+        return _list_down(samples)
 
-    def _list_unproven_recoveries(self) -> list[str]:
+    def list_down_probes(self) -> list[str]:
+        """Return the running probes that have worked, and whose newest requests have all failed."""
+        return _list_down(self._read_running_samples())
+
+    def _read_running_samples(self) -> dict[str, list[Sample]]:
         running = [name for name in self._samplers if name not in self._ended_at]
         samples = {name: list(self.samples_so_far(name)) for name in running}
         pods = self.read_pod_samples() if self.list_pod_probe_names() else []
         for pod in pods:
             for name, pod_samples in pod.probes.items():
                 samples.setdefault(name, []).extend(pod_samples)
-        return [name for name in samples if not has_clear_ending(samples[name])]
+        return samples
 
     def stop(self) -> None:
         """End all sampling. A second call is harmless."""
@@ -562,7 +578,12 @@ class Monitor:
             probes += api_from_pod.build_probes(self.api_servers, self._run, self._interval)
         domain = self._cluster.spec.domain
         probes += service_probes.pod_probes(
-            self.namespace, self.own_services, self._interval, self._hello_interval(), domain
+            self.namespace,
+            self.own_services,
+            self._interval,
+            self._hello_interval(),
+            domain,
+            self.hello_address,
         )
         return probes
 
@@ -636,6 +657,16 @@ class Monitor:
     own = OldName("own_services")
     unasked = OldName("explain_missing_requests")
     late = MovedMember("kubedrill._compat.old_forms:late")
+
+
+def _list_down(samples_by_probe: Mapping[str, Sequence[Sample]]) -> list[str]:
+    down = []
+    for name, samples in samples_by_probe.items():
+        successes = [sample.outcome == "ok" for sample in outages.sort_by_start(samples)]
+        # A watch without pings is there to show that it stays deaf.
+        if any(successes) and not any(successes[-5:]) and name != api_from_pod.PLAIN_WATCH_PROBE:
+            down.append(name)
+    return down
 
 
 # Released names that have moved to other modules.

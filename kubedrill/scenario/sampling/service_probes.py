@@ -37,18 +37,21 @@ def pod_probes(
     interval: float,
     hello_interval: float = 0,
     domain: str = DOMAIN,
+    hello_address: str = "",
 ) -> list[PodProbe]:
     """Return the probes that pods sample: the Service `hello`, its DNS name, the user's services.
 
     Args:
         hello_interval: the interval for `hello`, if it has one of its own.
+        hello_address: where to call `hello`, instead of at its name.
     """
     hello_interval = hello_interval or interval
     hello = ProbeInfo("pod-service", DISPLAY_NAMES["pod-service"], hello_interval, "service", "new")
     dns = ProbeInfo("pod-dns", DISPLAY_NAMES["pod-dns"], interval, "dns", "new")
     host = f"hello.{namespace}.svc.{domain}"
+    address = f"[{hello_address}]" if ":" in hello_address else hello_address
     return [
-        PodProbe(hello, f"http://{host}/"),
+        PodProbe(hello, f"http://{address or host}/"),
         PodProbe(dns, f"{host}."),
         *(_build_pod_probe(service, interval) for service in services if service.inside),
     ]

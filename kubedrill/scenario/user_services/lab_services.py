@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
@@ -12,16 +12,17 @@ from typing import Protocol
 from kubedrill.config.node_settings import ZONE
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
 from kubedrill.faults.model import Target
-from kubedrill.judge import requirements as rules
+from kubedrill.judge.dns_outages import DNS_PROBE
 from kubedrill.judge.limits import DOWNTIME, MIN_REQUESTS, RECOVERY_TIME, RequestLimit
-from kubedrill.judge.outages import count_failed
+from kubedrill.judge.outages import count_failed, is_within
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import UserService
-from kubedrill.results.run import ProbeFigures, Requirement, Sample
+from kubedrill.results.run import ProbeFigures, Requirement, Sample, Window
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.probe_limits import HELLO_PROBES, ProbeLimits
+from kubedrill.scenario.recording.periods import Crash
 from kubedrill.scenario.recording.recorder import ServiceSelector
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
@@ -46,6 +47,7 @@ class _MeasuringLab(Observer, Protocol):
     """The members of `Lab` that this module uses."""
 
     monitor: Monitor
+    now: Callable[[], float]
     probe_limits: ProbeLimits
     shared: bool
 
@@ -55,9 +57,11 @@ class _MeasuringLab(Observer, Protocol):
 
     def note(self, text: str) -> None: ...
 
+    def omit(self, text: str, name: str) -> None: ...
+
     def say(self, text: str) -> None: ...
 
-    def add_requirement(self, requirement: Requirement) -> None: ...
+    def add_requirement(self, requirement: Requirement, moments: Sequence[Window] = ()) -> None: ...
 
 
 class Services:
@@ -65,6 +69,8 @@ class Services:
 
     Attributes:
         watched: tracks the pods behind the Services.
+        crashes: the faults so far that were not planned.
+        must_be_hit: whether the run has meant to disturb pods without `choose_target_node`.
         untested_reasons: by probe, why the run could not test its limit.
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
         has_table: whether the report has a table that shows which Services were spared. Notes and
@@ -77,6 +83,8 @@ class Services:
         self._lab = lab
         self._diagnoses: dict[str, Diagnosis] = {}
         self.watched = WatchedServices()
+        self.crashes: list[Crash] = []
+        self.must_be_hit = False
         self.untested_reasons: dict[str, str] = {}
         self.target = ""
         self.has_table = False
@@ -147,6 +155,7 @@ class Services:
         The run then has the samples of their whole outage.
         """
         lab = self._lab
+        began_at = lab.now()
         try:
             with live_line.waiting_for("your Services to have all their pods again"):
                 lab.expect_quietly(
@@ -157,7 +166,12 @@ class Services:
         except TimedOut:
             _, incomplete_services = self.watched.check_pods_returned(lab.api)
             subject = incomplete_services or "a Service"
-            lab.note(f"{subject} had fewer ready pods at the end than before")
+            problem = f"{subject} had fewer ready pods at the end than before"
+            if self.has_table:
+                lab.note(problem)
+            else:
+                missed = Requirement("your Services get all their pods back", problem, False)
+                lab.add_requirement(missed, [(began_at, lab.now())])
             return
         # If requests go on failing, the figures say so.
         with (
@@ -169,6 +183,21 @@ class Services:
                 lambda failing: (not failing, ""),
                 within=_REQUESTS_TIMEOUT,
             )
+
+    def require_emptied(self, drained_nodes: Sequence[str]) -> None:
+        """Require that no pod of a watched Service runs on these nodes, which a drain has emptied.
+
+        Whoever switches such a node off loses that pod.
+        """
+        if self.has_table or not drained_nodes:
+            return
+        for service, pod in self.watched.list_pods_on(self._lab.api, drained_nodes):
+            problem = (
+                f"{pod['metadata']['name']} runs on the drained {pod['spec']['nodeName']}: "
+                "it tolerates the taint node.kubernetes.io/unschedulable, or names its node"
+            )
+            text = f"the drain leaves no pod of {service} on its node"
+            self._lab.add_requirement(Requirement(text, problem, False, proven=True))
 
     def add_final_notes(self) -> None:
         """Add the final notes: spared Services, and why a probe never got a good response.
@@ -211,36 +240,48 @@ class Services:
             )
 
     def _note_spared_services(self) -> None:
-        """Add a note for each Service whose pods no fault is known to have hit."""
-        # A Service was not spared if one of its ready pods was seen to terminate, whatever the
-        # cause.
-        disturbed_probes: set[str] = set()
-        for pod in self._lab.monitor.recorder.read().pods:
-            if pod.stopping and pod.ready:
-                disturbed_probes.update(pod.probes)
-        for text in self.watched.describe_spared(
-            only_unknown=self.has_table, disturbed=disturbed_probes
-        ):
-            self._lab.note(text)
+        """Name each Service whose pods no fault is known to have hit.
+
+        If the run has aimed at pods, it has not tested that Service.
+        """
+        has_aimed = self.must_be_hit or self.watched.was_asked_for_target
+        spared = self.watched.describe_spared(
+            only_unknown=self.has_table, disturbed=self.list_disturbed_probes()
+        )
+        for service, text in spared:
+            if has_aimed and not self.has_table:
+                self._lab.omit(text, f"spared:{service}")
+            else:
+                self._lab.note(text)
+
+    def list_disturbed_probes(self) -> set[str]:
+        """Return the probes of whose Services a ready pod was seen to stop, whatever the cause."""
+        history = self._lab.monitor.recorder.read()
+        probes: set[str] = set()
+        for pod in history.pods:
+            downtimes = history.list_node_downtimes(pod.node)
+            was_on_dead_node = any(is_within(start, pod.ready) for start, _ in downtimes)
+            if pod.ready and (pod.stopping or was_on_dead_node):
+                probes.update(pod.probes)
+        return probes
 
     def require_limit(self, probe: str, at_most: float, kind: str = "") -> None:
         """Record the requirement for a limit of `--within`. Call this after `add_final_notes`.
 
-        The requirement is undecided if the probe never got through, or if no fault affected the
-        Service.
-
         Args:
             kind: what is limited, such as RECOVERY_TIME; '' for the longest outage.
         """
-        diagnosis = self._diagnoses.get(probe)
-        if diagnosis and not diagnosis.is_down and not self._has_ever_succeeded(probe):
-            self.untested_reasons[probe] = "the probe never got a good response"
-        elif self.watched.was_missed(probe) and not self._lab.figures(probe).downtime:
-            self.untested_reasons[probe] = rules.NOT_HIT_EXCUSE
+        self.excuse_if_never_reached(probe)
         if kind == RECOVERY_TIME:
             self._lab.probe_limits.require_recovery(probe, at_most)
         else:
             self._lab.probe_limits.require(probe, RequestLimit(kind or DOWNTIME, at_most))
+
+    def excuse_if_never_reached(self, probe: str) -> None:
+        """Make the limits of a probe undecided if it never got through to a Service that is up."""
+        diagnosis = self._diagnoses.get(probe)
+        if diagnosis and not diagnosis.is_down and not self._has_ever_succeeded(probe):
+            self.untested_reasons[probe] = "the probe never got a good response"
 
     def _has_ever_succeeded(self, probe: str) -> bool:
         return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[probe])
@@ -253,12 +294,13 @@ class Services:
     def list_selectors(self) -> list[ServiceSelector]:
         """Return the Services whose pods the run records.
 
-        These are the user's, and also the drill's unless the cluster is shared.
+        These are the user's, and also the drill's and CoreDNS unless the cluster is shared.
         """
         selectors = self.watched.list_selectors()
         if not self._lab.shared:
             for probe in HELLO_PROBES:
                 selectors.append(ServiceSelector(probe, self._lab.namespace, {"app": "hello"}))
+            selectors.append(ServiceSelector(DNS_PROBE, "kube-system", {"k8s-app": "kube-dns"}))
         return selectors
 
     def warn_if_all_pods_hit(self, targets: Sequence[str]) -> None:

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from kubedrill.application.metadata import is_deleting
 from kubedrill.faults.model import Target
 from kubedrill.kube import objects
 from kubedrill.kube.client import ApiUnavailable, Kube
@@ -178,20 +179,26 @@ class WatchedServices:
             nodes[service.name] = [pod["spec"]["nodeName"] for pod in ready_pods]
         return nodes
 
+    def list_pods_on(self, api: Kube, nodes: Collection[str]) -> list[tuple[str, Object]]:
+        """Return the live pods on some nodes with their Services' names, but for DaemonSets."""
+        found = {}
+        for service in self._services.values():
+            if not service.service_object or not service.selector:
+                continue
+            with contextlib.suppress(ApiUnavailable):
+                for pod in list_selected_pods(api, service.service_object):
+                    if pod["spec"].get("nodeName") in nodes and _should_have_left(pod):
+                        found[pod["metadata"]["uid"]] = (service.name, pod)
+        return list(found.values())
+
     def was_hit(self, probe: str) -> bool:
         """Return whether a fault is known to have hit a pod of a probe's Service."""
         return probe in self._services and self._services[probe].is_hit
 
-    def was_missed(self, probe: str) -> bool:
-        """Return whether the drill meant to hit a probe's Service, but hit no Service at all."""
-        were_pods_rechecked = probe in self._services and self._services[probe].were_pods_rechecked
-        is_any_hit = any(service.is_hit for service in self._services.values())
-        return self.was_asked_for_target and were_pods_rechecked and not is_any_hit
-
     def describe_spared(
         self, *, only_unknown: bool = False, disturbed: Collection[str] = ()
-    ) -> list[str]:
-        """Return a sentence for each Service whose pods no fault is known to have hit.
+    ) -> list[tuple[str, str]]:
+        """Return each Service whose pods no fault is known to have hit, with a sentence.
 
         Args:
             only_unknown: describe only the Services for which it is unknown whether they were hit.
@@ -209,10 +216,19 @@ class WatchedServices:
             if were_pods_never_listed or is_unconfirmed:
                 lacks_selector = service.service_object and not service.selector
                 reason = "it has no selector" if lacks_selector else "cannot list pods"
-                sentences.append(f"it is unknown whether a pod of {name} was hit ({reason})")
+                sentences.append(
+                    (name, f"it is unknown whether a pod of {name} was hit ({reason})")
+                )
             elif seems_spared and not only_unknown:
-                sentences.append(f"no pod of {name} was hit (none was stopped, evicted or cut off)")
+                text = f"no pod of {name} was hit (none was stopped, evicted or cut off)"
+                sentences.append((name, text))
         return list(dict.fromkeys(sentences))
+
+
+def _should_have_left(pod: Object) -> bool:
+    owners = {owner["kind"] for owner in pod["metadata"].get("ownerReferences", ())}
+    has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+    return not (is_deleting(pod) or has_ended or owners & {"DaemonSet", "Node"})
 
 
 def _fingerprint(pod: Object) -> tuple[str, int, str]:

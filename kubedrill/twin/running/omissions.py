@@ -4,24 +4,32 @@ from __future__ import annotations
 
 import re
 
-from kubedrill.config import edits
+from kubedrill.config import edits, versions
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.results.run import RunOmission
+from kubedrill.results.run import OmissionKind, RunOmission
+from kubedrill.twin.running import shape
 
-# The parts of a source that can hold hand edits, or tell them from settings: {name: how its line
-# begins}. Saved twins store only the lines, so their beginnings must not change.
-_PARTS_WITH_EDITS = {
-    "static-pods": r"hand edits of the static pods|\S+ of control-plane-\d+, which has no mirror",
-    "kubelets": r"hand edits of \S+ kubelet|the workers, zones, taints and hand edits",
-    "kubeadm-config": r"the ConfigMap kubeadm-config",
-    "kubelet-config": r"the ConfigMap kubelet-config",
+# The parts of a source that can hold hand edits, or tell them from settings: how the line begins,
+# the kind and the name. Saved twins store only the lines, so their beginnings must not change.
+_UNREAD_PARTS: dict[str, tuple[OmissionKind, str]] = {
+    r"hand edits of the static pods": ("unread", "static-pods"),
+    r"\S+ of control-plane-\d+, which has no mirror": ("unread", "static-pods"),
+    r"hand edits of \S+ kubelet": ("unread-kubelets", "kubelets"),
+    r"the workers, zones, taints and hand edits": ("unread", "kubelets"),
+    r"the ConfigMap kubeadm-config": ("unread", "kubeadm-config"),
+    r"the ConfigMap kubelet-config": ("unread", "kubelet-config"),
 }
 
 
 def list_all(spec: ClusterSpec) -> list[RunOmission]:
     imported = spec.imported
-    omissions = [*list_edits(find_untested_edits(spec), spec), *list_unread(spec)]
+    omissions = [
+        *shape.list_additions(spec),
+        *_list_substitutes(spec),
+        *list_edits(find_untested_edits(spec), spec),
+        *map(_describe_unread, imported.unread),
+    ]
     for line in edits.describe_all(_find_lacking(spec, survives=True), spec.node_keys()):
         omissions.append(RunOmission("setting", "", f"left out {line}, which survives an upgrade"))
     for change in imported.changes:
@@ -49,15 +57,24 @@ def list_edits(edits_by_node: dict[str, list[Edit]], spec: ClusterSpec) -> list[
     return omissions
 
 
-def list_unread(spec: ClusterSpec) -> list[RunOmission]:
-    return [_describe_unread(part) for part in spec.imported.unread]
+def _list_substitutes(spec: ClusterSpec) -> list[RunOmission]:
+    imported = spec.imported
+    substitutes = []
+    wanted = imported.kubernetes
+    if wanted and versions.minor_of(wanted) != versions.minor_of(spec.version()):
+        text = f"the cluster has Kubernetes {spec.version()} instead of your {wanted}"
+        substitutes.append(RunOmission("version", "version", text))
+    if imported.missing_plugin:
+        text = f"the twin has flannel instead of your {imported.missing_plugin}"
+        substitutes.append(RunOmission("plugin", "plugin", text))
+    return substitutes
 
 
 def _describe_unread(part: str) -> RunOmission:
     text = f"{edits.NOT_READ}{part}"
-    for name, beginning in _PARTS_WITH_EDITS.items():
+    for beginning, (kind, name) in _UNREAD_PARTS.items():
         if re.match(beginning, part):
-            return RunOmission("unread", f"unread:{name}", text)
+            return RunOmission(kind, f"unread:{name}", text)
     return RunOmission("setting", "", text)
 
 

@@ -52,26 +52,36 @@ def count_nodes(twin: Twin) -> dict[str, int]:
     return {"controlPlanes": odd_count, "workers": len(twin.workers)}
 
 
+def count_source_nodes(twin: Twin) -> dict[str, int]:
+    """Return how many nodes a twin may have, so that it has none that its source lacks."""
+    counts = {"controlPlanes": len(twin.control_planes)}
+    # A twin gets two workers that take any pod if its source has that many.
+    pod_workers = sum(worker.takes_pods for worker in twin.workers)
+    has_further_pod_workers = pod_workers >= 2 or pod_workers == len(twin.workers)
+    if twin.source_workers is not None:
+        further = max(0, twin.source_workers - len(twin.workers)) if has_further_pod_workers else 0
+        counts["workers"] = len(twin.workers) + further
+    return counts
+
+
 def enlarge(
-    twin: Twin, flags: Mapping[str, Any], control_planes: int, pod_nodes: int, *, any_role: bool
+    twin: Twin, flags: Mapping[str, Any], pod_nodes: int, *, any_role: bool
 ) -> dict[str, int]:
-    """Return the twin's numbers of nodes, with only those added that a drill cannot run without.
+    """Return the twin's numbers of nodes, with the source's further workers that a drill needs.
 
     Args:
         flags: the user's settings, whose numbers win.
-        control_planes: how many the twin must have at least.
         pod_nodes: how many nodes must take pods.
         any_role: whether control planes count among these.
     """
-    counts = count_nodes(twin)
-    counts["controlPlanes"] = max(counts["controlPlanes"], control_planes)
-    counts |= _read_chosen_counts(flags)
+    counts = count_nodes(twin) | _read_chosen_counts(flags)
     candidates = list(twin.workers)
     if any_role:
         planes = _assign_nodes("control-plane", twin.control_planes, counts["controlPlanes"])
         candidates += planes.values()
     if "workers" not in flags:
-        counts["workers"] += max(0, pod_nodes - sum(node.takes_pods for node in candidates))
+        wanted = counts["workers"] + max(0, pod_nodes - sum(node.takes_pods for node in candidates))
+        counts["workers"] = min(wanted, count_source_nodes(twin).get("workers", wanted))
     return counts
 
 
@@ -109,6 +119,8 @@ def _combine(
         **kubeadm_settings["imported"],
         "like": twin.source,
         "missingPlugin": twin.plugin if is_plugin_replaced else "",
+        "sourceNodes": count_source_nodes(twin),
+        "directEndpoint": twin.endpoint == "control-plane" and len(twin.control_planes) > 1,
         "unread": twin.unread,
         "changes": changes,
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},

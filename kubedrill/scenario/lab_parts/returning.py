@@ -1,0 +1,46 @@
+"""Wait for the probes that are still down at the end of a drill, and fail if one never returns."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from kubedrill.errors import TimedOut
+from kubedrill.judge import failures, outages
+from kubedrill.results.run import Requirement
+from kubedrill.system import live_line
+
+if TYPE_CHECKING:
+    from kubedrill.scenario.lab import Lab
+
+_TIMEOUT = 90
+# If its last sample is older than this, a probe has stopped sending, and shows nothing.
+_STALE_SECONDS = 5
+
+
+def await_probes(lab: Lab, down_probes: Sequence[str]) -> Sequence[str]:
+    """Return those of the probes that are down even after a wait."""
+    titles = ", ".join(lab.monitor.find_probe(name).title for name in down_probes)
+    with contextlib.suppress(TimedOut), live_line.waiting_for(f"responses to: {titles}"):
+        lab.expect_quietly(
+            lab.monitor.list_down_probes, lambda names: not names, within=_TIMEOUT, every=2
+        )
+    return lab.monitor.await_proven_recoveries()
+
+
+def require_probes(lab: Lab, down_probes: Sequence[str], waited_from: float) -> None:
+    """Record a missed requirement for each of these probes. Call this once sampling has ended."""
+    for name in down_probes:
+        samples = outages.sort_by_start(lab.monitor.samples().get(name, ()))
+        end = lab.figures(name).until if samples else None
+        if end is None or samples[-1].end < end - lab.cluster.limit(_STALE_SECONDS):
+            continue
+        probe = lab.monitor.find_probe(name)
+        last = samples[-1]
+        if last.outcome == "ok":
+            continue
+        measured = f"it was still down {end - waited_from:.0f} s later ({last.detail})"
+        requirement = Requirement(f"{probe.title}: works again after the drill", measured, False)
+        may_be_slowness = failures.is_timeout(probe, last)
+        lab.add_requirement(requirement, [(waited_from, end)] if may_be_slowness else ())
