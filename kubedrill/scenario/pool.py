@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import os
-import re
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 
@@ -14,16 +13,14 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import File, Node
-from kubedrill.scenario import Scenario, support
+from kubedrill.scenario import Scenario, cluster_names, support
+from kubedrill.scenario.cluster_names import is_for_drills
 from kubedrill.scenario.fitting import new_cluster, rejections
 from kubedrill.scenario.fitting.rejections import Rejection
 from kubedrill.system import dry_run, locks
 from kubedrill.system.locks import lock_cluster
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
-
-_PREFIX = "drill"
-_CLUSTER_NAME_PATTERN = rf"{_PREFIX}-(\d+)-\d+"
 
 
 class Pool:
@@ -336,7 +333,7 @@ class Pool:
             *(spec.name for spec in self._planned),
             *platform.provider.clusters(),
         }
-        names = (f"{_PREFIX}-{os.getpid()}-{number}" for number in itertools.count(1))
+        names = (f"{cluster_names.PREFIX}-{os.getpid()}-{number}" for number in itertools.count(1))
         return next(name for name in names if name not in used_names)
 
     def _list_candidates(self, platform: Platform) -> list[str]:
@@ -382,15 +379,10 @@ class Pool:
             return None
 
 
-def is_for_drills(name: str) -> bool:
-    """Return whether a cluster's name shows that a pool has created it."""
-    return re.fullmatch(_CLUSTER_NAME_PATTERN, name) is not None
-
-
 def _belongs_to_another_run(name: str) -> bool:
     """Return whether a running process created this cluster for its drills, and will remove it."""
-    match = re.fullmatch(_CLUSTER_NAME_PATTERN, name)
+    match = cluster_names.PATTERN.fullmatch(name)
     if match is None:
         return False
-    creator_pid = int(match[1])
+    creator_pid = int(match["pid"])
     return locks.is_running(creator_pid)

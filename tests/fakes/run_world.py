@@ -143,6 +143,8 @@ class FakeMonitor:
         self.waits = WaitLog((), float)
         self.waits.totals, self.waits.throttled = world.waited, world.throttled
 
+    hello_address = ""
+
     def start(self, inside: str, _every: float) -> None:
         self.kubectl("apply", "-f", "-", stdin="kind: Pod")
         self.sampling = True

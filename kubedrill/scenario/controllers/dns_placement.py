@@ -16,7 +16,7 @@ from kubedrill.faults.injection import inject
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.providers.base import names
-from kubedrill.scenario import pool
+from kubedrill.scenario import cluster_names
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
@@ -94,7 +94,7 @@ def move_to_workers(lab: Lab) -> Iterator[None]:
     runs_on_workers, _ = is_on_workers(lab.read(lambda: _list_dns_pods(lab)))
     if (
         runs_on_workers
-        or not pool.is_for_drills(lab.cluster.spec.name)
+        or not cluster_names.is_for_drills(lab.cluster.spec.name)
         or _has_placement_rules(lab)
     ):
         yield

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill.judge.limits import DOWNTIME, RECOVERY_TIME
 from kubedrill.kube.timers import Timers, parse_seconds
-from kubedrill.scenario import Scenario, pool
+from kubedrill.scenario import Scenario, cluster_names
 from kubedrill.scenario.probe_limits import UserLimit
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def find_short_grace(drill: Scenario, lab: Lab) -> float | None:
         return None
     wanted = drill.needs.get("extraArgs", {}).get("controllerManager", {}).get(_FLAG)
     actual = spec.extra_args.get("controllerManager", {}).get(_FLAG)
-    is_drills_choice = "extraArgs" in drill.prefers and pool.is_for_drills(spec.name)
+    is_drills_choice = "extraArgs" in drill.prefers and cluster_names.is_for_drills(spec.name)
     if not wanted or wanted != actual or not is_drills_choice or spec.imported.is_kubeadms:
         return None
     return parse_seconds(wanted)

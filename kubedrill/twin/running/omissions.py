@@ -61,8 +61,9 @@ def _list_substitutes(spec: ClusterSpec) -> list[RunOmission]:
     imported = spec.imported
     substitutes = []
     wanted = imported.kubernetes
-    if wanted and versions.minor_of(wanted) != versions.minor_of(spec.version()):
-        text = f"the cluster has Kubernetes {spec.version()} instead of your {wanted}"
+    minor = versions.minor_of(spec.kubernetes)
+    if wanted and versions.minor_of(wanted) != minor:
+        text = f"the cluster has Kubernetes {minor} instead of your {wanted}"
         substitutes.append(RunOmission("version", "version", text))
     if imported.missing_plugin:
         text = f"the twin has flannel instead of your {imported.missing_plugin}"
