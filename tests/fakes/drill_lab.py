@@ -84,6 +84,9 @@ class DrillLab:
     def require(self, text: str, ok: bool, measured: object) -> None:
         self.required[text] = self.required.get(text, True) and ok
 
+    def omit(self, text: str, name: str = "", kind: str = "untested") -> None:
+        self.note(text)
+
     def node_port(self, _service: str) -> int:
         return 30081
 

@@ -16,6 +16,6 @@ def find_drill(name: str) -> Scenario:
 def create_for(name: str, directory: Path, *pairs: str) -> ClusterSpec:
     drill = find_drill(name)
     settings = drill.read_settings(directory, pairs)
-    drill = drill.without_preferred_settings()
+    drill = drill.for_config(directory)
     assert drill.conflicts(settings) == []
     return drill.within(settings).spec("lab")

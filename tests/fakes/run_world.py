@@ -135,6 +135,7 @@ class FakeMonitor:
         self.world = world
         self.sampling = False
         self.own_services: list[Any] = []
+        self.hello_address = ""
         self.stopped = False
         self.kubectl = kubectl
         self.recorder = HistoryRecorder(cluster, now)
@@ -143,15 +144,14 @@ class FakeMonitor:
         self.waits = WaitLog((), float)
         self.waits.totals, self.waits.throttled = world.waited, world.throttled
 
-    hello_address = ""
-
     def start(self, inside: str, _every: float) -> None:
         self.kubectl("apply", "-f", "-", stdin="kind: Pod")
         self.sampling = True
         self.world.did.append("sample")
 
-    def await_proven_recoveries(self) -> None:
+    def await_proven_recoveries(self) -> list[str]:
         """All samples are there already."""
+        return []
 
     def stop(self) -> None:
         """End; twice is harmless."""

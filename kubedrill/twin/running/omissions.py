@@ -61,9 +61,8 @@ def _list_substitutes(spec: ClusterSpec) -> list[RunOmission]:
     imported = spec.imported
     substitutes = []
     wanted = imported.kubernetes
-    minor = versions.minor_of(spec.kubernetes)
-    if wanted and versions.minor_of(wanted) != minor:
-        text = f"the cluster has Kubernetes {minor} instead of your {wanted}"
+    if wanted and versions.minor_of(wanted) != versions.minor_of(spec.kubernetes):
+        text = f"the cluster has Kubernetes {spec.kubernetes} instead of your {wanted}"
         substitutes.append(RunOmission("version", "version", text))
     if imported.missing_plugin:
         text = f"the twin has flannel instead of your {imported.missing_plugin}"

@@ -41,7 +41,7 @@ VALUES: dict[str, dict[str, Any]] = {
     "workers": {"0": 0, "2": 2, "99": 99},
     "hollow": {"0": 0, "3000": 3000},
     "rebootSeconds": {"0": 0, "20": 20, "900": 900},
-    "reach": {"all": ["all"], "[db.example, 192.0.2.0/24]": ["db.example", "192.0.2.0/24"]},
+    "reach": {"all": ["all"], "[192.0.2.0/24, db.example]": ["192.0.2.0/24", "db.example"]},
     "zones": {"0": 0, "9": 9},
     "ipFamily": {name: name for name in ("ipv4", "dual", "ipv6")},
     "podSubnetV6": {"fd00:10:244::/56": "fd00:10:244::/56"},

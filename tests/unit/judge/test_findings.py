@@ -100,7 +100,7 @@ def test_an_omission_refutes_a_claim_or_leaves_it_open_until_it_is_accepted() ->
         RunOmission("edit", "audit", "a flag is lost"),
         RunOmission("unread", "kubelet", "a file was not read"),
     ]
-    edit, unread = omissions.list_requirements(DrillClaim.KEEPS_SETTINGS, left_out)
+    edit, unread = omissions.list_requirements(left_out, [DrillClaim.UPGRADE])
     assert (edit.state, edit.proven, unread.state) == ("not met", True, "undecided")
     for item in (edit, unread):
         accepted = omissions.accept(item, ["audit", "kubelet"])

@@ -10,7 +10,7 @@ import report_demo
 from drill_limits import require
 from report_demo import WEB
 
-from kubedrill.judge import recoveries, requirements
+from kubedrill.judge import dns_outages, recoveries, requirements
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.report.summary import compose, judged_figures, on_purpose, stored
@@ -18,7 +18,7 @@ from kubedrill.report.summary.model import RunSummary
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import run_files
 from kubedrill.results.observed import ClusterHistory, ObservedPod, StateSpan
-from kubedrill.results.run import FaultSpan, ProbeInfo, Run, RunInvocation, Window
+from kubedrill.results.run import DrillRecord, Expectation, Requirement, FaultSpan, ProbeInfo, Run, RunInvocation, Window
 
 READS = report_demo.LANES[0]
 KILLED = FaultSpan("kill node", "lab-control-plane-1", "etcd leader", 9.9, 40)
@@ -101,12 +101,31 @@ class TestTable:
             "PASS | API reads",
         ]
 
-    def test_a_service_without_a_limit_is_shown_but_no_probe_of_the_drill(self) -> None:
+    def test_a_service_without_a_limit_is_shown_and_so_is_each_probe_that_failed(self) -> None:
         run, _ = judged({READS: [(5, 50)], WEB: [(30, 47)]}, KILLED)
         assert table_of(run)[1:] == [
             "no limit | default/web: longest outage | 17.0 s",
             "no limit | default/web: failed requests | 170 of 600",
+            "the whole run",
+            "no limit | API reads: longest outage (450 of 600 failed) | 45.0 s",
         ]
+
+    def test_a_users_drill_has_a_row_for_each_expectation_and_requirement(self) -> None:
+        run, _ = judged({}, KILLED)
+        recorded = DrillRecord(expectations=(Expectation("writes work", 10, 2.5),), is_users=True)
+        balance = Requirement("the ledger has its balance", "100", True)
+        assert table_of(replace(run, recorded=recorded, requirements=(balance,))) == [
+            "the whole run",
+            "PASS | writes work | 2.5 s | 10 s",
+            "PASS | the ledger has its balance | 100",
+        ]
+
+    @pytest.mark.parametrize(("limits", "word"), [((), "MEASURED"), ((60,), "PASSED")])
+    def test_a_measurement_passes_only_a_limit(self, limits: tuple[int, ...], word: str) -> None:
+        on_web = [(WEB, RequestLimit(DOWNTIME, seconds)) for seconds in limits]
+        run, context = judged({WEB: [(30, 47)]}, KILLED, *on_web)
+        headline = compose.summarize(replace(run, drill="measure"), context).headline
+        assert headline.startswith(f"{word}: default/web was down for 17.0 s")
 
     @pytest.mark.parametrize(
         ("kind", "limit", "row"),
@@ -183,25 +202,25 @@ class TestCause:
         assert summary.causes
         assert not any("drain each node" in step.advice for step in summary.next_steps)
 
-    @pytest.mark.parametrize(
-        ("dns_outage", "cause", "step"),
-        [
-            ((11.5, 17), "DNS lookups failed at the same times", "CoreDNS"),
-            ((11.5, 13), "ran on worker-2, which was down", "drain each node"),
-        ],
-    )
-    def test_a_runbook_is_told_why_the_service_was_down(
-        self, dns_outage: Window, cause: str, step: str
-    ) -> None:
-        service = replace(WEB, name="pod-service")
-        outages = {service: [(12, 16)], replace(WEB, name="pod-dns"): [dns_outage]}
-        run, context = judged(outages, DRAINED, (service, RequestLimit(DOWNTIME, 0)))
-        hello = replace(pod("worker-2", (0, 30)), probes=(service.name,))
-        history = ClusterHistory(down("worker-2", 11, 40), pods=(hello,))
-        run = replace(run, facts={"runbook": "patch.yml"})
+    def test_coredns_is_named_if_it_had_no_pod(self) -> None:
+        dns = replace(WEB, name="pod-dns")
+        run, context = judged({dns: [(15, 22)]}, DRAINED, (dns, RequestLimit(DOWNTIME, 3)))
+        pods = [
+            ObservedPod(name, "worker-1", (dns.name,), ((0, 10),), (10, 15)) for name in ("a", "b")
+        ]
+        pods.append(ObservedPod("c", "worker-2", (dns.name,), ((22, 60),)))
+        history = ClusterHistory(pods=tuple(pods))
+        (explanation,) = dns_outages.explain(run.figures[0].windows, history)
+        (missed,) = run.requirements
+        missed = replace(missed, found={**missed.found, "explanation": explanation.reason})
+        run = replace(run, requirements=(missed,))
         summary = compose.summarize(run, replace(context, history=history))
-        assert cause in summary.causes[0]
-        assert step in summary.next_steps[0].advice
+        assert summary.causes == (
+            "names did not resolve, since no pod of CoreDNS was ready: "
+            "its 2 pods ran on the same node, worker-1",
+        )
+        assert "spread the pods of CoreDNS" in summary.next_steps[0].advice
+        assert dns_outages.explain([(30, 35)], history) == []
 
     @pytest.mark.parametrize(
         ("history", "cause"),

@@ -27,6 +27,7 @@ from kubedrill.results.run import (
     Run,
     RunInvocation,
     RunOmission,
+    Expectation,
     RunSoftware,
     Step,
 )
@@ -58,6 +59,8 @@ FULL = replace(
         {"web": {"worker-1": 2}},
         (Phase("Reboot", 1, 2),),
         (RunOmission("edit", "sysctl", "is missing"),),
+        (Expectation("it is back", 10, 2.5),),
+        is_users=True,
     ),
     endpoint=EndpointRecord(
         "kube-vip", (AddressHolder("worker-1", 0, 1),), (Failover("Kill", "then", (1.5,)),)

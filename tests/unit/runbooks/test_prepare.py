@@ -212,9 +212,8 @@ def test_a_preparation_may_not_do_the_upgrade(cluster: RunbookWorld) -> None:
 def test_an_accepted_connection_is_recorded_as_the_preparations(cluster: RunbookWorld) -> None:
     cluster.accepted = ["example.org"]
     lab = enter(cluster, lambda cluster: cluster.block(WORKER, "example.org"))
-    [requirement] = lab.requirements
-    assert requirement.ok
-    assert requirement.measured == "accepted: the firewall kept the preparation from example.org"
+    [omission] = [item for item in lab.omissions if item.kind == "connection"]
+    assert omission.text == "the firewall kept the preparation from example.org"
 
 
 def test_ctrl_c_ends_the_preparation_everywhere(cluster: RunbookWorld) -> None:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from pathlib import Path
 import pytest
 import run_world
 import runbook_world as worlds
@@ -15,6 +16,7 @@ from runbook_world import NEW, NEW_IMAGE, OLD, UPGRADE, RunbookWorld
 
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.probes import own_service
+from kubedrill.judge.findings import omissions
 from kubedrill.results.run import FaultSpan, Phase, RunOmission
 from kubedrill.runbooks import loading, manifests
 from kubedrill.runbooks.inventory import InventoryNode
@@ -318,7 +320,7 @@ def test_a_running_node_that_cannot_be_read_prevents_a_pass(
     bench.refuse(WORKER, command)
     session.list_unchecked_work()
     session.record_histories()
-    (requirement,) = bench.lab.requirements
+    (requirement,) = omissions.list_requirements(bench.lab.omissions, ())
     assert requirement.measured == f"the {records} of lab-worker-1 could not be read"
     assert (requirement.state, requirement.rule["name"]) == ("undecided", "unread:worker-1")
 
@@ -328,9 +330,27 @@ def test_nodes_outside_the_limit_are_named_and_prevent_a_pass(
 ) -> None:
     change_loaded(bench.cluster, omissions=[RunOmission("limit", "limit", "leaves out worker-2")])
     bench.run().record_histories()
-    assert bench.lab.notes == ["leaves out worker-2"]
-    (requirement,) = bench.lab.requirements
+    (requirement,) = omissions.list_requirements(bench.lab.omissions, ())
     assert (requirement.state, requirement.rule["name"]) == ("undecided", "limit")
+
+
+@pytest.mark.parametrize(
+    ("output", "names"),
+    [
+        ("all nodes are patched", []),
+        ("./a.sh: line 4: hunter2: command not found", ["missing:command"]),
+        ("Failed to restart shop.service: Unit shop.service not found.", ["missing:service"]),
+        ("./a.sh: line 2: /opt/reboot-all: No such file or directory", ["missing:file"]),
+    ],
+)
+def test_a_step_that_a_script_could_not_take_is_an_omission(
+    bench: Bench, output: str, names: list[str]
+) -> None:
+    session = bench.run()
+    session.runbook = replace(session.runbook, file=Path("a.sh"))
+    session.output = output
+    session.note_skipped_parts()
+    assert omissions.list_open(omissions.list_requirements(bench.lab.omissions, ())) == names
 
 
 def test_a_later_read_makes_up_for_one_that_failed(bench: Bench, cluster: RunbookWorld) -> None:

@@ -135,9 +135,7 @@ def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) 
     probes.require_resumed(between=(0, 1), when="")
     probes.explain("so it goes")
     assert world.lab.requirements == []
-    assert world.lab.notes == [
-        "the API was not measured from pods: an older kubedrill created this cluster"
-    ]
+    assert [omission.name for omission in world.lab.omissions] == ["pod-api"]
 
 
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:

@@ -77,6 +77,8 @@ class SampledLab:
             samples=lambda: self.samples,
             samples_so_far=self.samples.__getitem__,
             find_probe=PROBES.__getitem__,
+            list_pod_probe_names=list,
+            hello_address="",
             recorder=SimpleNamespace(read=ClusterHistory),
         )
         self.limits = ProbeLimits(cast(Any, self), lambda: PERIODS, lambda _: self.is_without_pods)

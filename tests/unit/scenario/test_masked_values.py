@@ -138,7 +138,7 @@ def test_no_half_is_left_where_a_text_is_cut() -> None:
 def test_a_traceback_has_none() -> None:
     program = (
         "import os; from kubedrill.cli.exit_status import handle_errors;"
-        "from kubedrill.system import masks; masks.register(os.environ['MARK']);"
+        "from kubedrill.system.masking import masks; masks.register(os.environ['MARK']);"
         "handle_errors(lambda: int(os.environ['MARK']))()"
     )
     result = shell.run([sys.executable, "-c", program], env={"MARK": MARK}, check=False)

@@ -93,7 +93,7 @@ def test_the_users_service_is_first_and_checkup_is_next(
 ) -> None:
     monkeypatch.setenv(program_name.VARIABLE, "yes")
     samples = {
-        ProbeInfo("api-read", "API read", 0.1, "read", "new"): requests([300]),
+        ProbeInfo("api-read", "API read", 0.1, "read", "new"): requests(),
         ProbeInfo("watch", "Watch", 0.1, "watch", "kept"): requests(),
         ProbeInfo("own-shop-web", "shop/web:8080/ from pods", 0.1, "service", "new"): requests(
             range(200, 245)

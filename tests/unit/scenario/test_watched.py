@@ -99,10 +99,21 @@ def test_a_drill_that_aims_and_misses_has_not_tested_the_limit(world: World, evi
     if evicted:
         api.objects["pods"] = [pod(TWO)]
     world.lab.services.add_final_notes()
-    world.lab.services.require_limit(LANE, 5)
-    (one,) = world.lab.requirements
-    assert (one.state, one.excuse) == (
-        ("met", "") if evicted else ("undecided", rules.NOT_HIT_EXCUSE)
+    assert [item.name for item in world.lab.omissions] == ([] if evicted else ["spared:shop/cart"])
+
+
+@pytest.mark.parametrize(("owner", "has_failed"), [("ReplicaSet", True), ("DaemonSet", False)])
+def test_a_pod_that_is_back_on_the_drained_node_fails_the_run(
+    world: World, owner: str, has_failed: bool
+) -> None:
+    returned = pod(ONE)
+    returned["metadata"]["ownerReferences"] = [{"kind": owner}]
+    watching(world, ShopApi([returned, pod(TWO)]))
+    world.lab.baseline(1)
+    world.lab.services.require_emptied([ONE])
+    problems = [item.measured for item in world.lab.requirements if item.proven]
+    assert [f"runs on the drained {ONE}: it tolerates" in text for text in problems] == (
+        [True] if has_failed else []
     )
 
 

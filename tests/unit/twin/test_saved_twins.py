@@ -27,7 +27,7 @@ def test_a_setting_wins(source: SourceCluster, tmp_path: Path) -> None:
     """Over a hand edit, the number of nodes, and the version."""
     source.add_flag("abc", "etcd", "--election-timeout=2500", "--heartbeat-interval=250")
     pairs = ["extraArgs.etcd.election-timeout=5000", "controlPlanes=1", "kubernetes=1.33"]
-    spec = for_drill(source.save(tmp_path), *pairs)
+    spec = for_drill(source.save(tmp_path), *pairs, workers=1)
     assert [edit.name for edit in spec.imported.edits["control-plane-1"]] == ["heartbeat-interval"]
     assert (spec.control_planes, spec.kubernetes, spec.imported.kubernetes) == (1, "1.33", "")
     assert "control planes: the twin has 1 instead of 3" in spec.imported.changes
@@ -49,6 +49,7 @@ def test_a_drill_adds_workers_with_the_edits_that_all_have(
 ) -> None:
     source.kubelets["w"].update(maxPods=50, podPidsLimit=99)
     source.add_node("x", maxPods=50)
+    source.add_node("y", maxPods=50)
     source.add_node("gpu", taint="gpu")
     spec = for_drill(source.save(tmp_path), workers=3)
     assert (spec.control_planes, spec.workers, spec.settings("worker-4").taints) == (3, 4, ())

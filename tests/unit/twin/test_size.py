@@ -5,11 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+import yaml
 from planned_clusters import create_for, find_drill
 from source_cluster import SourceCluster
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube import scheduling
+from kubedrill.twin.running import shape as twin_shape
+from kubedrill.scenario import discovery
 from kubedrill.scenario.fitting.pod_nodes import predict_nodes
 
 MAIN_DRILLS = ("drain", "node-failure", "ha-failover")
@@ -77,27 +80,90 @@ def test_a_smaller_twin_says_so(source: SourceCluster, tmp_path: Path) -> None:
     assert list_size_changes(source.twin(tmp_path)) == ["workers: the twin has 2 instead of 30"]
 
 
-def test_a_drill_names_the_workers_that_it_adds(source: SourceCluster, tmp_path: Path) -> None:
-    shape(source, general=1, tainted=2)
-    spec = create_for("drain", source.save(tmp_path))
-    assert list_pod_nodes(spec) == ["worker-1", "worker-3"]
-    assert list_size_changes(spec) == ["workers: the twin adds worker-3 for ordinary pods"]
+def list_conflicts(name: str, directory: Path, *pairs: str) -> list[str]:
+    drill = find_drill(name)
+    return drill.for_config(directory).conflicts(drill.read_settings(directory, pairs))
 
 
-def test_control_planes_that_were_left_out_take_no_pods(
+def list_additions(spec: ClusterSpec) -> list[str]:
+    return [omission.name for omission in twin_shape.list_additions(spec)]
+
+
+@pytest.mark.parametrize(
+    ("drill", "general", "tainted", "is_open"),
+    [("drain", 1, 2, False), ("maintenance", 0, 0, True), ("maintenance", 1, 0, False)],
+)
+def test_a_drill_adds_no_worker_that_the_source_lacks(
+    source: SourceCluster, tmp_path: Path, drill: str, general: int, tainted: int, is_open: bool
+) -> None:
+    shape(source, general=general, tainted=tainted, is_open=is_open)
+    directory = source.save(tmp_path)
+    if drill == "drain":
+        assert find_drill(drill).explain_too_few_nodes(predict_nodes(create_for(drill, directory)))
+    else:
+        (conflict,) = list_conflicts(drill, directory)
+        assert "than production has; to test a larger cluster, add --setting workers=2" in conflict
+
+
+def test_a_drill_gets_further_workers_of_a_large_source(
     source: SourceCluster, tmp_path: Path
 ) -> None:
-    shape(source, general=0, is_open=True)
-    spec = create_for("drain", source.save(tmp_path), "controlPlanes=1")
-    assert list_pod_nodes(spec) == ["control-plane-1", "worker-1"]
+    shape(source, general=30)
+    spec = create_for("drain", source.save(tmp_path), "workers=5")
+    assert (spec.workers, list_additions(spec)) == (5, [])
 
 
-def test_a_drill_of_workers_gets_workers(source: SourceCluster, tmp_path: Path) -> None:
+def test_workers_that_the_user_adds_are_an_omission(source: SourceCluster, tmp_path: Path) -> None:
     shape(source, general=0, is_open=True)
-    assert list_size_changes(create_for("maintenance", source.save(tmp_path))) == [
+    spec = create_for("maintenance", source.save(tmp_path), "workers=2")
+    assert list_size_changes(spec) == [
         "workers: the twin has 2 instead of 0",
         "workers: the twin adds worker-1, worker-2 for ordinary pods",
     ]
+    assert list_additions(spec) == twin_shape.list_requested(["workers"], has_endpoint=False)
+    assert list_additions(ClusterSpec.model_validate(spec.as_settings())) == ["added-workers"]
+
+
+def test_one_control_plane_cannot_survive(source: SourceCluster, tmp_path: Path) -> None:
+    directory = source.save(tmp_path)
+    twin = yaml.safe_load((directory / "twin.yaml").read_text())
+    twin["controlPlanes"] = twin["controlPlanes"][:1]
+    (directory / "twin.yaml").write_text(yaml.safe_dump(twin))
+    (conflict,) = list_conflicts("ha-failover", directory)
+    assert "production has 1, so its API cannot survive" in conflict
+    spec = create_for("ha-failover", directory, "controlPlanes=3")
+    assert list_additions(spec) == ["added-control-planes"]
+
+
+@pytest.mark.parametrize(
+    ("change", "name"),
+    [
+        ("workers: the twin has 2 instead of 0", "added-workers"),
+        ("control planes: the twin has 3 instead of 1", "added-control-planes"),
+        (
+            "load balancer: the twin has one, but your nodes reach the API at one control plane",
+            "load-balancer",
+        ),
+    ],
+)
+def test_a_kept_twin_of_0_10_knows_what_it_has_added(change: str, name: str) -> None:
+    stored = {"controlPlanes": 3, "imported": {"like": "production", "changes": [change]}}
+    assert list_additions(ClusterSpec.model_validate(stored)) == [name]
+
+
+@pytest.mark.parametrize("is_twin", [True, False])
+def test_each_drill_reads_a_twin_and_a_file_of_kubeadm(
+    source: SourceCluster, tmp_path: Path, is_twin: bool
+) -> None:
+    directory = source.save(tmp_path)
+    config = directory if is_twin else directory / "kubeadm.yaml"
+    for drill in discovery.drills(discovery.built_in_directory()):
+        settings = drill.read_settings(config, ())
+        adapted = drill.for_config(config)
+        if not adapted.conflicts(settings) and "provider" not in drill.needs:
+            spec = adapted.within(settings).spec("lab")
+            assert list_additions(spec) == [], drill.name
+            assert is_twin or spec.zones == drill.needs.get("zones", 0)
 
 
 def test_a_twin_without_workers_says_that_it_loses_the_taint(

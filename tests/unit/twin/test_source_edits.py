@@ -28,6 +28,7 @@ OIDC = "--oidc-issuer-url=https://login.example.com"
 OIDC_NAME = "kube-apiserver:oidc-issuer-url"
 INFLIGHT = "--max-requests-inflight=800"
 INFLIGHT_NAME = "kube-apiserver:max-requests-inflight"
+OTHER_KINDS = ("added-nodes", "version", "plugin", "load-balancer")
 FIRST, SECOND, THIRD = (f"lab-control-plane-{number}" for number in (1, 2, 3))
 
 
@@ -49,17 +50,23 @@ class Upgrade:
         lab = Mock(api=self.api, add_requirement=self.requirements.append, note=self.notes.append)
         self.say = lab.say
         lab.cluster.spec = spec
+        lab.omissions = omissions.list_all(spec)
+        lab.claims = set()
+        self._lab = lab
         lab.read.side_effect = lambda read, within: read()
         self.check = SettingsCheck(lab)
 
     def judge(self, excuse: str = "") -> tuple[str, list[str]]:
         """Return the verdict, and the names of the omissions that keep it from passing."""
         self.check.require_kept(excuse)
+        # The source of these tests is smaller than some of its twins, and has another version.
+        about_edits = [item for item in self._lab.omissions if item.kind not in OTHER_KINDS]
+        self.requirements += weighing.list_requirements(about_edits, self._lab.claims)
         return judge(Ending(), self.requirements, []).verdict, weighing.list_open(self.requirements)
 
 
 def list_named(spec: ClusterSpec) -> list[tuple[str, str]]:
-    return [(item.kind, item.name) for item in omissions.list_all(spec) if item.name]
+    return [(item.kind, item.name) for item in omissions.list_all(spec) if item.name and item.kind not in OTHER_KINDS]
 
 
 def declare_survival(directory: Path, value: str) -> ClusterSpec:

@@ -49,14 +49,14 @@ def test_a_chosen_subnet_stays_and_the_sources_gives_way(
     source: SourceCluster, tmp_path: Path
 ) -> None:
     set_subnets(source, "10.1.0.0/16", "10.2.0.0/16")
-    spec = create_for("drain", source.save(tmp_path), "podSubnet=10.2.0.0/16")
+    spec = create_for("hello", source.save(tmp_path), "podSubnet=10.2.0.0/16")
     assert (spec.pod_subnet, spec.service_subnet) == ("10.2.0.0/16", "10.96.0.0/16")
 
 
 def test_two_chosen_subnets_that_overlap_are_refused(source: SourceCluster, tmp_path: Path) -> None:
     pairs = ["podSubnet=10.2.0.0/16", "serviceSubnet=10.2.0.0/16"]
     with pytest.raises(InvalidSpec, match="overlap"):
-        create_for("drain", source.save(tmp_path), *pairs)
+        create_for("hello", source.save(tmp_path), *pairs)
 
 
 def test_a_setting_is_checked_against_the_twin_and_not_against_defaults(
@@ -64,7 +64,7 @@ def test_a_setting_is_checked_against_the_twin_and_not_against_defaults(
 ) -> None:
     set_subnets(source, "10.1.0.0/16", "10.2.0.0/16")
     pairs = ["podSubnet=10.96.0.0/16", "nodes.control-plane-3.labels.rack=b"]
-    spec = create_for("drain", source.save(tmp_path), *pairs)
+    spec = create_for("hello", source.save(tmp_path), *pairs)
     assert (spec.pod_subnet, spec.service_subnet) == ("10.96.0.0/16", "10.2.0.0/16")
     assert spec.settings("control-plane-3").labels == {"rack": "b"}
 
@@ -72,4 +72,4 @@ def test_a_setting_is_checked_against_the_twin_and_not_against_defaults(
 def test_a_setting_corrects_a_file(tmp_path: Path) -> None:
     file = tmp_path / "cluster.yaml"
     file.write_text("podSubnet: 10.96.0.0/12\n")
-    assert create_for("drain", file, "podSubnet=10.7.0.0/16").pod_subnet == "10.7.0.0/16"
+    assert create_for("hello", file, "podSubnet=10.7.0.0/16").pod_subnet == "10.7.0.0/16"
