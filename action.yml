@@ -15,7 +15,7 @@ inputs:
     description: The old version, as a git revision or a path. Empty rehearses no release.
     default: ${{ github.event.pull_request.base.sha }}
   checkup:
-    description: Further flags of `kubedrill checkup`, such as --fail-on error.
+    description: Further flags of `kubedrill checkup`, such as --fail-on error, or --accept NAME.
     default: ""
   rehearse:
     description: Further flags of `kubedrill rehearse`, such as --config k8s/rehearse.yaml.
@@ -119,10 +119,31 @@ runs:
       run: |
         if [ -n "$FROM" ] && [ "$FROM" = "$BASE" ]; then
           # A checkout has only the commit under test.
-          git cat-file -e "$BASE" 2>/dev/null || git fetch --quiet --depth=1 origin "$BASE" || true
+          refuse() { echo "::error title=kubedrill::$1, or give the old version in 'from'"; exit 2; }
+          git cat-file -e "$BASE" 2>/dev/null || git fetch --quiet --depth=1 origin "$BASE" ||
+            refuse "Could not fetch the base $BASE. Check out with 'fetch-depth: 0'"
+          export GIT_LITERAL_PATHSPECS=1
+          found=
+          paths=()
+          for given in ${CHART:+"$CHART"} ${FILENAME:+"$FILENAME"}; do
+            path=$(realpath --canonicalize-missing --relative-base=. -- "$given")
+            [[ $path != /* ]] || continue # outside the checkout
+            paths+=("$path")
+            found+=$(git ls-tree "$BASE" -- "$path")
+            # git does not list the files in a submodule.
+            while [[ $path == */* ]]; do
+              path=${path%/*}
+              found+=$(git ls-tree "$BASE" -- "$path" | sed -n '/^160000/p')
+            done
+          done
           # The base lacks a new application, and files that the job has rendered.
-          if [ -z "$(git ls-tree "$BASE" -- "${CHART:-$FILENAME}" 2>/dev/null)" ]; then
-            echo "::notice title=kubedrill::No release is rehearsed: git does not find your files in the base"
+          if [ -n "$CHART$FILENAME" ] && [ -z "$found" ]; then
+            moved=$(git -c core.quotePath=false diff --find-renames --diff-filter=R --name-only "$BASE" HEAD)
+            for path in "${paths[@]}"; do
+              [[ $'\n'$moved$'\n' != *$'\n'"$path"[/$'\n']* ]] ||
+                refuse "$path has moved since the base. Set 'from' to '' for this change"
+            done
+            echo "::notice title=kubedrill::No release is rehearsed: the base does not have your files"
             FROM=
           fi
         fi
@@ -144,7 +165,7 @@ runs:
         wait $!
         status=0
         kubedrill checkup "${flags[@]}" --format sarif >"$OUT/checkup.sarif" || status=$?
-        [ "$status" -le 1 ] || exit "$status"
+        [[ $status = [013] ]] || exit "$status"
         kubedrill checkup "${flags[@]}" --format markdown >"$OUT/checkup.md" || true
         echo "status=$status" >>"$GITHUB_OUTPUT"
     - name: Upload the findings
@@ -219,7 +240,7 @@ runs:
         CHECKUP: ${{ steps.checkup.outputs.status }}
         REHEARSE: ${{ steps.rehearse.outputs.status }}
       run: |
-        [ "$CHECKUP" = 0 ] || echo "::error title=kubedrill checkup::The manifests have findings; see the summary"
+        [ "$CHECKUP" = 0 ] || echo "::error title=kubedrill checkup::Exit status $CHECKUP (1 findings, 3 inconclusive); see the summary"
         [ "$REHEARSE" = 0 ] || echo "::error title=kubedrill rehearse::Exit status $REHEARSE (1 failed, 2 error, 3 inconclusive)"
         [ "$CHECKUP$REHEARSE" = 00 ]
 

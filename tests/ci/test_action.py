@@ -131,8 +131,45 @@ def test_a_shallow_checkout_gets_the_base_of_its_pull_request(
     ]
 
 
+def test_a_base_that_cannot_be_fetched_ends_the_job(tmp_path: Path) -> None:
+    commit(tmp_path, {"k8s/a.yaml": "a"})
+    result = run(NAME, tmp_path, FILENAME="k8s", FROM="1" * 40, BASE="1" * 40)
+    assert (result.status, "Could not fetch the base" in result.stdout) == (2, True)
+
+
 @pytest.mark.parametrize(
-    ("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("0", "3", 1)]
+    ("chart", "filename", "status"),
+    [("new-chart", "k8s", 0), ("", "link", 0), ("library/chart", "", 0), ("", "moved", 2)],
+)
+def test_files_that_the_base_has_are_not_passed_over(
+    tmp_path: Path, chart: str, filename: str, status: int
+) -> None:
+    commit(tmp_path / "library", {"chart/Chart.yaml": "name: a"})
+    commit(tmp_path, {"k8s/a.yaml": "a", "old/b.yaml": "b"})
+    base = git(tmp_path, "rev-parse", "HEAD").strip()
+    (tmp_path / "link").symlink_to("k8s")
+    (tmp_path / "old").rename(tmp_path / "moved")
+    commit(tmp_path, {})
+    result = run(NAME, tmp_path, CHART=chart, FILENAME=filename, FROM=base, BASE=base)
+    assert result.status == status
+    assert status or "--from" in (tmp_path / "..flags").read_text()
+
+
+@pytest.mark.parametrize(("flags", "status"), [("", 3), ("--accept unread:k8s/link", 0)])
+def test_an_inconclusive_checkup_reaches_the_summary(
+    tmp_path: Path, flags: str, status: int
+) -> None:
+    (tmp_path / "k8s").mkdir()
+    (tmp_path / "k8s" / "a.yaml").write_text(Path(WEAK).read_text())
+    (tmp_path / "k8s" / "link").symlink_to("missing")
+    flags += " --fail-on never"
+    assert run("Check the manifests", tmp_path, FILENAME="k8s", FLAGS=flags).status == 0
+    assert (tmp_path / "out").read_text() == f"status={status}\n"
+    assert "unread:k8s/link" in (tmp_path / "checkup.md").read_text()
+
+
+@pytest.mark.parametrize(
+    ("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("3", "0", 1), ("0", "3", 1)]
 )
 def test_the_verdict(tmp_path: Path, checkup: str, rehearse: str, status: int) -> None:
     assert run("Verdict", tmp_path, CHECKUP=checkup, REHEARSE=rehearse).status == status
