@@ -12,10 +12,14 @@ class Omission(NamedTuple):
     """A file or an object that was left out. Omissions with the same `reason` share a line.
 
     Record one for everything that is skipped, so that no input is dropped silently.
+
+    Args:
+        is_unread: whether `name` is a path that may hold objects of the application.
     """
 
     reason: str
     name: str
+    is_unread: bool = False
 
 
 def describe(omissions: Iterable[Omission]) -> list[str]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from typing import Any
 
 from kubedrill.application import pods
 from kubedrill.kube.objects import Object
@@ -51,23 +52,36 @@ def list_required_keys(spec: Object, namespace: str) -> list[tuple[Reference, li
     references = []
     for holder in _list_reference_holders(spec):
         for key, (kind, name_key) in _REFERENCE_FIELDS.items():
-            source = holder.get(key) or {}
-            if source.get(name_key) and not source.get("optional"):
-                # A variable names one `key` directly. A volume lists its keys under `items`.
-                entries = filter(None, [source, *(source.get("items") or ())])
-                keys = [entry["key"] for entry in entries if entry.get("key")]
-                references.append(((kind, namespace, source[name_key]), keys))
+            source = holder.get(key)
+            if not isinstance(source, dict) or source.get("optional"):
+                continue
+            # In a projected volume, a Secret has a `name`, too.
+            name = source.get(name_key) or source.get("name")
+            # A variable names one `key` directly. A volume lists its keys under `items`.
+            entries = [source, *_list_entries(source, "items")]
+            keys = [str(entry["key"]) for entry in entries if entry.get("key")]
+            if name:
+                references.append(((kind, namespace, str(name)), keys))
     return references
 
 
 def _list_reference_holders(spec: Object) -> list[Object]:
     """Return the parts of a pod spec that may refer to objects: volumes, envFrom and valueFrom."""
-    holders = list(spec.get("volumes") or ())
-    for container in pods.all_containers(spec):
-        holders += container.get("envFrom") or ()
-        for variable in container.get("env") or ():
-            holders.append(variable.get("valueFrom") or {})
-    return holders
+    holders = []
+    for volume in _list_entries(spec, "volumes"):
+        holders += [volume, *_list_entries(volume.get("projected"), "sources")]
+    for container in (*_list_entries(spec, "containers"), *_list_entries(spec, "initContainers")):
+        holders += _list_entries(container, "envFrom")
+        holders += [variable.get("valueFrom") for variable in _list_entries(container, "env")]
+    return [holder for holder in holders if isinstance(holder, dict)]
+
+
+def _list_entries(parent: object, field: str) -> list[Any]:
+    """Return the mappings in a list. No schema has checked the pods of a custom kind."""
+    entries = parent.get(field) if isinstance(parent, dict) else None
+    if not isinstance(entries, list):
+        return []
+    return [entry for entry in entries if isinstance(entry, dict)]
 
 
 def list_with_account(spec: Object, namespace: str) -> list[Reference]:

@@ -97,6 +97,11 @@ METADATA = {
     "managedFields": [dict],
     **_LABELS_AND_ANNOTATIONS,
 }
+POLICY_SPEC = {
+    "podSelector": _SELECTOR,
+    "policyTypes": [_TEXT],
+    "ingress": [{"ports": [{"port": _PORT, "endPort": int, "protocol": str}]}],
+}
 # The shape of the spec of each kind that kubedrill reads, by API group and kind. '' stands for all
 # built-in groups, so that an object with a wrong apiVersion is still examined.
 SPECS: dict[tuple[str, str], Any] = {

@@ -220,6 +220,7 @@ class Inventory:
         previous: the version that runs in production, if `--from` names it.
         unexamined: all custom resources in the files whose kinds no rule reads.
         later_hooks: the Helm hooks that run only in an upgrade or a rollback.
+        policies: the valid NetworkPolicies.
     """
 
     workloads: tuple[Workload, ...] = ()
@@ -243,6 +244,7 @@ class Inventory:
     unexamined: tuple[Located, ...] = ()
     later_hooks: tuple[Located, ...] = ()
     webhooks: tuple[Webhook, ...] = ()
+    policies: tuple[Object, ...] = ()
 
     @cached_property
     def serving(self) -> list[Workload]:
@@ -398,6 +400,7 @@ def inventory(items: Iterable[Object]) -> Inventory:
         cron_jobs=list_kinds("CronJob"),
         autoscalers=list_kinds(*autoscalers.FIELDS),
         routes=list_kinds(*routes.KINDS),
+        policies=list_kinds("NetworkPolicy"),
         rollouts=tuple(item for item in by_kind["Rollout"] if "workloadRef" in item["spec"]),
     )
     rollouts = _index_by_target(unrelated.rollouts, "workloadRef")

@@ -14,6 +14,7 @@ from kubedrill.application.objects import FieldPath, Located, format_field_path
 from kubedrill.application.sources.files import STDIN
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import sarif, scope
+from kubedrill.checkup.blind_spots import BlindSpot
 from kubedrill.checkup.findings import SEVERITIES, Finding
 from kubedrill.checkup.fixes import component
 from kubedrill.errors import InvalidSpec
@@ -37,6 +38,7 @@ class CheckupResult:
         proofs: by NAMESPACE/NAME of a workload, commands that reproduce its findings.
         only_new: whether text and Markdown omit the known findings, and only count them.
         values: the Helm values that fix findings, as arguments of `--set`.
+        verdict: passed, failed or inconclusive; None if the command ends with an error.
     """
 
     inventory: Inventory
@@ -45,6 +47,8 @@ class CheckupResult:
     proofs: Mapping[str, Sequence[str]] = field(default_factory=dict)
     only_new: bool = False
     values: Sequence[str] = ()
+    blind_spots: Sequence[BlindSpot] = ()
+    verdict: str | None = None
 
     @property
     def findings(self) -> list[Finding]:
@@ -75,8 +79,13 @@ class CheckupResult:
             groups.setdefault(finding.workload, []).append(finding)
         return groups
 
-    def describe_counts(self) -> str:
-        """Return a line that counts the findings."""
+    def describe_outcome(self) -> str:
+        """Return a line that counts the findings, and says if the result is inconclusive."""
+        if self.verdict == "inconclusive":
+            return f"INCONCLUSIVE: some input was not examined; otherwise {self._describe_counts()}"
+        return self._describe_counts()
+
+    def _describe_counts(self) -> str:
         counts = Counter(finding.severity for finding in self.shown)
         by_severity = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
         known_count = sum(finding.known for finding in self.findings)
@@ -102,6 +111,12 @@ class CheckupResult:
         """Return lines that say what was examined, and what was not."""
         return [
             scope.describe_examined(self.inventory),
+            *self.describe_left_out(),
+        ]
+
+    def describe_left_out(self) -> list[str]:
+        return [
+            *(spot.describe() for spot in self.blind_spots),
             *scope.describe_left_out(self.inventory, self.accepted),
         ]
 
@@ -122,7 +137,7 @@ def choose_formatter(name: str) -> Callable[[CheckupResult], str]:
 
 def _format_text(result: CheckupResult) -> str:
     lines = _list_notes(result.shown) if result.is_harmless_release else _list_findings(result)
-    lines += [result.describe_counts(), *result.advice, *result.describe_scope()]
+    lines += [result.describe_outcome(), *result.advice, *result.describe_scope()]
     return "".join(f"{printable(line)}\n" for line in lines)
 
 
@@ -218,10 +233,15 @@ def _format_flow_yaml(fields: Object) -> str:
 def _format_json(result: CheckupResult) -> str:
     inventory = result.inventory
     content = {
+        "verdict": result.verdict,
         "findings": [_as_data(finding, inventory) for finding in result.findings],
         "accepted": [_as_data(finding, inventory) for finding in result.accepted],
         "examined": [str(workload) for workload in inventory.serving],
-        "left_out": scope.describe_left_out(inventory, result.accepted),
+        "left_out": result.describe_left_out(),
+        "omissions": [
+            {"name": spot.name, "message": spot.what, "accepted": spot.is_accepted}
+            for spot in result.blind_spots
+        ],
         "advice": list(result.advice),
     }
     if result.values:
@@ -272,11 +292,13 @@ def _place_as_data(item: Object, path: FieldPath = ()) -> dict[str, Any]:
 
 
 def _format_sarif(result: CheckupResult) -> str:
-    return json.dumps(sarif.build_log(result.findings), indent=1) + "\n"
+    is_inconclusive = result.verdict == "inconclusive"
+    log = sarif.build_log(result.findings, result.blind_spots, is_inconclusive=is_inconclusive)
+    return json.dumps(log, indent=1) + "\n"
 
 
 def _format_markdown(result: CheckupResult) -> str:
-    lines = [f"### kubedrill checkup: {result.describe_counts()}", ""]
+    lines = [f"### kubedrill checkup: {result.describe_outcome()}", ""]
     if result.shown:
         lines.append("| workload | severity | rule | finding | fix | file |")
         lines.append("|---|---|---|---|---|---|")

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 
 from kubedrill.application.metadata import annotations_of, namespaced_name
 from kubedrill.application.workloads import Inventory
+from kubedrill.checkup import blind_spots
+from kubedrill.checkup.blind_spots import BlindSpot
 from kubedrill.checkup.findings import (
     ACCEPT_ANNOTATION,
     ALLOW_ANNOTATION,
@@ -30,7 +32,8 @@ class CheckupGate:
     """The user's options that decide which findings fail the command.
 
     Args:
-        accepted: each RULE:NAMESPACE/NAME, RULE:NAME, or RULE for all workloads.
+        accepted: each RULE:NAMESPACE/NAME, RULE:NAME, RULE for all workloads, or the name of a
+            blind spot.
         fail_on: the mildest severity that fails, or NEVER.
         allowed: each RULE:NAMESPACE/NAME or RULE:NAME, for one workload.
         only_new: whether to ignore the findings that are `known`.
@@ -49,13 +52,17 @@ class CheckupGate:
         if self.fail_on not in choices:
             message = f"--fail-on: there is no severity '{self.fail_on}'"
             raise InvalidSpec(message, todo=[f"write {', '.join(choices)}"])
-        for text in self.accepted:
+        for text in self._accepted_findings:
             _require_rule("--accept", text)
         for text in self.allowed:
             _require_rule("--allow", text)
             _, _, name = text.partition(":")
             if name in ("", "*"):
                 raise InvalidSpec(f"--allow {text} names no single workload", todo=[_SYNTAX_HINT])
+
+    @property
+    def _accepted_findings(self) -> list[str]:
+        return [text for text in self.accepted if not _names_blind_spot(text)]
 
     def annotate(self, inventory: Inventory) -> list[str]:
         """Add the annotations for `--accept` and `--allow` to the inventory's objects.
@@ -75,7 +82,7 @@ class CheckupGate:
         items = [*inventory.everything, *inventory.later_hooks]
         if inventory.previous:  # a finding about a removed object belongs to the old version
             items += inventory.previous.everything
-        for text in self.accepted:
+        for text in self._accepted_findings:
             rule, colon, name = text.partition(":")
             matching = [item for item in items if not colon or _has_name(item, name)]
             for item in matching:
@@ -84,13 +91,23 @@ class CheckupGate:
                 unknown.append(_describe_unknown("--accept", name, inventory.items))
         return unknown
 
-    def status(self, findings: Sequence[Finding]) -> int:
-        """Return the exit status for findings that are not accepted."""
+    def judge(self, findings: Sequence[Finding], spots: Sequence[BlindSpot]) -> str:
+        """Return the verdict, given the findings that are not accepted."""
+        if self._fails_on_any(findings):
+            return "failed"
+        return "passed" if all(spot.is_accepted for spot in spots) else "inconclusive"
+
+    def _fails_on_any(self, findings: Sequence[Finding]) -> bool:
         if self.fail_on == NEVER:
-            return 0
+            return False
         failing = SEVERITIES[: SEVERITIES.index(self.fail_on) + 1]
         counted = [finding for finding in findings if not (finding.known and self.only_new)]
-        return int(any(finding.severity in failing for finding in counted))
+        return any(finding.severity in failing for finding in counted)
+
+
+def _names_blind_spot(text: str) -> bool:
+    prefix, _, name = text.partition(":")
+    return prefix in blind_spots.PREFIXES and bool(name)
 
 
 def _require_rule(flag: str, text: str) -> None:

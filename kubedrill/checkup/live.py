@@ -18,8 +18,17 @@ from kubedrill.remote.rights import Kubectl
 # The kinds that `checkup` requires, as kubectl names them.
 KINDS = ("deployments", "statefulsets", "services", "pods", "poddisruptionbudgets")
 # These are optional because the RBAC roles that older kubedrill releases suggested lack some.
-_OPTIONAL_KINDS = ("daemonsets", "cronjobs", AUTOSCALERS, "resourcequotas", "ingresses", "nodes")
-_WEBHOOK_KINDS = (*webhooks.RESOURCES, "namespaces")
+_OPTIONAL_KINDS = (
+    "daemonsets",
+    "cronjobs",
+    AUTOSCALERS,
+    "resourcequotas",
+    "ingresses",
+    "networkpolicies",
+    "nodes",
+    *webhooks.RESOURCES,
+    "namespaces",
+)
 
 
 def read_inventory(kubectl: Kubectl, namespace: str = "") -> Inventory:
@@ -69,33 +78,32 @@ def find_workload(workloads: Sequence[Workload], name: str) -> Workload:
 
 def _list_permitted(kubectl: Kubectl, namespace: str) -> tuple[list[Object], list[str]]:
     """Return the objects that the user may read, and the optional kinds that are forbidden."""
-    everything = _list_unless_forbidden(
-        kubectl, KINDS + _OPTIONAL_KINDS + _WEBHOOK_KINDS, namespace
-    )
-    if everything is not None:
-        return everything, []
+    try:
+        return _list_objects(kubectl, KINDS + _OPTIONAL_KINDS, namespace), []
+    except CommandFailed as error:
+        if not _is_forbidden(error) and not _is_not_served(error):
+            raise
     items = _list_objects(kubectl, KINDS, namespace)
     forbidden = []
-    for kind in _OPTIONAL_KINDS + _WEBHOOK_KINDS:
-        optional = _list_unless_forbidden(kubectl, [kind], namespace)
-        if optional is None:
-            forbidden.append(kind)
-        else:
-            items += optional
+    for kind in _OPTIONAL_KINDS:
+        try:
+            items += _list_objects(kubectl, [kind], namespace)
+        except CommandFailed as error:
+            if _is_forbidden(error):
+                forbidden.append(kind)
+            elif not _is_not_served(error):
+                raise
     return items, forbidden
 
 
-def _list_unless_forbidden(
-    kubectl: Kubectl,
-    kinds: Sequence[str],
-    namespace: str,
-) -> list[Object] | None:
-    try:
-        return _list_objects(kubectl, kinds, namespace)
-    except CommandFailed as error:
-        if "forbidden" not in error.output:
-            raise
-        return None
+def _is_forbidden(error: CommandFailed) -> bool:
+    return "forbidden" in error.output
+
+
+def _is_not_served(error: CommandFailed) -> bool:
+    """Return whether the API lacks a kind, and so has no objects of it."""
+    has_discovery_failed = "couldn't get" in error.output
+    return "doesn't have a resource type" in error.output and not has_discovery_failed
 
 
 def _list_objects(kubectl: Kubectl, kinds: Sequence[str], namespace: str) -> list[Object]:
@@ -106,6 +114,8 @@ def _list_objects(kubectl: Kubectl, kinds: Sequence[str], namespace: str) -> lis
 
 def _concerns_dns(item: Object) -> bool:
     """Return whether an object of a system namespace has to do with the cluster's DNS."""
+    if item["kind"] == "NetworkPolicy":  # any of them may select its pods
+        return True
     spec = item.get("spec", {})
     if spec.get("scaleTargetRef", {}).get("name") in ("coredns", "kube-dns"):
         return True

@@ -11,6 +11,7 @@ from urllib.parse import quote
 import kubedrill
 from kubedrill.application.objects import Located
 from kubedrill.application.sources.files import STDIN
+from kubedrill.checkup.blind_spots import BlindSpot
 from kubedrill.checkup.declaration import CheckupRule
 from kubedrill.checkup.findings import ACCEPT_ANNOTATION, Finding
 from kubedrill.checkup.rules import RULES
@@ -23,16 +24,27 @@ _SARIF_SPEC_URL = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os"
 _ESCAPES = str.maketrans({"[": "\\[", "]": "\\]", "{": "{{", "}": "}}"})
 
 
-def build_log(findings: Sequence[Finding]) -> Object:
+def build_log(
+    findings: Sequence[Finding], spots: Sequence[BlindSpot] = (), *, is_inconclusive: bool = False
+) -> Object:
     rules = [_describe_rule(rule) for rule in RULES.values()]
     driver = {"name": "kubedrill", "version": kubedrill.__version__, "rules": rules}
     charts = ChartIndex()
     results = [_build_result(finding, charts) for finding in findings]
+    invocation = {
+        "executionSuccessful": not is_inconclusive,
+        "toolExecutionNotifications": [_build_notification(spot) for spot in spots],
+    }
     return {
         "$schema": f"{_SARIF_SPEC_URL}/schemas/sarif-schema-2.1.0.json",
         "version": "2.1.0",
-        "runs": [{"tool": {"driver": driver}, "results": results}],
+        "runs": [{"tool": {"driver": driver}, "invocations": [invocation], "results": results}],
     }
+
+
+def _build_notification(spot: BlindSpot) -> Object:
+    level = "note" if spot.is_accepted else "error"
+    return {"level": level, "message": {"text": spot.describe().translate(_ESCAPES)}}
 
 
 def _describe_rule(rule: CheckupRule) -> Object:

@@ -8,8 +8,8 @@ from __future__ import annotations
 import itertools
 from collections.abc import Iterator, Sequence
 
-from kubedrill.application import omissions
-from kubedrill.application.metadata import key_of, namespaced_name
+from kubedrill.application import omissions, webhooks
+from kubedrill.application.metadata import api_group, key_of, namespaced_name
 from kubedrill.application.omissions import Omission, join_first_names
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import NAMESPACE_ADVICE
@@ -25,9 +25,21 @@ from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several
 
 _NOT_IN_FILES = "the running pods, "
+_NOT_IN_CLUSTERS = "a cluster's ConfigMaps, Secrets, roles, HTTPRoutes and other custom kinds, "
 _NEVER_EXAMINED = (
     "backups, what a node's loss does to its volumes, the control plane, "
-    "and what the workloads depend on"
+    "whom NetworkPolicies admit, and what the workloads depend on"
+)
+# The kinds in `Inventory.others` that rules examine. Any other kind is named as left out.
+_EXAMINED_KINDS = (
+    "ConfigMap",
+    "CustomResourceDefinition",
+    "Job",
+    "Namespace",
+    "NetworkPolicy",
+    "PersistentVolumeClaim",
+    "Secret",
+    *webhooks.KINDS,
 )
 
 
@@ -69,20 +81,30 @@ def describe_comparison(inventory: Inventory, old: Sequence[str], release: str) 
 
 
 def describe_left_out(inventory: Inventory, accepted: Sequence[Finding] = ()) -> list[str]:
-    """Return a line for each kind of thing that was not examined, or only in part."""
-    omitted = list(inventory.omissions)
+    """Return a line for each kind of thing that was not examined, but for the blind spots."""
+    omitted = [omission for omission in inventory.omissions if not omission.is_unread]
     omitted += [Omission(reason, name) for reason, name in _find_omissions(inventory)]
     for finding in accepted:
         omitted.append(Omission("accepted", f"{finding.rule} of {finding.workload}"))
-    lines = omissions.describe(omitted)
+    lines = [*omissions.describe(omitted), *_describe_unexamined_kinds(inventory)]
     if inventory.mixed_namespaces:
         others = join_first_names(inventory.mixed_namespaces)
         mixed = f"some objects name a namespace ({others}), and others were read as in default"
         lines.append(f"{mixed}; {NAMESPACE_ADVICE}")
     lines += _find_unknown_rules(inventory)
     lines += _find_misplaced_allow_annotations(inventory)
-    blind_spots = _NOT_IN_FILES + _NEVER_EXAMINED if inventory.is_from_files else _NEVER_EXAMINED
-    return [*lines, f"checkup cannot examine: {blind_spots}"]
+    not_in_source = _NOT_IN_FILES if inventory.is_from_files else _NOT_IN_CLUSTERS
+    return [*lines, f"checkup cannot examine: {not_in_source}{_NEVER_EXAMINED}"]
+
+
+def _describe_unexamined_kinds(inventory: Inventory) -> Iterator[str]:
+    """Yield lines that name each such kind, however many there are."""
+    built_in = {item["kind"] for item in inventory.others}.difference(_EXAMINED_KINDS)
+    if built_in:
+        yield f"left out, but for what the API would refuse: {', '.join(sorted(built_in))}"
+    custom = {f"{item['kind']}.{api_group(item)}" for item in inventory.unexamined}
+    if custom:
+        yield f"left out, custom kinds: {', '.join(sorted(custom))}"
 
 
 def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
@@ -100,9 +122,6 @@ def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
                 "so rules about clients were not applied"
             )
             yield reason, str(workload)
-    for workload in inventory.serving:
-        if workload.is_rolling_out:
-            yield "a rollout is under way, so run this again after it", str(workload)
     for workload in inventory.workloads:
         if not workload.replicas:
             yield "scaled to zero", str(workload)
@@ -112,8 +131,6 @@ def _find_omissions(inventory: Inventory) -> Iterator[tuple[str, str]]:
             yield reason, namespaced_name(service)
     for namespace in inventory.skipped:
         yield "namespaces of the system, but for DNS (name one with --namespace)", namespace
-    for kind in inventory.unread:
-        yield "you may not read", kind
 
 
 def _leads_elsewhere(service: Object, inventory: Inventory) -> bool:

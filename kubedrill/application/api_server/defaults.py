@@ -61,6 +61,9 @@ def inventory(
         related_inventory,
         is_from_files=True,
         others=tuple(built_ins),
+        policies=tuple(
+            _read_policy(item) for item in valid_built_ins if item["kind"] == "NetworkPolicy"
+        ),
         operator_resources=tuple(filter(operators.may_create_pods, unmodelled)),
         omissions=(*omissions, *operators.list_omissions(unmodelled)),
         mixed_namespaces=_find_mixed_namespaces(modelled),
@@ -68,6 +71,15 @@ def inventory(
         later_hooks=tuple(_simulate_storing(hook, namespace or "default") for hook in later_hooks),
         webhooks=tuple(webhooks.list_webhooks([*modelled, *valid_built_ins])),
     )
+
+
+def _read_policy(item: Located) -> Located:
+    """Return a NetworkPolicy without null fields."""
+    try:
+        spec = shapes.check_shape(item.get("spec") or {}, shapes.POLICY_SPEC, "spec")
+    except shapes.Misshapen as error:
+        raise item.invalid(f"the NetworkPolicy {item.name}: {error}") from None
+    return item.copy_with({**item, "spec": spec})
 
 
 def _list_rollouts_without_template(related_inventory: Inventory) -> list[Any]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application.api_server import schemas
-from kubedrill.application.metadata import api_group, key_of, labels_of, namespaced_name
+from kubedrill.application.metadata import key_of, labels_of, namespaced_name
 from kubedrill.application.objects import Located
 from kubedrill.application.omissions import Omission
 from kubedrill.application.workloads import Workload, target_key
@@ -47,13 +47,11 @@ def may_create_pods(item: Object) -> bool:
 
 
 def list_omissions(unmodelled: Sequence[Located]) -> Iterator[Omission]:
-    """Yield a notice for each unexamined object that might run pods or route requests."""
+    """Yield a notice for each unexamined object that might run pods."""
     for item in unmodelled:
         if may_create_pods(item) or item["kind"] in _REPLICATING:
             title = f"{item['kind']} {namespaced_name(item)} ({item['apiVersion']})"
             yield Omission("other kinds that may run pods", title)
-        elif not schemas.is_built_in(item):
-            yield Omission("custom kinds", f"{item['kind']}.{api_group(item)}")
 
 
 def add_created_objects(modelled: Sequence[Located], others: Sequence[Located]) -> list[Located]:

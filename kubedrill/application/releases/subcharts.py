@@ -19,11 +19,13 @@ from pathlib import Path
 
 import yaml
 
+from kubedrill.application.omissions import Omission
 from kubedrill.application.releases.revisions import Revision
 from kubedrill.application.sources import rendering
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 
+UNTRACKED_REASON = "not in git, so it stands for both versions"
 _FILE_SCHEME = "file://"
 _NAME = re.compile(r"[A-Za-z0-9][\w.-]*", re.ASCII)
 _EXACT_VERSION = re.compile(r"v?\d+\.\d+\.\d+([-+][\w.+-]+)?", re.ASCII)
@@ -98,8 +100,10 @@ def _differs_from_source(archive: Path, source: Path) -> bool:
     return False
 
 
-def add_subcharts(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
-    """Fill charts/ in the revision's copy of a chart. Yield a note for each assumption made.
+def add_subcharts(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str | Omission]:
+    """Fill charts/ in the revision's copy of a chart.
+
+    Yield a note for each assumption made, and an omission for each subchart that git lacks.
 
     Args:
         chart: the chart's path in the user's working tree, where it may no longer exist.
@@ -139,7 +143,9 @@ def _add_archive(
     shutil.copyfile(archive, old_chart / "charts" / archive.name)
 
 
-def _add_local(revision: Revision, chart: Path, subchart: Subchart, depth: int) -> Iterator[str]:
+def _add_local(
+    revision: Revision, chart: Path, subchart: Subchart, depth: int
+) -> Iterator[str | Omission]:
     """Copy a file:// dependency into the old chart, from the revision if git has it."""
     source = Path(os.path.normpath(chart / subchart.repository.removeprefix(_FILE_SCHEME)))
     revision.check_out([str(source)])
@@ -148,7 +154,7 @@ def _add_local(revision: Revision, chart: Path, subchart: Subchart, depth: int) 
         yield from add_subcharts(revision, source, depth + 1)
     elif (source / "Chart.yaml").is_file() and not revision.is_tracked(str(source)):
         copy = str(source)
-        yield f"git does not have {subchart.repository}, so it stands for both versions"
+        yield Omission(UNTRACKED_REASON, subchart.repository, is_unread=True)
     else:
         return  # the old chart is broken, and Helm will say so
     target = Path(revision.find(str(chart))) / "charts" / subchart.name

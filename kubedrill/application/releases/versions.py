@@ -9,6 +9,7 @@ from pathlib import Path
 from kubedrill.application import objects
 from kubedrill.application.api_server import defaults
 from kubedrill.application.objects import Installation
+from kubedrill.application.omissions import Omission
 from kubedrill.application.releases import charts, exports, subcharts, upgrades
 from kubedrill.application.releases.revisions import Revision
 from kubedrill.application.sources import rendering
@@ -194,8 +195,15 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     # git does not track is used for both versions.
     copies = {path: revision.find(path) for path in (*paths, *sources.values)}
     untracked = [path for path in copies if not copies[path] and not revision.is_tracked(path)]
-    notes = [f"git does not have {path}, so it stands for both versions" for path in untracked]
     _require_no_workload([path for path in untracked if path in sources.filename], versions.new)
+    notes = []
+    unread = []
+    for path in untracked:
+        # Like `--set`, values and Secrets that git does not track are no part of a commit.
+        if path in sources.values or _list_kinds(path, versions.new) == {"Secret"}:
+            notes.append(f"git does not have {path}, so it stands for both versions")
+        else:
+            unread.append(Omission(subcharts.UNTRACKED_REASON, path, is_unread=True))
     user_paths = {copy: path for path, copy in copies.items() if copy}
     copies.update({path: path for path in untracked})
     notes += [f"{name} lacks {path}, so its objects are new" for path in paths if not copies[path]]
@@ -204,13 +212,26 @@ def _read_with_revision(sources: Sources, name: str) -> Versions:
     is_chart_from_git = chart in user_paths
     if is_chart_from_git:  # such a copy lacks its subcharts
         subcharts.require_current(expand_home(sources.chart))
-        notes += subcharts.add_subcharts(revision, expand_home(sources.chart).resolve())
+        for remark in subcharts.add_subcharts(revision, expand_home(sources.chart).resolve()):
+            if isinstance(remark, Omission):
+                unread.append(remark)
+            else:
+                notes.append(remark)
     old = _read_old(_point_to_copies(sources, copies), versions.chart, user_paths)
     _label_with_origin(old.installation, name, user_paths)
     # The chart holds on to the revision, whose temporary files are deleted when it is collected.
     old_chart = replace(old.chart, owner=revision) if old.chart else None
-    old_installation = old.installation._replace(omissions=[])
+    for omission in old.installation.omissions:
+        if omission.is_unread:
+            user_path = Path(_restore_user_paths(omission.name, user_paths))
+            unread.append(omission._replace(name=str(user_path)))
+    old_installation = old.installation._replace(omissions=unread)
     return replace(versions, old=old_installation, old_chart=old_chart, notes=notes)
+
+
+def _list_kinds(path: str, installation: Installation) -> set[str]:
+    """Return the kinds of the objects in the files at a path."""
+    return {item["kind"] for item in installation.objects if Path(item.file).is_relative_to(path)}
 
 
 def _copy_revision(name: str, paths: Sequence[str], sources: Sources) -> Revision:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -31,6 +32,11 @@ CORRECTION_ADVICE = "correct the file, or leave it out"
 
 _STDIN_PATH = "-"
 _SUFFIXES = (".yaml", ".yml", ".json")
+# Backups, editors' files and samples, which nobody deploys.
+_COPY_SUFFIXES = (".bak", ".disabled", ".example", ".old", ".orig", ".sample", ".swp", "~")
+# The key of an object in YAML or JSON, but not of one that is quoted in an indented script.
+_API_VERSION_KEY = re.compile(rb'(^|^\xef\xbb\xbf|[{,]\s*|")apiVersion"?\s*:', re.MULTILINE)
+_FIXES_REASON = "fixes, which only kustomize can apply"
 _KUSTOMIZATION_ADVICE = "name its directory alone, so that `kubectl kustomize` renders it"
 _CHART_ADVICE = "name a chart with --chart, or pass the output of `helm template` as '-'"
 
@@ -76,12 +82,16 @@ def read(
     """
     if list(paths).count(_STDIN_PATH) > 1:
         raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])
-    reader = _Reader(leave_out)
+    reader = _Reader()
     for chart in charts:
         for manifest in split_chart(chart, rendering.render_chart(chart, namespace)):
             reader.add(manifest)
     for path in paths:
         reader.add_path(path)
+    # Only now is it known which of the skipped paths were read under another name.
+    for entry, reason in reader.skipped.items():
+        is_unread = reason != _FIXES_REASON and _hides_manifests(entry, reader.visited)
+        leave_out(Omission(reason, str(entry), is_unread))
     return reader.manifests
 
 
@@ -103,8 +113,10 @@ def _get_cached_manifest(name: str, text: str, chart_versions: tuple[str, ...]) 
 class _Reader:
     """Collects manifests, within the limits that hold for all of them together."""
 
-    def __init__(self, leave_out: Callable[[Omission], None]) -> None:
-        self._leave_out = leave_out
+    def __init__(self) -> None:
+        self.skipped: dict[Path, str] = {}
+        # The real paths of the files and directories that were read.
+        self.visited: set[str] = set()
         self.manifests: list[ManifestFile] = []
         self._bytes_left = MAX_MIB * 1024 * 1024
         self._values_left = parsing.MAX_VALUES
@@ -114,6 +126,7 @@ class _Reader:
         count_before = len(self.manifests)
         kustomization = None if path in (_STDIN_PATH, "") else rendering.find_kustomization(path)
         if kustomization and not _holds_fixes(kustomization.parent):
+            self.visited.add(os.path.realpath(kustomization.parent))
             data = rendering.render_kustomization(kustomization).encode()
             self.add_data(f"kubectl kustomize {kustomization.parent}", data, str(kustomization))
         else:
@@ -157,13 +170,14 @@ class _Reader:
 
     def _find_files(self, path: str) -> Iterator[str]:
         directory = expand_home(path)
+        self.visited.add(os.path.realpath(directory))
         if path in (_STDIN_PATH, "") or not directory.is_dir():
             yield path
             return
         for entry in filter(_may_hold_manifests, sorted(directory.iterdir())):
             reason = _why_skipped(entry)
             if reason:
-                self._leave_out(Omission(reason, str(entry)))
+                self.skipped[entry] = reason
             else:
                 yield from self._find_files(str(entry))
 
@@ -187,7 +201,27 @@ def _why_skipped(entry: Path) -> str:
         return "" if entry.suffix.lower() in _SUFFIXES else "no .yaml, .yml or .json file"
     if entry.is_symlink():  # kubectl does not follow it either
         return "linked directories (name one to read it)"
-    return "fixes, which only kustomize can apply" if _holds_fixes(entry) else ""
+    return _FIXES_REASON if _holds_fixes(entry) else ""
+
+
+def _hides_manifests(skipped: Path, visited: set[str]) -> bool:
+    """Return whether a skipped path may hold objects that were not read. A broken link may."""
+    seen = set(visited)
+    pending = [skipped]
+    while pending and len(seen) <= len(visited) + MAX_FILES:
+        entry = pending.pop()
+        real_path = os.path.realpath(entry)
+        if real_path in seen or entry.name.endswith(_COPY_SUFFIXES):
+            continue
+        seen.add(real_path)
+        try:
+            if entry.is_dir():
+                pending += filter(_may_hold_manifests, entry.iterdir())
+            elif not entry.is_file() or _API_VERSION_KEY.search(_read_bytes(str(entry), 1 << 20)):
+                return True
+        except (OSError, InvalidSpec):
+            return True
+    return bool(pending)
 
 
 def _holds_fixes(directory: Path) -> bool:

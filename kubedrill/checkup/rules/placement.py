@@ -1,4 +1,4 @@
-"""Rules about workloads whose pods all run on one node or in one zone."""
+"""Rules about workloads whose pods share one node or zone, or return to a drained node."""
 
 from __future__ import annotations
 
@@ -14,6 +14,9 @@ from kubedrill.checkup.placement import HOST_LABEL, PLACE_NAMES, ZONE_LABEL
 from kubedrill.checkup.rules.updates import add_template_hazards, find_template_hazard
 from kubedrill.checkup.teams import Team, find_team, list_workloads_with_clients, represents_team
 from kubedrill.kube.objects import Object
+
+# The key of the taint that a cordon sets, with the effect NoSchedule.
+_CORDON_TAINT = "node.kubernetes.io/unschedulable"
 
 
 @rule(
@@ -205,3 +208,45 @@ def _selects_no_pod(term: Object, workload: Workload, inventory: Inventory) -> b
     workloads = inventory.workload_index.select(workload.namespace, selector)
     pods = inventory.unowned_pod_index.select(workload.namespace, selector)
     return not (workloads or pods or placement.selects_own_pods(term, workload))
+
+
+@rule(
+    "ignores-cordon",
+    rank=116,
+    severity="warning",
+    about="Evicted pods return to the drained node",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def ignores_cordon(inventory: Inventory) -> Iterator[Problem]:
+    """Find pods that tolerate the taint of a cordoned node, or name their node."""
+    impact = "an evicted pod may return to the drained node, and dies when that is switched off"
+    for workload in inventory.workloads:
+        if workload.kind == "DaemonSet" or not workload.replicas:
+            continue
+        tolerations = workload.template.get("tolerations")
+        if workload.template.get("nodeName"):
+            yield Problem(
+                workload,
+                summary="its pods have a nodeName, which a cordon does not stop",
+                impact=impact,
+                advice="choose the node with a nodeSelector",
+                field=(*POD_SPEC_PATH, "nodeName"),
+            )
+        elif isinstance(tolerations, list) and any(map(_tolerates_cordon, tolerations)):
+            yield Problem(
+                workload,
+                summary=f"its pods tolerate {_CORDON_TAINT}, the taint of a cordon",
+                impact=impact,
+                advice="tolerate only the taints that they need, each by its key",
+                field=(*POD_SPEC_PATH, "tolerations"),
+            )
+
+
+def _tolerates_cordon(toleration: object) -> bool:
+    if not isinstance(toleration, dict) or toleration.get("effect") not in (None, "", "NoSchedule"):
+        return False
+    if toleration.get("operator") == "Exists":
+        return toleration.get("key") in (None, "", _CORDON_TAINT)
+    return toleration.get("key") == _CORDON_TAINT and not toleration.get("value")

@@ -453,7 +453,7 @@ def _overrides_autoscaler(old: Workload, new_count: int) -> bool:
     "lost-config",
     rank=6,
     severity="error",
-    about="A release removes a ConfigMap, a Secret or a key that pods still need",
+    about="A release removes a ConfigMap or a Secret that pods still need",
     fix="",
     explains=(),
     provable=None,
@@ -461,28 +461,21 @@ def _overrides_autoscaler(old: Workload, new_count: int) -> bool:
 def lost_config(inventory: Inventory) -> Iterator[Problem]:
     """Find what pods name in the new version, and only the old version has."""
     old = _index_persistent(inventory.previous)
-    new = _index_persistent(inventory)
     written = {key_of(item) for item in (*inventory.everything, *inventory.later_hooks)}
     for workload in inventory.workloads:
-        for reference, keys in references.list_required_keys(workload.template, workload.namespace):
+        for reference in references.list_required(workload.template, workload.namespace):
             kind, _, name = reference
-            if reference not in old or kind == "PersistentVolumeClaim":
+            if reference not in old or reference in written or kind == "PersistentVolumeClaim":
                 continue
             before = old[reference]
-            if reference in new:
-                lost = immutable.read_data(before).keys() - immutable.read_data(new[reference])
-                removals = [f"the key {key} of the {kind} {name}" for key in keys if key in lost]
-            else:
-                is_kept = annotations_of(before).get("helm.sh/resource-policy") == "keep"
-                removals = [] if is_kept or reference in written else [f"the {kind} {name}"]
-            if removals:
+            if annotations_of(before).get("helm.sh/resource-policy") != "keep":
                 yield Problem(
                     workload,
-                    summary=f"the release removes {removals[0]}, which its pods still need",
+                    summary=f"the release removes the {kind} {name}, which its pods still need",
                     impact="no new pod can start without it",
-                    unknown_whether="" if reference in new else "something else provides it",
+                    unknown_whether="something else provides it",
                     advice="keep it until no pod names it",
-                    is_note=reference not in new and _may_create(inventory, name),
+                    is_note=_may_create(inventory, name),
                     old_field=(before, ()),
                 )
                 break

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import formats, live, placement, proof, rules, scope, state
+from kubedrill.checkup import blind_spots, formats, live, placement, proof, rules, scope, state
 from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
 from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
-from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT, require_one_cluster
+from kubedrill.cli.commands.remote import require_one_cluster
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.nodes.store import HELLO
@@ -22,6 +22,7 @@ from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login
+from kubedrill.results.outcomes import EXIT_STATUS
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.output.result_screen import cluster_flags
@@ -75,7 +76,7 @@ def checkup(
         form: the value of `--format`.
 
     Returns:
-        The exit status: the drill's, or else 1 if a finding fails the gate.
+        The exit status: that of the drill's verdict, or else of the gate's.
     """
     require_one_cluster(name, context, kubeconfig)
     _require_valid_flags(prove, form, delete_data=delete_data)
@@ -106,9 +107,13 @@ def checkup(
     commands = _CommandBuilder(our_flags, _list_kubectl_flags(login, kubeconfig))
     advice = [*backup_notes, *_list_advice(findings, commands, patch, namespace, gate), *gate_notes]
     proofs = _list_proofs(findings, inventory, commands)
-    result = formats.CheckupResult(inventory, all_findings, advice, proofs)
+    spots = blind_spots.list_blind_spots(inventory, gate.accepted)
+    verdict = gate.judge(findings, spots)
+    result = formats.CheckupResult(
+        inventory, all_findings, advice, proofs, blind_spots=spots, verdict=verdict
+    )
     checkup_files.print_result(console, result, form)
-    return gate.status(findings)
+    return EXIT_STATUS[verdict]
 
 
 def _require_possible_drill(login: Login, workload: Workload, *, delete_data: bool) -> None:
@@ -124,7 +129,7 @@ def _run_drill(
     """Run the drill of `--prove`, and return its exit status."""
     dry_run.stop_before_change()
     run, _ = runner.run(drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=our_flags)
-    return EXIT_STATUS_BY_VERDICT[run.verdict]
+    return EXIT_STATUS[run.verdict]
 
 
 def _list_kubectl_flags(login: Login, kubeconfig: str) -> list[str]:
@@ -268,7 +273,8 @@ def _build_no_workloads_error(login: Login, inventory: Inventory, namespace: str
         if namespaces and namespace not in namespaces:
             problem = f"there is no namespace '{namespace}'{did_you_mean(namespace, namespaces)}"
     todo = ["see all namespaces: kubectl get services --all-namespaces"]
-    left_out_lines = scope.describe_left_out(inventory)
+    left_out_lines = [f"you may not read {kind}" for kind in inventory.unread]
+    left_out_lines += scope.describe_left_out(inventory)
     # The last line lists what checkup can never examine, which is no evidence here.
     return NotFound(problem, evidence=left_out_lines[:-1], todo=todo)
 

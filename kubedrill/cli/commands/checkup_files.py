@@ -13,13 +13,14 @@ from kubedrill.application.releases import versions
 from kubedrill.application.releases.versions import Sources, Versions
 from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import chart_values, formats, rules, scope
+from kubedrill.checkup import blind_spots, chart_values, formats, rules, scope
 from kubedrill.checkup.chart_values import ValueFixes
 from kubedrill.checkup.findings import ACCEPT_ANNOTATION, Finding
 from kubedrill.checkup.fixes import component
 from kubedrill.checkup.formats import CheckupResult
 from kubedrill.checkup.gate import NEVER, CheckupGate
 from kubedrill.errors import InvalidSpec
+from kubedrill.results.outcomes import EXIT_STATUS
 from kubedrill.terminal.console import Console, raw
 
 # The first minor version of Kubernetes in which a preStop hook can sleep without a binary.
@@ -55,17 +56,25 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     if not gate.only_new and any(finding.known for finding in findings):
         advice.append("to fail only on findings that the old version does not have: --only-new")
 
-    status = gate.status(findings)
-    would_pass = status == 0
+    spots = blind_spots.list_blind_spots(inventory, gate.accepted)
+    verdict = gate.judge(findings, spots)
+    would_pass = verdict == "passed"
     if would_pass and application.old:
         _require_common_objects(inventory)
+    is_empty_pass = would_pass and gate.fail_on != NEVER and not _has_examined_workloads(inventory)
     result = CheckupResult(
-        inventory, all_findings, advice, only_new=gate.only_new, values=fixes.settings
+        inventory,
+        all_findings,
+        advice,
+        only_new=gate.only_new,
+        values=fixes.settings,
+        blind_spots=spots,
+        verdict=None if is_empty_pass else verdict,
     )
     print_result(console, result, form)
-    if would_pass and gate.fail_on != NEVER:
-        _require_examined_workloads(inventory, application.namespace)
-    return status
+    if is_empty_pass:
+        raise _build_no_workloads_error(application.namespace)
+    return EXIT_STATUS[verdict]
 
 
 def _require_valid_flags(patch: str, form: str) -> None:
@@ -109,13 +118,14 @@ def _require_common_objects(inventory: Inventory) -> None:
         )
 
 
-def _require_examined_workloads(inventory: Inventory, namespace: str) -> None:
-    """Raise if no workload was examined. A check that examined nothing must not pass."""
+def _has_examined_workloads(inventory: Inventory) -> bool:
     has_compared_workloads = inventory.previous and inventory.workloads
-    if inventory.serving or has_compared_workloads:
-        return
+    return bool(inventory.serving or has_compared_workloads)
+
+
+def _build_no_workloads_error(namespace: str) -> InvalidSpec:
     in_namespace = f" in the namespace {namespace}" if namespace else ""
-    raise InvalidSpec(
+    return InvalidSpec(
         f"nothing could be examined: these files have no workload behind a Service{in_namespace}",
         todo=[
             "see what was left out",

@@ -128,7 +128,8 @@ def components(
         ),
         "format": "how to print the findings",
         "accept": (
-            "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; repeatable"
+            "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; "
+            "or input that was not examined: unread:nodes; repeatable"
         ),
         "fail_on": "the mildest severity that gives exit status 1: error, warning, note or never",
         "allow": (
@@ -196,8 +197,7 @@ def checkup(
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
-    It says how to fix each finding. Exit status: 0 passed, 1 findings (see --fail-on), 2 error.
-    With --prove: 0 passed, 1 failed, 2 error, 3 inconclusive.
+    It says how to fix each finding.
 
     Examples:
         invoke checkup --filename k8s/ --patch fixes

@@ -130,7 +130,7 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
     "a key that pods still need": (
         {"web": f"{WEB}          {READS_KEY}\n", "map": SETTINGS % "" + "data: {a: b}"},
         {"web": f"{WEB}          {READS_KEY}\n", "map": SETTINGS % ""},
-        ["lost-config", "stale-config"],
+        ["missing-key", "stale-config"],
     ),
     "a ConfigMap that pods still need": (
         {"web": WEB_WITH_SETTINGS, "map": SETTINGS % ""},

@@ -332,3 +332,29 @@ webhooks:
     sideEffects: None
     clientConfig: {service: {namespace: shop, name: web}}
     rules: [{operations: [CREATE], apiGroups: [""], apiVersions: [v1], resources: [pods]}]
+---
+# A pod that tolerates everything, needs a missing key, and has a policy for the Service's port.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: meter, namespace: shop}
+spec:
+  selector:
+    matchLabels: {app: meter}
+  template:
+    metadata:
+      labels: {app: meter}
+    spec:
+      tolerations: [{operator: Exists}]
+      containers:
+      - name: meter
+        image: meter
+        env: [{name: UNIT, valueFrom: {configMapKeyRef: {name: meter, key: unit}}}]
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: meter, namespace: shop}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: search, namespace: shop}
+spec:
+  podSelector: {matchLabels: {app: search}}
+  ingress: [{ports: [{port: 80}]}]

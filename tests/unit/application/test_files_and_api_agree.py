@@ -29,6 +29,8 @@ FILES = [
 PLACEMENT_RULES = ("one-node", "one-zone")
 # These rules are about the next run of Helm, which no cluster shows.
 CHART_RULES = ("deleted-by-helm", "early-hook", "versioned-field")
+# A cluster's ConfigMaps and Secrets are not read.
+KEY_RULE = "missing-key"
 # Only `live.read_inventory` reads a cluster's webhooks; tests/unit/checkup/test_webhooks.py covers
 # it.
 WEBHOOK_RULE = "webhook-deadlock"
@@ -92,7 +94,7 @@ def describe_model(inventory: Inventory) -> dict[str, Any]:
 def describe_findings(inventory: Inventory) -> list[tuple[Any, ...]]:
     descriptions = []
     for finding in rules.findings_of(inventory):
-        if finding.rule not in (*PLACEMENT_RULES, *CHART_RULES, WEBHOOK_RULE):
+        if finding.rule not in (*PLACEMENT_RULES, *CHART_RULES, KEY_RULE, WEBHOOK_RULE):
             what = finding.what.replace(" in these files", "")
             descriptions.append((finding.rule, finding.workload, what, bool(finding.patch)))
     return sorted(descriptions)

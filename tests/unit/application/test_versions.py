@@ -78,10 +78,9 @@ def test_an_added_file_is_new_and_an_untracked_one_stands_for_both(repository: P
     git(repository, "add", "added.yaml")
     sources = Sources(["k8s", "added.yaml", "secret.yaml"], old=["HEAD"])
     assert names(sources) == (["old", "secret"], ["new", "added", "secret"])
-    assert versions.read(sources).notes == [
-        "git does not have secret.yaml, so it stands for both versions",
-        "HEAD lacks added.yaml, so its objects are new",
-    ]
+    both = versions.read(sources)
+    assert both.notes == ["HEAD lacks added.yaml, so its objects are new"]
+    assert [(item.name, item.is_unread) for item in both.old.omissions] == [("secret.yaml", True)]
 
 
 def test_a_chart_gets_the_release_and_the_namespace_of_production() -> None:

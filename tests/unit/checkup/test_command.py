@@ -26,6 +26,7 @@ from shop_objects import (
     without,
 )
 
+from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup as command
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.system.shell import Result
@@ -73,15 +74,27 @@ def test_nothing_found_says_what_was_examined_and_what_was_not(checkup: Checkup)
     worker = marked(deployment(), name="worker", namespace="mail")
     idle, system = marked(deployment(0), name="idle"), marked(deployment(), namespace="kube-system")
     outside = {**marked(SERVICE, name="bank"), "spec": {"type": "ExternalName"}}
-    status, said = checkup(
-        deployment(), *ALL, worker, idle, system, outside, forbidden=["daemonsets"]
-    )
+    status, said = checkup(deployment(), *ALL, worker, idle, system, outside)
     assert (status, said.splitlines()[0]) == (0, "nothing found in 1 workload behind a Service")
     assert "examined: 1 workload behind a Service (shop/cart), and 1 PodDisruptionBudget" in said
     left_out = [
         line.rpartition(": ")[2] for line in said.splitlines() if line.startswith("left out")
     ]
-    assert left_out == ["mail/worker", "shop/idle", "shop/bank", "kube-system", "daemonsets"]
+    assert left_out == ["mail/worker", "shop/idle", "shop/bank", "kube-system"]
+
+
+@pytest.mark.parametrize("form", ["text", "json", "sarif", "markdown"])
+def test_a_forbidden_kind_prevents_a_pass_until_it_is_accepted(checkup: Checkup, form: str) -> None:
+    forbidden = ["nodes", "networkpolicies"]
+    gate = CheckupGate(["unread:nodes"])
+    status, said = checkup(deployment(), *ALL, forbidden=forbidden, form=form, gate=gate)
+    assert status == 3
+    assert "accepted as unread:nodes" in said
+    assert "--accept unread:networkpolicies" in said
+    assert "inconclusive" in said.lower() or '"executionSuccessful": false' in said
+    gate = CheckupGate([f"unread:{kind}" for kind in forbidden])
+    assert checkup(deployment(), *ALL, forbidden=forbidden, form=form, gate=gate)[0] == 0
+    assert checkup(deployment(1), *ALL, forbidden=forbidden, form=form)[0] == 1
 
 
 def test_a_rollout_that_may_yet_hang_is_named(checkup: Checkup) -> None:
@@ -89,7 +102,9 @@ def test_a_rollout_that_may_yet_hang_is_named(checkup: Checkup) -> None:
     made["status"]["conditions"] = [
         {"type": "Progressing", "status": "True", "reason": "ReplicaSetUpdated"}
     ]
-    assert "a rollout is under way, so run this again after it: shop/cart" in checkup(made, *ALL)[1]
+    status, said = checkup(made, *ALL)
+    assert (status, "a rollout of shop/cart is under way" in said) == (3, True)
+    assert checkup(made, *ALL, gate=CheckupGate(["rollout:shop/cart"]))[0] == 0
 
 
 def test_a_user_who_may_not_read_pods_is_told_so(checkup: Checkup) -> None:

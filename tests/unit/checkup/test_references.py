@@ -282,7 +282,8 @@ def test_what_is_not_examined_is_named() -> None:
             "left out, other kinds that may run pods: "
             "Cluster a/web (postgresql.cnpg.io/v1), ReplicaSet a/web (apps/v1)"
         ),
-        "left out, custom kinds: ServiceMonitor.monitoring.coreos.com",
+        "left out, but for what the API would refuse: ReplicaSet",
+        "left out, custom kinds: Cluster.postgresql.cnpg.io, ServiceMonitor.monitoring.coreos.com",
     ]
 
 
