@@ -109,8 +109,9 @@ def _report_closed_port(port: Port, workload: Workload, inventory: Inventory) ->
 
 def _is_secondary(port: Port, workload: Workload, policies: Sequence[Object]) -> bool:
     """Return whether a port seems closed on purpose: clients have another one that is open."""
+    is_internal = "internal" in port.port.get("name", "")
     # Clients of a headless Service choose the port themselves.
-    may_be_unused = port.is_for_operations or ports.is_headless(port.service)
+    may_be_unused = port.is_for_operations or is_internal or ports.is_headless(port.service)
     return may_be_unused and _has_open_port(workload.ports, policies)
 
 

@@ -88,7 +88,9 @@ def test_the_port_of_a_service(policies: list[Item], found: list[str]) -> None:
     assert severities("closed-port", WEB, SERVICE, *policies) == found
 
 
-@pytest.mark.parametrize(("name", "found"), [("metrics", "note"), ("grpc", "warning")])
+@pytest.mark.parametrize(
+    ("name", "found"), [("metrics", "note"), ("http-internal", "note"), ("grpc", "warning")]
+)
 def test_a_second_port(name: str, found: str) -> None:
     service = edit(SERVICE, {"spec.ports": [HTTP, {"name": name, "port": 9000}]})
     assert severities("closed-port", WEB, service, policy({"port": 8080})) == [found]
