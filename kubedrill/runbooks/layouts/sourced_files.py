@@ -23,12 +23,13 @@ _CD_AND_PWD = re.compile(
 _QUOTED = re.compile(r""""[^"]*"|'[^']*'""")
 _HERE_DOCUMENT = re.compile(r"""(?<!<)<<-?\s*["'\\]?([A-Za-z_]\w*)""")
 # bash goes on after this error, and so skips all that the file would have defined. dash ends.
-_FAILED_SOURCE = re.compile(r"(?m): line \d+: .*: No such file or directory$")
+_FAILED_SOURCE = re.compile(r"(?m): line \d+: (?:.*/)?(.+): No such file or directory$")
 
 
-def has_failed(output: str) -> bool:
-    """Return whether a script's output shows that it could not source a file."""
-    return bool(_FAILED_SOURCE.search(output))
+def name_missing_file(output: str) -> str:
+    """Return the name of a file that a script could not source or run; '' if there is none."""
+    error = _FAILED_SOURCE.search(output)
+    return error[1] if error else ""
 
 
 @dataclass(frozen=True)

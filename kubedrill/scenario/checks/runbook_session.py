@@ -522,11 +522,18 @@ class RunbookSession:
             return
         errors = [failure.full_error for failure in ignored]
         if not self.runbook.is_playbook:
-            errors += [self.output, *self._missing_commands]
-        if self._files.unknown_sources and sourced_files.has_failed(self.output):
+            lines = [*self.output.splitlines(), *self._missing_commands]
+            errors += [line for line in lines if not self._is_about_sourcing(line)]
+        if self._files.unknown_sources and sourced_files.name_missing_file(self.output):
             lab.omit("the script ran without a file that it sources", "sourced", "sourced")
         for name, thing in known_errors.list_missing("\n".join(errors), self._build_context()):
             lab.omit(f"{self._subject} went on without {thing}, which is missing here", name)
+
+    def _is_about_sourcing(self, error: str) -> bool:
+        """Return whether an error may name a sourced file, which is an omission of its own."""
+        name = sourced_files.name_missing_file(error)
+        is_known = any(name in sentence for sentence in self._files.missing)
+        return bool(name) and (is_known or bool(self._files.unknown_sources))
 
     def _list_unread_records(self) -> list[RunOmission]:
         return [

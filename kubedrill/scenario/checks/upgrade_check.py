@@ -64,7 +64,7 @@ class UpgradeCheck:
             self._require_settings(nodes)
         early_kubelets = problems.describe_early_kubelets(nodes, session.log)
         if early_kubelets:
-            lab.omit(early_kubelets, "early-kubelet", "harm")
+            lab.omit(early_kubelets, "early-kubelet", "untested" if block else "harm")
         self._warn_of_unheld_packages(nodes)
 
     def _warn_of_unheld_packages(self, nodes: list[UpgradedNode]) -> None:

@@ -25,7 +25,9 @@ BALANCER = RunOmission("load-balancer", "load-balancer", "production has none")
 NTP = RunOmission("node-traffic", "", "the firewall blocked a node's 10.0.0.1:123")
 
 
-def judged(claim: DrillClaim | None, items: Sequence[RunOmission], accepted: Sequence[str] = ()) -> Run:
+def judged(
+    claim: DrillClaim | None, items: Sequence[RunOmission], accepted: Sequence[str] = ()
+) -> Run:
     weighed = omissions.list_requirements(items, [claim] if claim else [])
     requirements = [Requirement("the cluster is whole", "it is", True)]
     requirements += [omissions.accept(item, accepted) for item in weighed]

@@ -274,11 +274,13 @@ def test_each_colour_is_in_the_style_sheet_for_light_and_for_dark() -> None:
         assert len(re.findall(rf"--{name}: ", style)) == 2, name
 
 
-def test_the_timeline_has_each_lane_each_fault_and_each_event() -> None:
+def test_the_timeline_has_each_failed_probe_each_fault_and_each_event() -> None:
     run, samples = report_demo.failover()
     drawn = figure(page(run, samples))
     labels = " ".join(item["text"] for item in drawn["layout"]["annotations"])
-    assert all(sentences.name_target(run, lane.name) in labels for lane in run.lanes)
+    failed_probes = [figures.lane for figures in run.figures if figures.has_failed_requests]
+    assert failed_probes
+    assert all(sentences.name_target(run, probe) in labels for probe in failed_probes)
     assert "F1 kill node lab-control-plane-2" in labels
     shades = [shape for shape in drawn["layout"]["shapes"] if shape["type"] == "rect"]
     assert [(shape["x0"], shape["x1"]) for shape in shades] == [

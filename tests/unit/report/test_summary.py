@@ -18,7 +18,16 @@ from kubedrill.report.summary.model import RunSummary
 from kubedrill.report.summary.stored import RunContext
 from kubedrill.results import run_files
 from kubedrill.results.observed import ClusterHistory, ObservedPod, StateSpan
-from kubedrill.results.run import DrillRecord, Expectation, Requirement, FaultSpan, ProbeInfo, Run, RunInvocation, Window
+from kubedrill.results.run import (
+    DrillRecord,
+    Expectation,
+    FaultSpan,
+    ProbeInfo,
+    Requirement,
+    Run,
+    RunInvocation,
+    Window,
+)
 
 READS = report_demo.LANES[0]
 KILLED = FaultSpan("kill node", "lab-control-plane-1", "etcd leader", 9.9, 40)

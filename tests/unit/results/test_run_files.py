@@ -17,6 +17,7 @@ from kubedrill.results.run import (
     DrillFigure,
     DrillRecord,
     EndpointRecord,
+    Expectation,
     Failover,
     FaultSpan,
     Phase,
@@ -27,7 +28,6 @@ from kubedrill.results.run import (
     Run,
     RunInvocation,
     RunOmission,
-    Expectation,
     RunSoftware,
     Step,
 )

@@ -368,13 +368,13 @@ def test_a_restore_with_a_new_etcdctl_is_told_etcdutl(alone: Restore, status: in
     assert any("etcdctl 3.6.5 ran" in note and "Ubuntu" in note for note in run.notes)
 
 
-def test_a_lower_revision_and_an_old_command_get_warnings(alone: Restore) -> None:
+def test_a_lower_revision_fails_and_an_old_command_gets_a_warning(alone: Restore) -> None:
     alone.is_revision_bumped = False
     alone.version = "3.5.30"
     run = alone.play(lambda: alone.cluster.run_command(FIRST, "etcdctl snapshot restore a.db"))
-    assert run.verdict == "passed"
-    revision, command = run.notes
-    assert "lowered etcd's revision" in revision
+    assert run.verdict == "failed"
+    (command,) = run.notes
+    assert "lowered etcd's revision" in read_headline(run)
     assert "etcdctl 3.5.30 ran" in command
     assert "write `etcdutl snapshot restore`" in command
 
@@ -546,7 +546,10 @@ def test_a_restore_that_our_nodes_prevented_has_no_verdict(alone: Restore) -> No
     run = alone.play()
     assert run.verdict == "inconclusive"
     assert "nothing was restored, but a command is missing here" in read_headline(run)
-    assert list_rows(run, "undecided") == ["etcd has the data of the snapshot"]
+    assert list_rows(run, "undecided") == [
+        "etcd has the data of the snapshot",
+        "not tested: missing:command",
+    ]
     assert alone.cluster.waited <= 10
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Any
 
-from pathlib import Path
 import pytest
 import run_world
 import runbook_world as worlds
@@ -15,8 +15,8 @@ from fake_node import Call, FakeNode
 from runbook_world import NEW, NEW_IMAGE, OLD, UPGRADE, RunbookWorld
 
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.probes import own_service
 from kubedrill.judge.findings import omissions
+from kubedrill.probes import own_service
 from kubedrill.results.run import FaultSpan, Phase, RunOmission
 from kubedrill.runbooks import loading, manifests
 from kubedrill.runbooks.inventory import InventoryNode

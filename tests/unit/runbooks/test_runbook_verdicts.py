@@ -115,7 +115,7 @@ def test_reboots_in_turn_pass(play: Drill, cluster: RunbookWorld) -> None:
     [
         (NO_LIBRARY, [], "inconclusive"),
         (NO_LIBRARY, ["sourced"], "passed"),
-        ("", [], "passed"),
+        ("", [], "inconclusive"),  # the script has discarded the error
     ],
 )
 def test_a_script_that_went_on_without_its_library_cannot_pass(
@@ -480,7 +480,8 @@ def test_the_nodes_own_traffic_is_a_note(play: Drill, cluster: RunbookWorld) -> 
     text = "the firewall kept lab-control-plane-1, lab-worker-1 from: dl.k8s.io, registry.example"
     assert run.verdict == "passed"
     assert text in run.notes
-    assert run.recorded.omissions == (RunOmission("node-traffic", "", text),)
+    (omission,) = run.recorded.omissions
+    assert (omission.text, omission.exemption) == (text, "no step of the runbook has sent it")
 
 
 @pytest.mark.parametrize("damage", ["cordon", "manifest"])

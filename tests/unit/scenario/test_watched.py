@@ -15,7 +15,6 @@ from shop_api import ShopApi, pod, policy
 
 from kubedrill.faults.node.nodes import KillNode
 from kubedrill.faults.node.scheduling import Drain
-from kubedrill.judge import requirements as rules
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.probes.in_pod import PodSamples
 from kubedrill.results.run import Sample

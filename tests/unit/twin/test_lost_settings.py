@@ -72,7 +72,7 @@ def lab(source: SourceCluster) -> Mock:
         pod["spec"]["nodeName"] = NODE
     source.add_node(NODE, maxPods=50)
     source.add_flag([NODE], SCHEDULER, "--v=4")
-    lab = Mock(api=source)
+    lab = Mock(api=source, omissions=[])
     lab.cluster.spec = ClusterSpec(workers=0)
     lab.read.side_effect = lambda read, within: read()
     return lab

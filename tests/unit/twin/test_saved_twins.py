@@ -59,7 +59,9 @@ def test_a_drill_adds_workers_with_the_edits_that_all_have(
 def test_the_drill_upgrade_begins_at_the_twins_version(
     source: SourceCluster, tmp_path: Path
 ) -> None:
-    assert for_drill(source.save(tmp_path), kubernetes="previous").kubernetes == "~1.34.3"
+    assert (
+        for_drill(source.save(tmp_path), kubernetes="previous", workers=1).kubernetes == "~1.34.3"
+    )
 
 
 def test_edits_are_stored_and_tell_clusters_apart(source: SourceCluster, tmp_path: Path) -> None:

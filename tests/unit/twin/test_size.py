@@ -11,9 +11,9 @@ from source_cluster import SourceCluster
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube import scheduling
-from kubedrill.twin.running import shape as twin_shape
 from kubedrill.scenario import discovery
 from kubedrill.scenario.fitting.pod_nodes import predict_nodes
+from kubedrill.twin.running import shape as twin_shape
 
 MAIN_DRILLS = ("drain", "node-failure", "ha-failover")
 

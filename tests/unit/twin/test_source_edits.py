@@ -66,7 +66,11 @@ class Upgrade:
 
 
 def list_named(spec: ClusterSpec) -> list[tuple[str, str]]:
-    return [(item.kind, item.name) for item in omissions.list_all(spec) if item.name and item.kind not in OTHER_KINDS]
+    return [
+        (item.kind, item.name)
+        for item in omissions.list_all(spec)
+        if item.name and item.kind not in OTHER_KINDS
+    ]
 
 
 def declare_survival(directory: Path, value: str) -> ClusterSpec:
@@ -286,7 +290,9 @@ def test_an_unread_part_counts_if_it_can_hold_edits(
     spec = source.twin(tmp_path)
     assert Upgrade(spec).judge() == ("inconclusive" if names else "passed", names)
     (listed,) = (item for item in omissions.list_all(spec) if item.text.startswith("not read"))
-    assert (listed.kind, listed.name) == (("unread", names[0]) if names else ("setting", ""))
+    assert listed.name == (names[0] if names else "")
+    counts_for_any_drill = not weighing.explain_exemption(listed, ())
+    assert counts_for_any_drill == (bool(names) and path != "/configz")
 
 
 def test_a_silent_kubelet_and_a_missing_pod_count(source: SourceCluster, tmp_path: Path) -> None:
