@@ -215,9 +215,26 @@ def remove(
     if key not in spec.node_keys():
         # The name is no control plane or worker. Look it up, which raises for an unknown node.
         key = cluster.node(name).name.removeprefix(f"{spec.name}-")
-    new_spec = _remove_from_spec(spec, key)
+    try:
+        new_spec = _remove_from_spec(spec, key)
+    except InvalidSpec as error:
+        repair = _advise_repair(cluster, key)
+        if repair:  # the usual advice would remove a living node in place of the dead one
+            raise InvalidSpec(error.what, evidence=error.evidence, todo=[repair]) from error
+        raise
     removal = NodeRemoval(provider, cluster, key, new_spec, console)
     return removal.run(drained=drained, before_balancer_removal=unbalanced, delete_data=delete_data)
+
+
+def _advise_repair(cluster: Cluster, key: str) -> str:
+    """Return the advice that brings a dead node back; '' if the node is running."""
+    spec = cluster.spec
+    state = lifecycle.states(cluster).get(f"{spec.name}-{key}", "missing")
+    if state == "running":
+        return ""
+    # `start` refuses a cluster that lacks any node.
+    command = "up" if len(cluster.nodes) < spec.count_nodes() else "start"
+    return f"{key} is {state}; bring it back: invoke {command} --name {spec.name}"
 
 
 def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:

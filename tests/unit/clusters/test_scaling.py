@@ -372,3 +372,17 @@ def test_kubeadm_s_configuration_with_another_endpoint() -> None:
     assert changed["apiServer"]["extraArgs"] == [{"name": "v", "value": "4"}]
     again = endpoint.with_endpoint(yaml.safe_dump(changed), "172.28.0.2")
     assert yaml.safe_load(again) == changed
+
+
+@pytest.mark.parametrize(("is_missing", "command"), [(False, "start"), (True, "up")])
+def test_a_dead_node_that_cannot_be_removed_is_brought_back(
+    world: World, is_missing: bool, command: str
+) -> None:
+    world.up(controlPlanes=3, workers=1)
+    world.provider.node("lab-control-plane-2").kill()
+    if is_missing:
+        world.provider.node("lab-control-plane-2").remove()
+    with pytest.raises(InvalidSpec, match="not the last") as caught:
+        world.remove("control-plane-2")
+    (advice,) = caught.value.todo
+    assert advice.endswith(f"bring it back: invoke {command} --name lab")
