@@ -255,7 +255,7 @@ def _check_tasks(cluster: Cluster, labs: Sequence[CourseLab], form: str) -> list
         return [practice.check_until_settled(cluster, labs[0])]
     # Retry twice as long as usual, since the learner has no second try.
     retry_seconds = 2 * questions.DEFAULT_RETRY_SECONDS
-    check_lab = partial(practice.check, cluster, within=retry_seconds)
+    check_lab = partial(practice.check, cluster, within=retry_seconds, shares_cluster=True)
     return parallel.each(check_lab, labs, limit=3)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from kubedrill.course import catalogue, curriculum, exam, pages, practice
+from kubedrill.course import catalogue, curriculum, exam, pages, practice, regressions
 from kubedrill.course.catalogue import expand_node_names
 from kubedrill.course.exam import Exam
 from kubedrill.course.pages import format_duration
@@ -160,7 +160,7 @@ def _translate_checks(lab: str, cluster: str, language: str) -> dict[str, str]:
     A result stores only English texts. If an older release saved it, some may be missing here.
     """
     translations = {}
-    for check in (*catalogue.find_lab(lab).checks, practice.NO_DOWNTIME_CHECK):
+    for check in (*catalogue.find_lab(lab).checks, practice.NO_DOWNTIME_CHECK, regressions.CHECK):
         english = expand_node_names(check.says["en"], cluster)
         translations[english] = expand_node_names(check.says[language], cluster)
     return translations

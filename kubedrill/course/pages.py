@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.course.catalogue import CourseLab, LabCheck, expand_node_names
+from kubedrill.course.practice import NO_DOWNTIME_CHECK
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
@@ -274,9 +275,7 @@ def format_advice(
     """
     texts = _TEXTS[language]
     failed_checks = [lab_check for lab_check, (has_passed, _) in results if not has_passed]
-    # The only check that is not the lab's own is the one for downtime. Waiting cannot make it pass.
-    has_had_downtime = any(lab_check not in lab.checks for lab_check in failed_checks)
-    if has_had_downtime:
+    if NO_DOWNTIME_CHECK in failed_checks:  # waiting cannot make it pass
         yield texts["again"].format(lab.name)
     elif lab.settles and not waited:
         yield texts["settles"].format(format_duration(lab.settles))

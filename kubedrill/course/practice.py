@@ -7,7 +7,7 @@ import json
 import secrets
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,7 +17,7 @@ from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.course import questions, shop, steps, tools
+from kubedrill.course import questions, regressions, shop, steps, tools
 from kubedrill.course.belongings import Directory, ReservedObjects
 from kubedrill.course.catalogue import CourseLab, LabCheck
 from kubedrill.course.questions import run_check
@@ -102,6 +102,7 @@ class LabProgress:
         hints: how many hints the learner has asked for.
         solved: the timestamp at which all checks first passed; 0 until then.
         peeked: whether the learner read the solution before solving the lab.
+        worked: what worked before the lab, from `regressions.record`.
     """
 
     lab: str
@@ -109,6 +110,7 @@ class LabProgress:
     hints: int = 0
     solved: float = 0.0
     peeked: bool = False
+    worked: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
     def with_stopped_clock(cls, lab: str) -> LabProgress:
@@ -289,6 +291,7 @@ def preparing(
             _create_checkpoint(cluster, lab_name, console)
         with console.step("started the web shop whose downtime the lab measures"):
             _start_shop(setup, labs, customer_node)
+            worked = regressions.record(cluster, name)
         yield setup
         # This may fail, since the lab may have broken the API.
         setup.run(_DELETE_EVENTS_TEMPLATE.format("default"), check=False)
@@ -301,7 +304,7 @@ def preparing(
         if isinstance(error, FaultRefused):
             raise _build_name_clash_error(name, lab_name, error) from error
         raise
-    setup.progress = LabProgress(lab_name, since=time.time())
+    setup.progress = LabProgress(lab_name, since=time.time(), worked=worked)
     save_progress(name, setup.progress)
 
 
@@ -383,12 +386,17 @@ def _await_symptom(cluster: Cluster, lab: CourseLab) -> None:
 
 @old_parameters(repair="lab")
 def check(
-    cluster: Cluster, lab: CourseLab, *, within: float = questions.DEFAULT_RETRY_SECONDS
+    cluster: Cluster,
+    lab: CourseLab,
+    *,
+    within: float = questions.DEFAULT_RETRY_SECONDS,
+    shares_cluster: bool = False,
 ) -> Sequence[tuple[LabCheck, CheckResult]]:
     """Run all checks of a lab in parallel, and return each with its result.
 
     Args:
         within: seconds for which a failing check is retried.
+        shares_cluster: other labs are open, so this one answers only for its exclusive parts.
     """
 
     def run_and_label(lab_check: LabCheck) -> tuple[LabCheck, CheckResult]:
@@ -398,11 +406,34 @@ def check(
         return lab_check, (has_passed, "" if has_passed else detail)
 
     results = parallel.each(run_and_label, lab.checks, limit=len(lab.checks))
+    progress = load_progress(cluster.spec.name)
+    if progress is None:
+        return results
+    is_answered = all(has_passed for _, (has_passed, _) in results)
     if lab.forbids_downtime:
-        progress = load_progress(cluster.spec.name)
-        if progress:
-            results.append((NO_DOWNTIME_CHECK, _check_no_downtime(cluster, lab, progress)))
+        results.append((NO_DOWNTIME_CHECK, _check_no_downtime(cluster, lab, progress)))
+    # Before the lab's own checks pass, the comparison would give away its cause.
+    if is_answered:
+        parts = lab.exclusive_parts if shares_cluster else None
+        broken = _await_no_regression(cluster, progress, parts, within)
+        if broken:
+            results.append((regressions.CHECK, (False, broken)))
     return results
+
+
+def _await_no_regression(
+    cluster: Cluster, progress: LabProgress, parts: Sequence[str] | None, within: float
+) -> str:
+    """Return what the answer has broken, if it stays so for some seconds; else ''."""
+    try:
+        return until(
+            lambda: regressions.describe_first(cluster, cluster.spec.name, progress.worked, parts),
+            lambda broken: (not broken, broken),
+            within=within,
+            what="what worked before",
+        )
+    except TimedOut as error:
+        return error.last_seen
 
 
 def _check_no_downtime(cluster: Cluster, lab: CourseLab, progress: LabProgress) -> CheckResult:

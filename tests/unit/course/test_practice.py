@@ -16,7 +16,7 @@ from faulty_world import NO, World
 
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.course import catalogue, pages, practice, shop, steps
+from kubedrill.course import catalogue, pages, practice, regressions, shop, steps
 from kubedrill.course.catalogue import LabCheck
 from kubedrill.course.practice import HiddenFault, LabProgress
 from kubedrill.course.questions import run_check
@@ -235,3 +235,36 @@ def test_a_tool_is_announced_until_it_is_compiled(
     assert practice._list_uncompiled_tools(cast(Cluster, SimpleNamespace(pulls=True)), labs) == []
     components.cached("metrics-server", "any compiler").mkdir(parents=True)
     assert practice._list_uncompiled_tools(offline, labs) == []
+
+
+@pytest.mark.parametrize(
+    ("after", "is_answered", "shares_cluster", "is_caught"),
+    [
+        ("dns|outside|forwarded\nlab-worker-1|servers|a b c", True, False, False),
+        ("", True, False, False),  # what does not respond may still be restarting
+        ("dns|outside|forwarded\ndns|outside|", True, False, True),
+        ("dns|outside|", False, False, False),
+        ("dns|outside|", True, True, True),
+        ("lab-worker-1|servers|a", True, False, True),
+        ("lab-worker-1|servers|a", True, True, False),
+    ],
+)
+def test_an_answer_must_keep_what_worked(
+    world: World,
+    monkeypatch: pytest.MonkeyPatch,
+    after: str,
+    is_answered: bool,
+    shares_cluster: bool,
+    is_caught: bool,
+) -> None:
+    world.before = lambda *_: Result(0, "dns|outside|forwarded\nlab-worker-1|servers|a b", "")
+    worked = regressions.record(world.cluster, "lab")
+    practice.save_progress("lab", LabProgress("dns-name", 1.0, worked=worked))
+    monkeypatch.setattr(practice, "run_check", lambda *_, **__: (is_answered, ""))
+    monkeypatch.setattr(regressions.steps, "run", lambda *_, **__: Result(0, after, ""))
+    lab_cluster = cast(Cluster, SimpleNamespace(spec=SimpleNamespace(name="lab")))
+    lab = catalogue.find_lab("dns-name")
+    results = practice.check(lab_cluster, lab, within=0.01, shares_cluster=shares_cluster)
+    has_passed, seen = results[-1][1]
+    assert (results[-1][0] == regressions.CHECK) is is_caught
+    assert not is_caught or (not has_passed and "before the lab" in seen)
