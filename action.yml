@@ -144,7 +144,7 @@ runs:
         wait $!
         status=0
         kubedrill checkup "${flags[@]}" --format sarif >"$OUT/checkup.sarif" || status=$?
-        [ "$status" -le 1 ] || exit "$status"
+        [[ $status = [013] ]] || exit "$status"
         kubedrill checkup "${flags[@]}" --format markdown >"$OUT/checkup.md" || true
         echo "status=$status" >>"$GITHUB_OUTPUT"
     - name: Upload the findings
@@ -219,7 +219,7 @@ runs:
         CHECKUP: ${{ steps.checkup.outputs.status }}
         REHEARSE: ${{ steps.rehearse.outputs.status }}
       run: |
-        [ "$CHECKUP" = 0 ] || echo "::error title=kubedrill checkup::The manifests have findings; see the summary"
+        [ "$CHECKUP" = 0 ] || echo "::error title=kubedrill checkup::Exit status $CHECKUP (1 findings, 3 inconclusive); see the summary"
         [ "$REHEARSE" = 0 ] || echo "::error title=kubedrill rehearse::Exit status $REHEARSE (1 failed, 2 error, 3 inconclusive)"
         [ "$CHECKUP$REHEARSE" = 00 ]
 

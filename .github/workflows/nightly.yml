@@ -84,7 +84,8 @@ jobs:
           status=0
           # Told to end it heals what it broke; cut off by the job's own limit it would not.
           timeout --foreground --kill-after=5m 75m .venv/bin/invoke matrix --run --plan "$RUNNER_TEMP/plan/matrix.json" --job "$JOB" --out /opt/kubedrill/night || status=$?
-          if [ "$status" = 3 ]; then
+          # Only a busy runner excuses an inconclusive drill.
+          if [ "$status" = 3 ] && ! grep -qs '"cause": "other"' "$XDG_STATE_HOME"/kubedrill/runs/*/report.json; then
             echo "::warning title=Inconclusive::$JOB: no drill failed, but some said nothing about the cluster"
             exit 0
           fi
@@ -207,11 +208,11 @@ jobs:
           for job in $(jq -r '.jobs[] | select(.provider == "vagrant").name' plan/matrix.json); do
             status=0
             .venv/bin/invoke matrix --run --plan plan/matrix.json --job "$job" --out /opt/kubedrill/night || status=$?
-            case $status in
-              0) ;;
-              3) echo "::warning title=Inconclusive::$job: no drill failed, but some said nothing about the cluster" ;;
-              *) failure=$status ;;
-            esac
+            if [ "$status" = 3 ] && ! grep -qs '"cause": "other"' "$XDG_STATE_HOME"/kubedrill/runs/*/report.json; then
+              echo "::warning title=Inconclusive::$job: no drill failed, but some said nothing about the cluster"
+            elif [ "$status" != 0 ]; then
+              failure=$status
+            fi
           done
           exit "$failure"
       - name: Upload reports
@@ -293,7 +294,7 @@ jobs:
           # A run that is tried again finds that of the try before.
           name: github-pages-${{ github.run_attempt }}
           path: /opt/kubedrill/state/kubedrill/runs
-      # Last, since the page of a bad night is published, too. Of 3, the jobs have warned.
+      # Last, since the page of a bad night is published, too. Of 3, the jobs have warned or failed.
       - name: Fail if a drill failed or did not run, or a build fell back
         env:
           STATUS: ${{ steps.join.outputs.status }}

@@ -80,6 +80,7 @@ class Declaration(NamedTuple):
     command_may_follow: bool
     sections: Mapping[str, Sequence[str]] = {}
     may_be_empty: Sequence[str] = ()
+    gives_verdict: bool = False
 
     @property
     def is_user_defined(self) -> bool:

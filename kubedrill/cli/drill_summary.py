@@ -73,7 +73,8 @@ class Summary:
         # A run that wrote a report has also printed its verdict.
         if outcome.verdict == outcomes.INCONCLUSIVE and outcome.report is None:
             name = f"{outcome.drill}: " if len(item.session.items) > 1 else ""
-            self._console.line(f"{name}INCONCLUSIVE: {error}")
+            word = "ERROR" if outcome.is_error else "INCONCLUSIVE"
+            self._console.line(f"{name}{word}: {error}")
         elif outcome.verdict == outcomes.ERROR and error is not None:
             self._console.line(f"{outcome.drill}:\n{_format_error(item, error, report)}")
         self._record_outcome(item.nodeid, outcome)

@@ -13,11 +13,9 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from kubedrill.results import outcomes
 from kubedrill.system import endings, live_line
 
-# The exit status after an error, for commands whose status 1 is a regular result. grep and diff use
-# the same convention.
-GATE_ERROR_STATUS = 2
 # Collect garbage less often. A command mostly creates modules, which never become garbage, and the
 # default threshold of 700 objects costs a twelfth of the import time.
 gc.set_threshold(20_000)
@@ -25,16 +23,17 @@ gc.set_threshold(20_000)
 atexit.register(gc.freeze)
 
 
-def handle_errors(body: Callable[..., int | None], failed: int = 1) -> Callable[..., None]:
+def handle_errors(
+    body: Callable[..., int | None], *, gives_verdict: bool = False
+) -> Callable[..., None]:
     """Wrap a command so that it prints known errors without a traceback, and exits with a status.
 
-    The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129
-    (the terminal was closed) or 141 (nobody reads the output), or the one that the command returns.
-    An interrupted command cleans up before it exits.
+    An interrupted command cleans up, and exits with 130 (Ctrl-C), 143 (SIGTERM), 129 (the terminal
+    was closed) or 141 (nobody reads the output).
 
     Args:
         body: the command's function, which returns its exit status, or None for 0.
-        failed: the status after an error, in place of 1.
+        gives_verdict: the status 1 means FAILED, so no error, bug or signal may end with it.
     """
 
     @functools.wraps(body)
@@ -42,28 +41,38 @@ def handle_errors(body: Callable[..., int | None], failed: int = 1) -> Callable[
         # Invoke turns off the writing of .pyc files. Restore the interpreter's setting, or each run
         # in a checkout would compile its modules again.
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
-        from kubedrill.errors import KubedrillError
-        from kubedrill.terminal.console import fail, mask_tracebacks
-
-        mask_tracebacks()
         with endings.raising_interrupts():
             try:
+                from kubedrill.terminal.console import mask_tracebacks
+
+                mask_tracebacks()
                 with live_line.enabled():
                     status = body(*args, **kwargs)
-            except KubedrillError as error:
-                fail(error)
-                sys.exit(failed)
-            except (OSError, RuntimeError) as error:
-                from kubedrill.system.system_errors import explain_error
-
-                explanation = explain_error(error)
-                if explanation is None:  # not a known problem of the system, so probably a bug
-                    raise
-                fail(explanation)
-                sys.exit(failed)
             except KeyboardInterrupt:
                 sys.exit(endings.status())
+            except Exception as error:
+                if not _print_known_error(error):
+                    if not gives_verdict:
+                        raise
+                    sys.excepthook(type(error), error, error.__traceback__)
+                status = outcomes.EXIT_STATUS[outcomes.ERROR] if gives_verdict else 1
+        if gives_verdict and endings.has_signal():
+            status = endings.status()
         if status:
             sys.exit(status)
 
     return wrapped
+
+
+def _print_known_error(error: Exception) -> bool:
+    """Print an error that a user can act on. Return False for any other, which is likely a bug."""
+    from kubedrill.errors import KubedrillError
+    from kubedrill.system.system_errors import explain_error
+    from kubedrill.terminal.console import fail
+
+    known = error if isinstance(error, KubedrillError) else None
+    if isinstance(error, OSError | RuntimeError):
+        known = explain_error(error)
+    if known:
+        fail(known)
+    return known is not None

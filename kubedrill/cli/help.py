@@ -15,6 +15,7 @@ from invoke.tasks import Task
 from kubedrill.cli import short_flags
 from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask, TakesCommand
+from kubedrill.results import outcomes
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, adapt_hints, program
 
 # One entry of the help: the label of a flag or an argument, and its explanation.
@@ -96,12 +97,20 @@ def describe_command(name: str, task: CommandTask, arguments: Sequence[Argument]
     width = min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
     description, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
     lines = [f"Usage: {describe_usage(name, task, arguments)}", ""]
+    if task.declaration.gives_verdict:
+        description += f"\n\n{_describe_exit_statuses()}"
     for paragraph in description.split("\n\n"):
         lines += [*_wrap(paragraph, width), ""]
     lines += _format_arguments(task, arguments, width)
     lines.append("Examples:")
     lines += [f"  {adapt_hints(line.strip())}" for line in examples.splitlines()]
     return "\n".join(lines) + "\n"
+
+
+def _describe_exit_statuses() -> str:
+    verdicts = (outcomes.PASSED, outcomes.FAILED, outcomes.ERROR, outcomes.INCONCLUSIVE)
+    statuses = [f"{outcomes.EXIT_STATUS[verdict]} {verdict}" for verdict in verdicts]
+    return f"Exit status: {', '.join(statuses)}."
 
 
 def _format_arguments(task: CommandTask, arguments: Sequence[Argument], width: int) -> list[str]:

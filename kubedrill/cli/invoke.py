@@ -19,14 +19,27 @@ from kubedrill.cli import habits, invoke_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.arguments import convert_positionals_to_flags, has_only_our_tasks, is_our_task
 from kubedrill.cli.empty_values import require_no_empty_values
-from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
+from kubedrill.cli.exit_status import handle_errors
 from kubedrill.cli.invoke_flags import RefusedLine
-from kubedrill.cli.task import CommandTask, GateTask
+from kubedrill.cli.task import CommandTask
 from kubedrill.errors import InvalidSpec
+from kubedrill.results import outcomes
 from kubedrill.system import endings
 
 
 def _parse_tasks(self: Program) -> None:
+    """Parse the command line. Invoke would end a wrong or interrupted one with 1, as for FAILED."""
+    try:
+        _parse_and_check(self)
+    except ParseError as error:
+        if _begins_with_users_task(self):
+            raise
+        raise Exit(str(error), code=outcomes.EXIT_STATUS[outcomes.ERROR]) from None
+    except KeyboardInterrupt:
+        sys.exit(128 + signal.SIGINT)
+
+
+def _parse_and_check(self: Program) -> None:
     """Rewrite the command line, let Invoke parse it, and check Invoke's own flags."""
     _accept_leading_dry_run(self)
     typed = _read_typed_words(self)
@@ -48,8 +61,6 @@ def _parse_tasks(self: Program) -> None:
 
             reason = error.reason if isinstance(error, RefusedLine) else InvalidSpec(str(error))
             document.print_refusal(typed, reason)
-        if _begins_with_gate_task(self, typed):
-            raise Exit(str(error), code=GATE_ERROR_STATUS) from None
         raise
 
     has_our_task = any(isinstance(self.collection[task.name], CommandTask) for task in self.tasks)
@@ -64,10 +75,12 @@ def _require_known_help_topic(program: Program) -> None:
         raise habits.build_unknown_command_error(topic, list(program.collection.task_names))
 
 
-def _begins_with_gate_task(program: Program, typed: list[str]) -> bool:
-    """Return whether the first task, like `checkup`, reserves the exit status 1 for findings."""
-    begins_with_task = bool(typed) and typed[0] in program.collection.task_names
-    return begins_with_task and isinstance(program.collection[typed[0]], GateTask)
+def _begins_with_users_task(program: Program) -> bool:
+    """Return whether the first word names a task of the user's own tasks.py."""
+    words = program.core.unparsed
+    if not words or words[0] not in program.collection.task_names:
+        return False
+    return not is_our_task(program.collection[words[0]])
 
 
 def _accept_leading_dry_run(program: Program) -> None:

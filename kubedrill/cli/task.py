@@ -22,7 +22,7 @@ from kubedrill.cli.declaration import (
     HelpGroup,
     InvalidDeclaration,
 )
-from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
+from kubedrill.cli.exit_status import handle_errors
 from kubedrill.terminal import command_line, program_name
 
 if TYPE_CHECKING:
@@ -52,8 +52,6 @@ class CommandTask(Task):  # type: ignore[type-arg]
 
     # The parameter that may also be given as an optional positional argument; '' for none.
     word = ""
-    # The exit status after an error.
-    error_status = 1
 
     def __init__(self, *args: Any, declaration: Declaration | None = None, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -107,7 +105,10 @@ class CommandTask(Task):  # type: ignore[type-arg]
         call = inspect.signature(self.body).bind(*args, **kwargs)
         call.apply_defaults()
         typed_flags = _select_given_flags(call)
-        self._fill_in_flags(call, is_echo=run_settings.echo, is_dry=run_settings.dry)
+        fill_in_flags = handle_errors(
+            self._fill_in_flags, gives_verdict=self.declaration.gives_verdict
+        )
+        fill_in_flags(call, is_echo=run_settings.echo, is_dry=run_settings.dry)
         flags = call.arguments
         # While the command runs, messages can name its cluster and repeat its command line.
         program_name.set_hinted_cluster(flags.get("name") or "")
@@ -145,12 +146,6 @@ def _select_given_flags(call: inspect.BoundArguments) -> dict[str, object]:
         if value and value != call.signature.parameters[name].default:
             given_flags[name] = value
     return given_flags
-
-
-class GateTask(CommandTask):
-    """Task for CI gates, whose status 1 means findings. Errors therefore exit with status 2."""
-
-    error_status = GATE_ERROR_STATUS
 
 
 class MustName(CommandTask):
@@ -205,6 +200,7 @@ def task(
     values: Mapping[str, str] | None = None,
     sections: Mapping[str, Sequence[str]] | None = None,
     klass: type[CommandTask] = CommandTask,
+    gives_verdict: bool = False,
     command_may_follow: bool = False,
     iterable: Sequence[str] = (),
     optional: Sequence[str] = (),
@@ -227,8 +223,8 @@ def task(
         values: the placeholder for each flag's value, such as FILE. The default is the flag's name
             in capitals.
         sections: headings for a long help, each with its flags. Every flag must be in one.
-        klass: the class of the task, which determines its positional arguments, and its exit
-            status after an error.
+        klass: the class of the task, which determines its positional arguments.
+        gives_verdict: the command ends with a status of `outcomes.EXIT_STATUS`, also after errors.
         command_may_follow: read `up test` as two commands even if a cluster is named `test`.
             Otherwise such a line is rejected if the command deletes data, or takes its cluster as a
             positional argument.
@@ -247,11 +243,12 @@ def task(
         command_may_follow=command_may_follow,
         sections=sections or {},
         may_be_empty=may_be_empty,
+        gives_verdict=gives_verdict,
     )
 
     def declare(body: Callable[..., int | None]) -> CommandTask:
         command = klass(
-            handle_errors(body, klass.error_status),
+            handle_errors(body, gives_verdict=gives_verdict),
             declaration=declaration,
             name=name,
             help=dict(help),

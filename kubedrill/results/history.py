@@ -9,7 +9,7 @@ import json
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from functools import cache
 from hashlib import sha256
@@ -36,6 +36,8 @@ HOLLOW = "hollow nodes"
 # installed from official packages instead of built from Go modules.
 EMULATED = "emulated"
 PACKAGES = "packages"
+# Precedes the project at the end of the kind of a cluster, if the run belongs to a user's night.
+_PROJECT_TAG = " project="
 # Settings that `_list_unusual_settings` ignores: either `kind_of_cluster` lists them separately, or
 # they do not affect any figure.
 _SUBNETS = ("pod_subnet", "service_subnet", "pod_subnet_v6", "service_subnet_v6")
@@ -104,14 +106,16 @@ class CellRecord:
     Args:
         at: when its part of the night began.
         night: the name of the night's plan.
+        project: as in that plan.
     """
 
     at: AwareDatetime
     night: str
     row: str
     variant: Mapping[str, str]
-    verdict: Annotated[str, Field(pattern="^(passed|inconclusive|failed)$")]
+    verdict: Annotated[str, Field(pattern="^(passed|inconclusive|error|failed)$")]
     kind: Literal["cell"] = "cell"
+    project: str = ""
 
 
 class ParsedHistory(NamedTuple):
@@ -137,7 +141,15 @@ def append(record: Record, target: Path | None = None) -> None:
 
 
 def format_cell(record: CellRecord) -> str:
-    return json.dumps({"schema": SCHEMA, **asdict(record)}, default=datetime.isoformat)
+    content = {"schema": SCHEMA, **asdict(record)}
+    if not record.project:  # an old night that is joined again must give the line that it gave
+        del content["project"]
+    return json.dumps(content, default=datetime.isoformat)
+
+
+def qualify_entry(entry: str, project: str) -> str:
+    """Return the name under which an entry of a nightly file has its series of figures."""
+    return f"{entry}{_PROJECT_TAG}{project}" if entry and project else entry
 
 
 def add_missing_lines(lines: Iterable[str]) -> None:
@@ -173,7 +185,21 @@ def parse_history(source: Path | None = None) -> ParsedHistory:
     records = [record for record in parsed.values() if record]
     records.sort(key=lambda record: record.at)
     invalid_lines = [line for line in lines if not parsed[line] and not _parse_cell(line)]
-    return ParsedHistory(tuple(records), len(invalid_lines))
+    return ParsedHistory(_adopt_runs(records), len(invalid_lines))
+
+
+def _adopt_runs(records: Sequence[Record]) -> tuple[Record, ...]:
+    """Give each series without a project to the first project that has continued it."""
+    heirs: dict[tuple[str, str], str] = {}
+    for record in records:
+        kind, _, project = record.cluster.rpartition(_PROJECT_TAG)
+        if kind and project:
+            heirs.setdefault((record.name, kind), record.cluster)
+    adopted = []
+    for record in records:
+        heir = heirs.get((record.name, record.cluster))
+        adopted.append(replace(record, cluster=heir) if heir else record)
+    return tuple(adopted)
 
 
 def read_lines(source: Path | None = None) -> list[str]:

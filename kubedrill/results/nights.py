@@ -25,9 +25,9 @@ HISTORY = "history.jsonl"
 
 # A cell's row, and its axes with their values. It is the same each night, unlike the cell's job.
 CellKey = tuple[str, tuple[tuple[str, str], ...]]
-CellVerdict = Literal["passed", "inconclusive", "failed", "interrupted", "not run"]
+CellVerdict = Literal["passed", "inconclusive", "error", "failed", "interrupted", "not run"]
 # The verdicts of a drill that has come to its end, the best first.
-FINAL_VERDICTS = (outcomes.PASSED, outcomes.INCONCLUSIVE, outcomes.FAILED)
+FINAL_VERDICTS = (outcomes.PASSED, outcomes.INCONCLUSIVE, outcomes.ERROR, outcomes.FAILED)
 
 
 def build_key(row: str, variant: Mapping[str, str]) -> CellKey:
@@ -62,13 +62,16 @@ class NightPlan:
 
     Args:
         name: the name of the user's file, without directories; '' for kubedrill's own matrix. A
-            night is compared with earlier nights of the same name.
+            night is compared with earlier nights of the same name and project.
         digest: of whatever else all parts must agree on, such as the content of that file.
+        project: from `matrix.project.identify`; '' for kubedrill's own matrix, and in the records
+            of versions that did not tell projects apart.
     """
 
     name: str
     cells: tuple[NightCell, ...]
     digest: str = ""
+    project: str = ""
 
     def is_same_as(self, other: NightPlan) -> bool:
         """Return whether two plans have the same cells. Each host may pack them into other jobs."""
@@ -83,7 +86,6 @@ class CellResult:
     Args:
         verdict: from `judge_strictly`.
         sentence: the reason for the verdict.
-        figure: the main figure, such as '1.2 s'; `figure_name` says what was measured.
         report: the run's directory, which is in that of the part; '' if there is none.
         details: the last notes of the report, or the last lines of an error's evidence.
     """
@@ -93,8 +95,6 @@ class CellResult:
     verdict: CellVerdict
     sentence: str = ""
     causes: tuple[str, ...] = ()
-    figure: str = ""
-    figure_name: str = ""
     report: Annotated[str, Field(pattern=r"^([^./][^/]*)?$")] = ""
     details: tuple[str, ...] = ()
 
@@ -131,14 +131,13 @@ class FoundParts:
 
 
 def judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
-    """Return an outcome with the stricter verdict that applies in a night.
+    """Return an outcome with the verdict that a night shows for it.
 
-    An error counts as failed, and so does an inconclusive drill, unless the cause was a busy host.
-    A skipped drill counts as inconclusive. Otherwise nobody would notice a drill that never runs.
+    A drill that could not begin is an error. A skipped drill counts as inconclusive. Otherwise
+    nobody would notice a drill that never runs.
     """
-    must_be_fixed = outcome.verdict == outcomes.INCONCLUSIVE and outcome.cause == "other"
-    if must_be_fixed or outcome.verdict == outcomes.ERROR:
-        return replace(outcome, verdict=outcomes.FAILED)
+    if outcome.is_error:
+        return replace(outcome, verdict=outcomes.ERROR)
     if outcome.verdict == outcomes.SKIPPED:
         return replace(outcome, verdict=outcomes.INCONCLUSIVE)
     return outcome
@@ -146,8 +145,7 @@ def judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
 
 def select_worst(results: Sequence[CellResult]) -> CellResult:
     """Return the result that counts for a cell with several runs: no pass makes up for another."""
-    order = (outcomes.FAILED, outcomes.INTERRUPTED, outcomes.NOT_RUN, outcomes.INCONCLUSIVE)
-    worst_first = (*order, outcomes.PASSED)
+    worst_first = ("failed", "error", "interrupted", "not run", "inconclusive", "passed")
     return min(results, key=lambda result: worst_first.index(result.verdict))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,7 +17,9 @@ SKIPPED = "skipped"
 # A dry run has reached the drill's first change.
 PLANNED = "planned"
 
-EXIT_STATUS = {PASSED: 0, PLANNED: 0, FAILED: 1, ERROR: 1, INTERRUPTED: 2, INCONCLUSIVE: 3}
+# The exit statuses of all commands that give a verdict. If the command itself got a signal, it ends
+# with 128 plus that signal's number instead. INTERRUPTED remains for a shard that is joined later.
+EXIT_STATUS = {PASSED: 0, PLANNED: 0, FAILED: 1, ERROR: 2, INTERRUPTED: 2, INCONCLUSIVE: 3}
 
 
 @dataclass(frozen=True)
@@ -55,12 +57,17 @@ class DrillOutcome:
     @property
     def is_error(self) -> bool:
         """Whether the drill crashed, or could not begin: it got no cluster, for example."""
-        return self.verdict == ERROR or (self.verdict == INCONCLUSIVE and self.report is None)
+        if self.verdict == INCONCLUSIVE:
+            return self.report is None and self.cause != "busy"
+        return self.verdict == ERROR
 
 
 def combine(outcomes: Sequence[DrillOutcome]) -> str:
     """Return the worst verdict of a command's drills; INCONCLUSIVE if all were skipped."""
-    verdicts = {outcome.verdict for outcome in outcomes}
+    return find_worst({ERROR if outcome.is_error else outcome.verdict for outcome in outcomes})
+
+
+def find_worst(verdicts: Collection[str]) -> str:
     for verdict in (INTERRUPTED, FAILED, ERROR, INCONCLUSIVE):
         if verdict in verdicts:
             return verdict

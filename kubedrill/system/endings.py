@@ -104,6 +104,24 @@ def handle_lost_output(stream: TextIO) -> None:
         signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
 
 
+def record(number: int) -> None:
+    """Remember an ending signal that another handler, or a child process, has received."""
+    global _first_signal
+    _first_signal = _first_signal or number
+
+
+def accept_ctrl_c() -> None:
+    """Forget a Ctrl-C that was the normal way to end this command. Other endings still count."""
+    global _first_signal
+    if _first_signal == signal.SIGINT and not _is_output_lost:
+        _first_signal = None
+
+
+def has_signal() -> bool:
+    """Return whether an ending has occurred, even if its KeyboardInterrupt was caught."""
+    return _first_signal is not None
+
+
 def status() -> int:
     """Return the exit status after KeyboardInterrupt: 128 plus the signal, as in a shell."""
     if _is_output_lost:

@@ -269,8 +269,9 @@ def run_tied_child(
     is_interrupted = False
     is_request_sent = False
 
-    def close_request_pipe(_number: int, _frame: object) -> None:
+    def close_request_pipe(number: int, _frame: object) -> None:
         nonlocal is_interrupted
+        endings.record(number)
         was_interrupted = is_interrupted
         is_interrupted = True
         if is_request_sent and not was_interrupted:

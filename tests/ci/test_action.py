@@ -132,10 +132,17 @@ def test_a_shallow_checkout_gets_the_base_of_its_pull_request(
 
 
 @pytest.mark.parametrize(
-    ("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("0", "3", 1)]
+    ("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("0", "3", 1), ("3", "0", 1)]
 )
 def test_the_verdict(tmp_path: Path, checkup: str, rehearse: str, status: int) -> None:
     assert run("Verdict", tmp_path, CHECKUP=checkup, REHEARSE=rehearse).status == status
+
+
+@pytest.mark.parametrize(("checkup", "status"), [(2, 2), (3, 0), (143, 143)])
+def test_only_an_error_of_checkup_ends_the_job(tmp_path: Path, checkup: int, status: int) -> None:
+    fake = f"#!/bin/sh\nexit {checkup}\n"
+    inputs = {"FILENAME": WEAK, "CHART": "", "VALUES": "", "FROM": "", "FLAGS": ""}
+    assert run("Check the manifests", tmp_path, fake, **inputs).status == status
 
 
 @pytest.mark.parametrize(

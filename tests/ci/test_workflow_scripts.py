@@ -64,11 +64,11 @@ class TestRunDrills:
 
     def run(self, folder: Path, status: int) -> Result:
         stand_in(folder / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
-        environment = {"JOB": "1.37-x", "RUNNER_TEMP": str(folder)}
+        environment = {"JOB": "1.37-x", "RUNNER_TEMP": str(folder), "XDG_STATE_HOME": str(folder)}
         command = as_github_does(NIGHTLY["jobs"]["drill"]["steps"], "Run drills")
         return shell.run(command, env=environment, cwd=folder, check=False)
 
-    @pytest.mark.parametrize(("status", "becomes"), [(0, 0), (1, 1), (3, 0), (143, 143)])
+    @pytest.mark.parametrize(("status", "becomes"), [(0, 0), (1, 1), (2, 2), (3, 0), (143, 143)])
     def test_the_status(self, tmp_path: Path, status: int, becomes: int) -> None:
         result = self.run(tmp_path, status)
         assert result.status == becomes
@@ -76,6 +76,12 @@ class TestRunDrills:
         called = (tmp_path / "called").read_text()
         plan = f"{tmp_path}/plan/matrix.json"
         assert called.startswith(f"matrix --run --plan {plan} --job 1.37-x --out ")
+
+    @pytest.mark.parametrize(("cause", "status"), [("busy", 0), ("other", 3)])
+    def test_only_a_busy_runner_is_excused(self, tmp_path: Path, cause: str, status: int) -> None:
+        report = tmp_path / "kubedrill" / "runs" / "a-run" / "report.json"
+        paths.write_atomically(report, f'{{"cause": "{cause}"}}')
+        assert self.run(tmp_path, 3).status == status
 
 
 @pytest.mark.parametrize(
@@ -192,7 +198,7 @@ class TestPage:
     def test_without_any_part_no_site_replaces_the_last_one(self, tmp_path: Path) -> None:
         assert self.step(tmp_path, "Join them").status != 0
 
-    @pytest.mark.parametrize(("shards", "status"), [(["1/2", "2/2"], 0), (["1/2"], 1)])
+    @pytest.mark.parametrize(("shards", "status"), [(["1/2", "2/2"], 0), (["1/2"], 2)])
     def test_a_missing_part_is_red(
         self, tmp_path: Path, runs: Path, shards: list[str], status: int
     ) -> None:

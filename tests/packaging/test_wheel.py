@@ -101,7 +101,7 @@ def test_its_drills(environment: Path) -> None:
     listed = run(environment, "scenario", "--list").splitlines()
     names = sorted(line.split()[0] for line in listed if line.startswith(" "))
     assert names == [drill.name for drill in discovery.drills(ROOT / "scenarios")]
-    wrong = run(environment, "scenario", "helo", status=1)
+    wrong = run(environment, "scenario", "helo", status=2)
     assert "did you mean 'hello'?" in wrong
     assert "kubedrill scenario --list" in wrong
 
@@ -148,8 +148,8 @@ def test_drills_of_a_released_version_run_beside_its_own(environment: Path, tmp_
     nothing = {"DOCKER_HOST": f"unix://{tmp_path}/none", "XDG_STATE_HOME": str(tmp_path)}
     argv = [str(environment / "bin" / "kubedrill"), "scenario", "hello", "--name", "nowhere"]
     result = shell.run(argv, cwd=tmp_path, env=nothing, check=False, timeout=120)
-    assert result.status == 3, result.output
-    assert "INCONCLUSIVE: no usable cluster" in result.output
+    assert result.status == 2, result.output
+    assert "ERROR: no usable cluster" in result.output
 
 
 class TestWhatToDoNamesIt:

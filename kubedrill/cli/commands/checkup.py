@@ -14,7 +14,7 @@ from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
 from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
-from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT, require_one_cluster
+from kubedrill.cli.commands.remote import require_one_cluster
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.nodes.store import HELLO
@@ -22,6 +22,7 @@ from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login
+from kubedrill.results.outcomes import EXIT_STATUS
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.output.result_screen import cluster_flags
@@ -124,7 +125,7 @@ def _run_drill(
     """Run the drill of `--prove`, and return its exit status."""
     dry_run.stop_before_change()
     run, _ = runner.run(drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=our_flags)
-    return EXIT_STATUS_BY_VERDICT[run.verdict]
+    return EXIT_STATUS[run.verdict]
 
 
 def _list_kubectl_flags(login: Login, kubeconfig: str) -> list[str]:

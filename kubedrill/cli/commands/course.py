@@ -32,6 +32,7 @@ from kubedrill.course.catalogue import CourseLab, LabCheck
 from kubedrill.course.practice import LabProgress
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import kubectl
+from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
 from kubedrill.system import dry_run, live_line
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Console
@@ -282,7 +283,7 @@ def hint(console: Console, name: str, language: str) -> None:
 
 
 def check(console: Console, name: str, language: str, *, wait: bool = False) -> int:
-    """Check the learner's repair, or installation after `up --bare`; return 0 if it works, else 1.
+    """Check the learner's repair, or installation after `up --bare`; return the exit status.
 
     Args:
         wait: repeat the checks of a lab for as long as a correct fix may need to take effect.
@@ -300,7 +301,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         if not all(has_passed for _, (has_passed, _) in results):
             console.line(pages.format_unsolved(language, results))
             print_lines(console, pages.format_advice(lab, results, language, waited=wait))
-            return 1
+            return EXIT_STATUS[FAILED]
         # Read the progress again: hints and the solution change it without the lock.
         _, progress = _read_open_lab(name)
         if not progress.is_solved:
@@ -313,7 +314,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         lab, seconds, progress.hints, outages, language, peeked=progress.peeked
     )
     print_lines(console, lines)
-    return 0
+    return EXIT_STATUS[PASSED]
 
 
 def _run_checks(
@@ -354,10 +355,10 @@ def _check_installation(
     is_installed = by_hand.check(lab_cluster, print_result)
     if not is_installed:
         console.line(pages.format_unfinished(language))
-        return 1
+        return EXIT_STATUS[FAILED]
     by_hand.adopt_cluster(platform, lab_cluster, console)
     console.line(pages.format_installed(lab_cluster.spec.name, language))
-    return 0
+    return EXIT_STATUS[PASSED]
 
 
 def solution(console: Console, name: str, lab: str | None, language: str) -> None:

@@ -16,6 +16,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import exam, exam_pages, practice, recovery, syllabus
 from kubedrill.course.exam import Exam
 from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.results.outcomes import EXIT_STATUS, FAILED, PASSED
 from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console, raw
 
@@ -131,10 +132,7 @@ def show_task(console: Console, name: str, word: str, language: str) -> None:
 
 
 def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int:
-    """Hand in the open tasks, and show the next task or the result.
-
-    Return 1 for a failed exam, else 0.
-    """
+    """Hand in the open tasks, and show the next task or the result. Return the exit status."""
     language = syllabus.choose_language(language)
     with lock_cluster(console, name) as (_, exam_cluster):
         open_exam = _read_exam(name)
@@ -159,7 +157,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
         raw(json.dumps(open_exam.result, indent=1) + "\n")
     else:
         _print_result(console, open_exam, name, language)
-    return 0 if open_exam.result["passed"] else 1
+    return EXIT_STATUS[PASSED if open_exam.result["passed"] else FAILED]
 
 
 def _print_result(console: Console, ended_exam: Exam, name: str, language: str) -> None:

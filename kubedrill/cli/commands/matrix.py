@@ -158,7 +158,7 @@ def run(
     out: Path | None = None,
     publishes_all: bool = False,
 ) -> int:
-    """Run jobs on this host, and print a table of their results.
+    """Run jobs on this host, print a table of their results, and return the exit status.
 
     Args:
         shard: 'K/N', a part of the jobs; '' for all.
@@ -169,10 +169,6 @@ def run(
         own: the plan of the user's file; None for kubedrill's own matrix.
         config: the path of that file.
         out: the night's directory; None for a new one with `own`, and else for none.
-
-    Returns:
-        The exit status: 0, 1 (a drill failed, or a night's build fell back), 2 (interrupted) or 3
-            (none failed, one is inconclusive).
     """
     # These are slow to import, and `show` needs none of them.
     from kubedrill.cli.commands import matrix_jobs, matrix_night

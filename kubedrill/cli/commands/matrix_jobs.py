@@ -15,7 +15,7 @@ from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import KubedrillError
 from kubedrill.matrix import default_build
 from kubedrill.matrix.plan import Group, Job
-from kubedrill.results import nights, outcomes, run_files
+from kubedrill.results import history, nights, outcomes, run_files
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery, settings
 from kubedrill.scenario.request import DrillRequest
@@ -49,14 +49,15 @@ def run_jobs(
         change = f"set up your machine, and {change}"
     dry_run.stop_before_change(change, _describe_plan(jobs))
     with recording:
-        _run_all(console, jobs, ledger)
+        _run_all(console, jobs, ledger, part.plan.project if part else "")
 
     judged = [nights.judge_strictly(outcome) for outcome in ledger.outcomes]
     if not part:
         _print_table(console, judged)
         for problem in ledger.problems:
             console.line(problem)
-    verdict = outcomes.INTERRUPTED if ledger.is_interrupted else outcomes.combine(judged)
+    worst = outcomes.find_worst({outcome.verdict for outcome in judged})
+    verdict = outcomes.INTERRUPTED if ledger.is_interrupted else worst
     if ledger.problems and verdict in (outcomes.PASSED, outcomes.INCONCLUSIVE):
         verdict = outcomes.ERROR
     if part and (part.shard or part.job):
@@ -64,7 +65,7 @@ def run_jobs(
     return outcomes.EXIT_STATUS[verdict]
 
 
-def _run_all(console: Console, jobs: Sequence[Job], ledger: Ledger) -> None:
+def _run_all(console: Console, jobs: Sequence[Job], ledger: Ledger, project: str) -> None:
     # Enter all drills in the ledger first, so that those that never start are reported, too. For
     # each job and each of its groups, keep the positions of the drills in the ledger.
     indexes_by_job = []
@@ -76,7 +77,7 @@ def _run_all(console: Console, jobs: Sequence[Job], ledger: Ledger) -> None:
         for number, job in enumerate(jobs):
             title = f"job {number + 1} of {len(jobs)}: {job.name}"
             console.say(f"{title}, about {job.minutes:.0f} minutes: {', '.join(job.drills)}")
-            _run_job(console, job, ledger, indexes_by_job[number])
+            _run_job(console, job, ledger, indexes_by_job[number], project)
     except KeyboardInterrupt:
         ledger.is_interrupted = True
 
@@ -92,7 +93,9 @@ def _describe_plan(jobs: Sequence[Job]) -> list[str]:
     return lines
 
 
-def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Sequence[range]) -> None:
+def _run_job(
+    console: Console, job: Job, ledger: Ledger, indexes_by_group: Sequence[range], project: str
+) -> None:
     """Prepare this host, and run each group of drills on a new cluster.
 
     Raises:
@@ -110,7 +113,8 @@ def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Seque
     for group, indexes in zip(job.groups, indexes_by_group, strict=True):
         if not group.drills:  # a request without names would run all drills
             continue
-        request = replace(group.request or _build_request(group), entry=job.entry)
+        entry = history.qualify_entry(job.entry, project)
+        request = replace(group.request or _build_request(group), entry=entry)
         launch.run_drills(request, ledger, indexes, console)
         if job.needs_default_build:
             _note_fallbacks(job, ledger, indexes, is_vm=KINDS[provider].is_vm)

@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.errors import NotFound
+from kubedrill.matrix import project
 from kubedrill.matrix.config import Cell
 from kubedrill.matrix.plan import Job, MatrixPlan
 from kubedrill.report import junit, publish
@@ -69,7 +70,8 @@ def plan_night_of_file(planned: MatrixPlan, file: Path) -> NightPlan:
     cells = list(plan_night(planned.jobs).cells)
     for skip in planned.skipped:
         cells.append(NightCell(skip.entry, _convert_cell(skip.cell), "", skip.drill, skip.why))
-    return NightPlan(file.name, tuple(cells), sha256(file.read_bytes()).hexdigest())
+    digest = sha256(file.read_bytes()).hexdigest()
+    return NightPlan(file.name, tuple(cells), digest, project.identify(file))
 
 
 def _convert_cell(cell: Cell) -> dict[str, str]:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from kubedrill.cli.commands import drills
-from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config.value_types import suggest_similar
 from kubedrill.errors import InvalidSpec
@@ -17,7 +16,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.rehearsal.report import result_screen
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.results.outcomes import EXIT_STATUS, DrillOutcome
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
@@ -54,8 +53,8 @@ def rehearse(
         ledger.outcomes.append(
             DrillOutcome(rehearsal_plan.EVENTS_RUN_NAME, "inconclusive", reason=error.what)
         )
-        return EXIT_STATUS_BY_VERDICT["inconclusive"]
-    return EXIT_STATUS_BY_VERDICT[result.run.verdict]
+        return EXIT_STATUS["inconclusive"]
+    return EXIT_STATUS[result.run.verdict]
 
 
 def _describe_events() -> str:

@@ -17,15 +17,14 @@ from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import rights
 from kubedrill.remote.login import Login
+from kubedrill.results.outcomes import EXIT_STATUS
 from kubedrill.scenario import measure as measuring
 from kubedrill.scenario import runner
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.output.result_screen import cluster_flags
 from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system import paths
+from kubedrill.system import endings, paths
 from kubedrill.terminal.console import Console
-
-EXIT_STATUS_BY_VERDICT = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
 def export_probe_image(console: Console, target: str, *, overwrite: bool) -> None:
@@ -96,11 +95,13 @@ def measure(
         watching=watching,
         cluster_flags=flags,
     )
+    endings.accept_ctrl_c()
     if ledger:
         ledger.add_run(run, directory)
-    return EXIT_STATUS_BY_VERDICT[run.verdict]
+        ledger.is_interrupted = endings.has_signal()
+    return EXIT_STATUS[run.verdict]
 
 
 # Aliases under which earlier releases exported these names.
-STATUS = EXIT_STATUS_BY_VERDICT
+STATUS = EXIT_STATUS
 image = export_probe_image

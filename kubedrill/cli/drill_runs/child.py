@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from kubedrill.scenario.request import DrillRequest
 
 _EXIT_ABORTED = 1
-_EXIT_INTERRUPTED = 2
 
 
 def main() -> int:
@@ -33,7 +32,7 @@ def main() -> int:
             parent = Parent()
             return run(parent.receive_request(), parent.reply)
         except KeyboardInterrupt:
-            return _EXIT_INTERRUPTED
+            return endings.status()
 
 
 def run(request: object, reply: Callable[[object], None]) -> int:
@@ -60,7 +59,7 @@ def run(request: object, reply: Callable[[object], None]) -> int:
     with dry_run.enabled() if request.is_dry else contextlib.nullcontext():
         pytest.main(_list_pytest_arguments(request), plugins=[session])
     if session.is_interrupted:
-        return _EXIT_INTERRUPTED
+        return endings.status()
     return 0 if session.has_finished else _EXIT_ABORTED
 
 

@@ -10,7 +10,7 @@ from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario.request import DrillRequest
-from kubedrill.system import python, shell
+from kubedrill.system import endings, python, shell
 from kubedrill.system.masking import masks
 from kubedrill.terminal.console import Console
 
@@ -42,7 +42,9 @@ def run_drills(request: DrillRequest, ledger: Ledger, indexes: range, console: C
         console.line(f"{reason}; undo the faults that they left: invoke heal")
         console.line("their cluster may remain; to see it: invoke status")
         ledger.end_unfinished(indexes, outcomes.ERROR, reason)
-    elif child_exit.interrupted or child_exit.status == outcomes.EXIT_STATUS[outcomes.INTERRUPTED]:
+    elif child_exit.interrupted or child_exit.status > 128:
+        if not child_exit.interrupted:  # only the child got the signal
+            endings.record(child_exit.status - 128)
         ledger.is_interrupted = True
     elif child_exit.status:
         reason = f"the process of the drills ended with status {child_exit.status}"

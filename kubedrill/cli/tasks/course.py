@@ -38,6 +38,7 @@ from kubedrill.cli.task import NAME_HELP, UNNAMED, MayNameLesson, console, task
         undo="undo the lab in {cluster}",
     ),
     klass=MayNameLesson,
+    gives_verdict=True,
     help={
         "lesson": (
             "a lab, a domain, a lesson, 'lessons', or the number of a task of an exam (default: "
@@ -48,10 +49,7 @@ from kubedrill.cli.task import NAME_HELP, UNNAMED, MayNameLesson, console, task
             "undo the last lab, and begin another (default: the next one in the order of study)"
         ),
         "hint": "show the next hint",
-        "check": (
-            "check whether the lab is solved, or with --exam, hand in; "
-            "exit status 1 if unsolved or failed"
-        ),
+        "check": "check whether the lab is solved, or with --exam, hand in",
         "solution": (
             "show how to find and fix the cause; an unsolved lab then does not count as solved"
         ),

@@ -21,7 +21,6 @@ from kubedrill.cli.task import (
     ANY_CLUSTER_PLACEHOLDERS,
     VERBOSE_HELP,
     DrillNames,
-    GateTask,
     MayNameCluster,
     console,
     task,
@@ -74,6 +73,7 @@ def _explain_event() -> str:
     ),
     effect=ByFlag("run drills", list=READS_ONLY),
     klass=DrillNames,
+    gives_verdict=True,
     iterable=["drill", "setting", "variable", "group", "accept", "reach", *_REPEATABLE_WATCH_FLAGS],
     may_be_empty=["answer"],
     help={
@@ -266,8 +266,6 @@ def scenario(
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
-    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 2 interrupted, 3 inconclusive.
-
     Examples:
         invoke scenario --list
         invoke scenario ha-failover
@@ -291,6 +289,7 @@ def scenario(
 @task(
     group=HelpGroup.DRILLS,
     rank=1,
+    gives_verdict=True,
     cluster=ByFlag(
         DefaultCluster.ONLY_ONE, context=DefaultCluster.NONE, kubeconfig=DefaultCluster.NONE
     ),
@@ -323,8 +322,6 @@ def measure(
     json: bool = False,
 ) -> int:
     """Measure any cluster while you upgrade, drain or reboot it.
-
-    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 3 inconclusive.
 
     Examples:
         invoke measure --for 5m
@@ -362,7 +359,7 @@ def measure(
             "and remove the application"
         ),
     ),
-    klass=GateTask,
+    gives_verdict=True,
     iterable=[
         "filename",
         "image",
@@ -505,8 +502,7 @@ def rehearse(
     """Play failures on your manifests, and measure each Service.
 
     It creates a cluster with three zones, applies your files, and plays rollouts, drains, node and
-    zone failures, and failing dependencies. Exit status: 0 passed, 1 failed, 2 error, 3
-    inconclusive.
+    zone failures, and failing dependencies.
 
     Examples:
         invoke rehearse --filename k8s/ --image shop:dev
@@ -631,6 +627,7 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
 @task(
     group=HelpGroup.DRILLS,
     rank=4,
+    gives_verdict=True,
     cluster=DefaultCluster.NONE,
     effect=ByFlag(
         READS_ONLY,
@@ -680,8 +677,6 @@ def matrix(
     """Run a file of drills on several kinds of clusters, as each night.
 
     Without --run, check the file, and list its jobs.
-
-    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 2 interrupted, 3 inconclusive.
 
     Examples:
         invoke matrix --config drills.yaml

@@ -14,7 +14,6 @@ from kubedrill.cli.task import (
     ANY_CLUSTER_PLACEHOLDERS,
     NAME_HELP,
     UNNAMED,
-    GateTask,
     MayNameCluster,
     MayNameNode,
     console,
@@ -105,7 +104,7 @@ def components(
         prove="cordon a node of {cluster}, and evict the pods of {prove} there",
         patch="examine {cluster}, and write {patch}",
     ),
-    klass=GateTask,
+    gives_verdict=True,
     iterable=["filename", "accept", "allow", "values", "from_", "set", "api_versions"],
     help={
         **ANY_CLUSTER_HELP,
@@ -196,8 +195,7 @@ def checkup(
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
-    It says how to fix each finding. Exit status: 0 passed, 1 findings (see --fail-on), 2 error.
-    With --prove: 0 passed, 1 failed, 2 error, 3 inconclusive.
+    It says how to fix each finding.
 
     Examples:
         invoke checkup --filename k8s/ --patch fixes

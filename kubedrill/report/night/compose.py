@@ -11,13 +11,13 @@ from kubedrill.report import formatting
 from kubedrill.report.changes import Change
 from kubedrill.report.night import selection, tables
 from kubedrill.report.night.model import CANNOT_RUN, NightSection, NightSummary, ShownCell
-from kubedrill.results import nights, outcomes
+from kubedrill.results import nights
 from kubedrill.results.history import CellRecord
 from kubedrill.results.nights import FINAL_VERDICTS, CellKey, FoundParts, NightCell, NightPart
-from kubedrill.results.outcomes import FAILED, INCONCLUSIVE, INTERRUPTED, NOT_RUN, PASSED
+from kubedrill.results.outcomes import ERROR, FAILED, INCONCLUSIVE, INTERRUPTED, NOT_RUN, PASSED
 
 _CHANGES_TITLE = "Changed since the last night"
-_COUNTED_VERDICTS = (FAILED, INCONCLUSIVE, INTERRUPTED, NOT_RUN, PASSED, CANNOT_RUN)
+_COUNTED_VERDICTS = (FAILED, ERROR, INCONCLUSIVE, INTERRUPTED, NOT_RUN, PASSED, CANNOT_RUN)
 _UNFINISHED_STATES = {
     "running": "has not ended: it was killed, or still runs",
     "interrupted": "was interrupted",
@@ -35,7 +35,7 @@ def summarize(
     parts, problems = selection.select_parts(found)
     if not parts:
         headline = "INCOMPLETE: there is no result"
-        return NightSummary("Night", "", outcomes.ERROR, headline, tuple(problems))
+        return NightSummary("Night", "", ERROR, headline, tuple(problems))
     for name, part in sorted(parts.items()):
         if part.state in _UNFINISHED_STATES:
             problems.append(f"{nights.PARTS}/{name} {_UNFINISHED_STATES[part.state]}")
@@ -44,8 +44,8 @@ def summarize(
     plan = next(iter(parts.values())).plan
     began = min(part.started for part in parts.values())
     earlier: dict[CellKey, list[CellRecord]] = {}
-    for record in cell_records:
-        if record.night == plan.name and record.at < began:
+    for record in selection.select_records(cell_records, parts.values()):
+        if record.at < began:
             earlier.setdefault(nights.build_key(record.row, record.variant), []).append(record)
 
     shown = _show_cells(plan.cells, parts)
@@ -71,8 +71,8 @@ def _judge_night(counts: Mapping[str, int], *, has_problem: bool) -> tuple[str, 
     """Return the night's verdict, and the word for it. `counts` has the cells by verdict."""
     if counts[FAILED]:
         return FAILED, "FAILED"
-    if has_problem or counts[NOT_RUN] or counts[INTERRUPTED]:
-        return outcomes.ERROR, "INCOMPLETE"
+    if has_problem or counts[ERROR] or counts[NOT_RUN] or counts[INTERRUPTED]:
+        return ERROR, "INCOMPLETE"
     if counts[INCONCLUSIVE] or not counts[PASSED]:
         return INCONCLUSIVE, "INCONCLUSIVE"
     return PASSED, "PASSED"
@@ -104,8 +104,6 @@ def _show_cells(
                 worst.verdict,
                 worst.sentence,
                 worst.causes,
-                worst.figure,
-                worst.figure_name,
                 link=worst.report,
                 details=worst.details,
             )

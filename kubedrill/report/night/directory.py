@@ -100,7 +100,12 @@ def _list_cell_records(parts: Mapping[str, NightPart]) -> Iterable[history.CellR
         for result in part.results:
             if result.verdict in nights.FINAL_VERDICTS:
                 yield history.CellRecord(
-                    part.started, part.plan.name, result.row, result.variant, result.verdict
+                    part.started,
+                    part.plan.name,
+                    result.row,
+                    result.variant,
+                    result.verdict,
+                    project=part.plan.project,
                 )
 
 

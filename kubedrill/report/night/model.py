@@ -21,8 +21,6 @@ class ShownCell:
     verdict: str
     sentence: str = ""
     causes: tuple[str, ...] = ()
-    figure: str = ""
-    figure_name: str = ""
     link: str = ""
     before: str = ""
     details: tuple[str, ...] = ()

@@ -8,6 +8,8 @@ from collections.abc import Mapping, Sequence
 from kubedrill.report.night.model import NightTable, ShownCell
 from kubedrill.results.nights import CellKey, NightCell
 
+# The heading of a table without variants.
+ONLY_COLUMN = "result"
 # More columns do not fit into a page or a terminal.
 _MAX_COLUMNS = 6
 _MAX_AXES_IN_HEADING = 2
@@ -32,7 +34,7 @@ def arrange(cells: Sequence[NightCell], shown: Mapping[CellKey, ShownCell]) -> l
     for cell in cells:
         other_axes = [axis for axis in cell.variant if axis not in column_axes]
         columns = columns_by_title.setdefault(describe_variant(cell.variant, other_axes), {})
-        column = describe_variant(cell.variant, column_axes) or "result"
+        column = describe_variant(cell.variant, column_axes) or ONLY_COLUMN
         columns.setdefault(column, {})[cell.row] = shown[cell.key]
 
     row_order = list(dict.fromkeys(cell.row for cell in cells))

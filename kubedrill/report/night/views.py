@@ -8,7 +8,14 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from kubedrill.report import page
-from kubedrill.report.night.model import CANNOT_RUN, NightSection, NightSummary, ShownCell
+from kubedrill.report.night.model import (
+    CANNOT_RUN,
+    NightSection,
+    NightSummary,
+    NightTable,
+    ShownCell,
+)
+from kubedrill.report.night.tables import ONLY_COLUMN
 from kubedrill.results import outcomes
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.program_name import adapt_hints
@@ -64,9 +71,9 @@ def _format_section(section: NightSection) -> Iterator[str]:
 def _format_table_cell(cell: ShownCell | None) -> str:
     if cell is None:
         return ""
-    if not cell.figure:
+    if not cell.sentence:
         return _format_verdict(cell)
-    return f"{_format_verdict(cell)} {_escape(cell.figure)}<br>{_escape(cell.figure_name)}"
+    return f"{_format_verdict(cell)}<br>{_escape(cell.sentence)}"
 
 
 def _format_verdict(cell: ShownCell) -> str:
@@ -102,11 +109,7 @@ def print_summary(summary: NightSummary, directory: Path, console: Console) -> N
         _print_section(section, directory, console)
     for table in summary.tables:
         console.line(f"\n{table.title}:" if table.title else "")
-        rows = []
-        for row, cells in table.rows:
-            figure_names = dict.fromkeys(cell.figure_name for cell in cells if cell and cell.figure)
-            rows.append((row, *map(_describe_table_cell, cells), "; ".join(figure_names)))
-        console.table(("drill", *table.columns, "figure"), rows)
+        _print_table(table, console)
     for section in summary.appendix:
         _print_section(section, directory, console)
 
@@ -125,7 +128,12 @@ def _print_section(section: NightSection, directory: Path, console: Console) -> 
         console.line(f"  {line}")
 
 
-def _describe_table_cell(cell: ShownCell | None) -> str:
-    if cell is None:
-        return ""
-    return f"{_name_verdict(cell)}, {cell.figure}" if cell.figure else _name_verdict(cell)
+def _print_table(table: NightTable, console: Console) -> None:
+    """Print a line for each cell, since a terminal has no room for sentences side by side."""
+    rows = []
+    for row, cells in table.rows:
+        for column, cell in zip(table.columns, cells, strict=True):
+            if cell:
+                name = row if column == ONLY_COLUMN else f"{row} on {column}"
+                rows.append((name, _name_verdict(cell), cell.sentence))
+    console.table(("drill", "verdict", "why"), rows)

@@ -39,7 +39,7 @@ def test_four_repairs_in_turn(lab: Cluster) -> None:
     assert [repair.name for repair in exam.choose_labs(SEED, exam.FORM_IN_TURN)] == LABS
     shown = course(lab, f"--exam --form repairs --seed {SEED}")
     assert "\n1. Troubleshooting, 25 points\n" in shown
-    assert "nothing was handed in" in course(lab, "--exam --check --json", status=1)
+    assert "nothing was handed in" in course(lab, "--exam --check --json", status=2)
     steps.run(lab, lab.spec.name, "worker-2 # systemctl start kubelet")  # but not after a reboot
     shown += course(lab, "--exam --check")
     assert "\n2. Troubleshooting, 25 points\n" in shown

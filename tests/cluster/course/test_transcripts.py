@@ -11,10 +11,10 @@ import pytest
 import transcripts
 from verdicts import demand
 
-from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
 from kubedrill.results import run_files
+from kubedrill.results.outcomes import EXIT_STATUS
 from kubedrill.scenario import runner
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console
@@ -87,7 +87,7 @@ def _follow(command: str, cluster: str, home: Path, status: int) -> str:
         timeout=PATIENCE,
         log=home / "output.txt",
     )
-    if command.startswith(DRILLS) and result.status == EXIT_STATUS_BY_VERDICT["inconclusive"]:
+    if command.startswith(DRILLS) and result.status == EXIT_STATUS["inconclusive"]:
         newest = max(runner.runs().glob("*/report.json"))
         # This skips the test if the machine was too busy.
         demand(run_files.load(newest.parent), "passed")

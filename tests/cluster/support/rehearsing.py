@@ -8,11 +8,11 @@ from pathlib import Path
 
 from workload import kubectl
 
-from kubedrill.cli.commands.remote import EXIT_STATUS_BY_VERDICT
 from kubedrill.clusters.add_ons import applications, deferred_manifests
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.providers.metadata import has_file
 from kubedrill.results import run_files
+from kubedrill.results.outcomes import EXIT_STATUS
 from kubedrill.results.run import Cell, Run
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
@@ -27,7 +27,7 @@ def rehearse(out: Path, *flags: str, cwd: Path | None = None) -> Run:
     result = shell.run(command, cwd=cwd, check=False, timeout=1500)
     assert (out / "report.json").exists(), result.output
     run = run_files.load(out)
-    assert result.status == EXIT_STATUS_BY_VERDICT[run.verdict]
+    assert result.status == EXIT_STATUS[run.verdict]
     return run
 
 

@@ -85,6 +85,6 @@ def test_advice_for_a_habit_parses(
 ) -> None:
     record_commands(monkeypatch)
     monkeypatch.setattr(default_cluster, "list_existing", list)
-    assert status_of(f"{habit} {rest}") == 1
+    assert status_of(f"{habit} {rest}") == 2
     (advice,) = re.findall(r"-> .*?: kubedrill (.*)", capsys.readouterr().err)
     assert status_of(advice) == 0, advice

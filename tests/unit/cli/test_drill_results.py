@@ -150,7 +150,7 @@ class TestEnding:
         command.await_fault()
         send(command.process.pid, number)
         status, document = command.finish()
-        assert (status, document["result"]) == (2, "interrupted")
+        assert (status, document["result"]) == (128 + number, "interrupted")
         assert list_verdicts(document) == {
             "passing": "passed",
             "hanging": "interrupted",
@@ -177,14 +177,17 @@ class TestEnding:
     def test_a_drill_that_has_its_report_keeps_its_verdict(self, directory: Path) -> None:
         command = Command(directory, "tidying", "waiting")
         status, document = command.finish()
-        assert (status, list_verdicts(document)) == (2, {"tidying": "passed", "waiting": "not run"})
+        assert (status, list_verdicts(document)) == (
+            130,
+            {"tidying": "passed", "waiting": "not run"},
+        )
         assert command.read_junit() == {"waiting": "not run"}
 
     def test_a_killed_drill_is_an_error(self, directory: Path) -> None:
         command = Command(directory, "hanging", "waiting")
         os.kill(command.await_fault(), signal.SIGKILL)
         status, document = command.finish()
-        assert (status, document["result"]) == (1, "error")
+        assert (status, document["result"]) == (2, "error")
         assert "kubedrill heal" in command.progress
         assert set(command.read_junit().values()) == {"error: signal 9 ended the drills"}
 
@@ -208,14 +211,14 @@ class TestDocument:
         ("drill", "status", "result", "junit"),
         [
             ("failing", 1, "failed", {}),
-            ("crashing", 1, "error", {"crashing": "error: KeyError: 'a key'"}),
+            ("crashing", 2, "error", {"crashing": "error: KeyError: 'a key'"}),
             (
                 "homeless",
-                3,
+                2,
                 "error",
                 {"homeless": "inconclusive: no usable cluster: mine cannot be used"},
             ),
-            ("misspelt", 1, "error", {}),
+            ("misspelt", 2, "error", {}),
         ],
     )
     def test_it_tells_an_error_from_a_failed_drill(
@@ -232,15 +235,18 @@ class TestDocument:
     [
         (["passed", "skipped"], 0),
         (["skipped"], 3),
-        (["not run"], 1),
-        (["passed", "not run"], 1),
+        (["not run"], 2),
+        (["passed", "not run"], 2),
         (["inconclusive", "not run"], 3),
-        (["inconclusive", "error"], 1),
+        (["inconclusive", "error"], 2),
+        (["failed", "error"], 1),
         (["failed", "interrupted"], 2),
         ([], 3),
     ],
 )
 def test_only_a_drill_that_ran_gives_status_0(verdicts: list[str], status: int) -> None:
     ledger = Ledger()
-    ledger.outcomes = [DrillOutcome("a", verdict) for verdict in verdicts]
+    ledger.outcomes = [
+        DrillOutcome("a", verdict, report=Path("index.html")) for verdict in verdicts
+    ]
     assert outcomes.EXIT_STATUS[ledger.verdict] == status

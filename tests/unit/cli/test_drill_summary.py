@@ -144,7 +144,7 @@ def test_a_line_a_drill_then_a_count_after_all_else(tmp_path: Path) -> None:
     ]
     before = result.stdout.partition("\n\n")[0].splitlines()
     assert before[-4:] == [
-        "d: INCONCLUSIVE: no usable cluster: mine cannot be used",
+        "d: ERROR: no usable cluster: mine cannot be used",
         "    too small",
         "  -> see `invoke status`",
         "clusters are taken down",
@@ -153,7 +153,7 @@ def test_a_line_a_drill_then_a_count_after_all_else(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("title", "status"), [("passed", 0), ("failed", 1), ("inconclusive", 3), ("no cluster", 3)]
+    ("title", "status"), [("passed", 0), ("failed", 1), ("inconclusive", 3), ("no cluster", 2)]
 )
 def test_the_exit_status_is_that_of_the_verdict(
     scenario: Scenario, title: str, status: int
@@ -161,15 +161,15 @@ def test_the_exit_status_is_that_of_the_verdict(
     result = scenario(a=title)
     assert result.status == status
     # A drill that has run prints its own verdict, which no summary repeats.
-    verdicts = re.findall("passed|failed|inconclusive", result.stdout, re.IGNORECASE)
-    assert verdicts == (["INCONCLUSIVE"] if title == "no cluster" else [])
+    verdicts = re.findall("passed|failed|inconclusive|error", result.stdout, re.IGNORECASE)
+    assert verdicts == (["ERROR"] if title == "no cluster" else [])
 
 
 def test_a_bug_of_a_drill_is_told_with_its_line(
     scenario: Scenario, pytester: pytest.Pytester
 ) -> None:
     result = scenario(a="bug")
-    assert result.status == 1
+    assert result.status == 2
     told = result.stdout.partition("a:\n")[2].splitlines()
     assert told[0] == f'  File "{pytester.path}/scenarios/mine.py", line 6, in a'
     assert "KeyError: 'a key'" in told
@@ -215,7 +215,7 @@ def test_a_file_that_only_pytest_cannot_import_is_told_the_same(tmp_path: Path) 
 
 
 def told_with_its_line(result: Result, folder: Path, error: str) -> None:
-    assert result.status == 1
+    assert result.status == 2
     assert f'File "{folder}/scenarios/mine.py", line 2' in result.output
     assert error in result.output
     assert "importlib" not in result.output

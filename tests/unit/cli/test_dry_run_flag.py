@@ -67,7 +67,7 @@ def test_invoke_takes_it_before_the_command(is_dry: list[bool]) -> None:
     ],
 )
 def test_it_is_never_taken_for_a_value(line: str, is_dry: list[bool]) -> None:
-    assert (status_of(line), is_dry) == (1, [])
+    assert (status_of(line), is_dry) == (2, [])
 
 
 @pytest.mark.parametrize(

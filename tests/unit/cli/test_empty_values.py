@@ -56,7 +56,7 @@ def list_other_required(name: str, flag: str) -> list[str]:
 @pytest.mark.parametrize(("name", "flag"), [pair for pair in FLAGS if pair not in WITH_MEANING])
 def test_every_flag_refuses_it(name: str, flag: str, ran: list[object], capsys: Capture) -> None:
     for words in ([flag, ""], [f"{flag}="], [flag, " "]):
-        assert run(name, *list_other_required(name, flag), *words) == COMMANDS[name].error_status
+        assert run(name, *list_other_required(name, flag), *words) == 2
         error = capsys.readouterr().err
         expected = [f"{flag} is empty", f"{name} got an empty", f"{flag} needs a value"]
         if flag.removeprefix("--") in COMMANDS[name].optional:
@@ -89,7 +89,7 @@ def test_so_do_arguments_and_invokes_own_flags(words: tuple[str, ...], ran: list
 
 
 def test_the_refusal_is_a_document_with_json(capsys: Capture) -> None:
-    assert run("scenario", "drain", "--config", "", "--json") == 1
+    assert run("scenario", "drain", "--config", "", "--json") == 2
     assert "--config is empty" in json.dumps(json.loads(capsys.readouterr().out))
 
 

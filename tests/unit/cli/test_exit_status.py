@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import functools
+import signal
 import sys
 from collections.abc import Callable
 
 import pytest
 
-from kubedrill.cli.exit_status import GATE_ERROR_STATUS, handle_errors
+from kubedrill.cli import main
+from kubedrill.cli.exit_status import handle_errors
 from kubedrill.errors import KubedrillError
+from kubedrill.system import endings
 
-gating = functools.partial(handle_errors, failed=GATE_ERROR_STATUS)
+gating = functools.partial(handle_errors, gives_verdict=True)
 EXPLAINED = [
     (KubedrillError("no such cluster"), "no such cluster"),
     (PermissionError(errno.EACCES, "denied"), "lacks the permission"),
@@ -59,6 +63,43 @@ def test_a_bug_keeps_its_traceback() -> None:
 
 def test_an_interrupted_command_does_not_succeed() -> None:
     assert status_of(gating(raise_error), KeyboardInterrupt()) == 130
+
+
+def test_a_bug_is_no_verdict(capsys: pytest.CaptureFixture[str]) -> None:
+    assert status_of(gating(raise_error), KeyError("a bug")) == 2
+    assert "Traceback" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("number", "is_measure", "status"),
+    [(signal.SIGINT, False, 130), (signal.SIGINT, True, 1), (signal.SIGTERM, True, 143)],
+)
+def test_a_caught_signal_still_gives_the_status(number: int, is_measure: bool, status: int) -> None:
+    def fail_after_signal() -> int:
+        with contextlib.suppress(KeyboardInterrupt):
+            endings.interrupt(number, None)
+        if is_measure:
+            endings.accept_ctrl_c()
+        return 1
+
+    assert status_of(gating(fail_after_signal)) == status
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "scenrio drain",
+        "scenario drain --no-such-flag",
+        "scenario no-such-drill",
+        "measure --for never",
+        "rehearse",
+        "checkup --format nothing",
+        "matrix --config missing.yaml --run",
+        "course --check --hint",
+    ],
+)
+def test_a_wrong_call_does_not_look_like_a_failure(line: str) -> None:
+    assert status_of(main.program().run, ["kubedrill", *line.split()]) == 2
 
 
 def test_a_command_keeps_its_help() -> None:

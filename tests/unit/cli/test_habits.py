@@ -167,7 +167,7 @@ def test_a_habit_works(line: str, command: str, flags: dict[str, Any], ran: Ran)
 def test_a_mistake_runs_nothing_and_gets_advice(
     line: str, advice: str, ran: Ran, capsys: Capture
 ) -> None:
-    assert (status_of(line), ran) == (1, [])
+    assert (status_of(line), ran) == (2, [])
     assert advice in capsys.readouterr().err
 
 

@@ -148,7 +148,7 @@ def test_a_line_that_would_hit_another_cluster_is_refused(
     (file := tmp_path / "shop.yaml").write_text("name: shop\n")
     monkeypatch.setattr(default_cluster, "list_existing", lambda: ["lab", "test"])
     assert (status_of(*(str(file) if word == "FILE" else word for word in typed.split())), ran) == (
-        1,
+        2,
         [],
     )
 
@@ -157,7 +157,7 @@ def test_a_line_that_would_hit_another_cluster_is_refused(
 def test_flags_that_only_the_program_invoke_has(typed: str, ran: Ran) -> None:
     with pytest.raises(SystemExit) as ended:
         Program().run(["invoke", "--search-root", str(paths.repository()), *typed.split()])
-    assert (ended.value.code, ran) == (1, [])
+    assert (ended.value.code, ran) == (2, [])
 
 
 @pytest.mark.parametrize(

@@ -80,7 +80,7 @@ def test_a_word_that_must_be_there_is_asked_for(
     monkeypatch.setattr(sys, "argv", ["kubedrill", "exec", "worker-1"])
     with pytest.raises(SystemExit) as ended:
         main.program().run(sys.argv)
-    assert ended.value.code == 1
+    assert ended.value.code == 2
     assert "exec needs COMMAND" in capsys.readouterr().err
 
 

@@ -141,7 +141,7 @@ class TestMistyped:
         with pytest.raises(SystemExit) as ended:
             Program(namespace=Collection.from_module(tasks)).run(argv)
         printed = capsys.readouterr()
-        assert ended.value.code == 1, printed
+        assert ended.value.code == 2, printed
         assert not [line for line in said if line not in printed.err], printed.err
         assert "Traceback" not in printed.out + printed.err
 
@@ -186,7 +186,7 @@ def test_flags_of_the_matrix_that_do_not_belong_together(
 ) -> None:
     with pytest.raises(SystemExit) as ended:
         tasks.matrix(Context(), **flags)
-    assert ended.value.code == 1
+    assert ended.value.code == 2
     assert "invoke matrix --json >FILE" in capsys.readouterr().err
 
 
@@ -202,7 +202,7 @@ def test_flags_for_other_clusters_need_the_name_of_one(
     program = Program(namespace=Collection.from_module(tasks), version="0")
     with pytest.raises(SystemExit) as ended:
         program.run(["invoke", "scenario", "drain", flag], exit=True)
-    assert ended.value.code == 1
+    assert ended.value.code == 2
     assert f"{flag.partition('=')[0]} needs --context" in capsys.readouterr().err
 
 
@@ -213,7 +213,7 @@ def test_a_new_cluster_is_not_the_named_one() -> None:
 
 @pytest.mark.parametrize(
     ("line", "status"),
-    [("scenario drain", 1), ("rehearse", 2), ("measure", 1), ("matrix --run", 1)],
+    [("scenario drain", 2), ("rehearse", 2), ("measure", 2), ("matrix --run", 2)],
 )
 def test_a_wrong_flag_gives_a_document(
     line: str, status: int, capsys: pytest.CaptureFixture[str]

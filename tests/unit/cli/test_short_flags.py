@@ -125,7 +125,7 @@ def test_a_cluster_in_place_of_a_node_is_refused(
     ran: Ran,
     capsys: Capture,
 ) -> None:
-    assert (status_of(line), ran) == (1, [])
+    assert (status_of(line), ran) == (2, [])
     assert f"write: --name {cluster}\n" in capsys.readouterr().err
 
 

@@ -135,7 +135,9 @@ def test_a_dry_run_only_announces_the_prediction(world: World) -> None:
 
 
 def test_nothing_follows_an_interruption_or_a_drill_that_did_not_begin(world: World) -> None:
-    status, output = world.run({"drain": world.finish(), "node-failure": TerminalExit(2)})
+    status, output = world.run(
+        {"drain": world.finish(), "node-failure": TerminalExit(2, interrupted=True)}
+    )
     assert status == 2
     assert "PREDICTION" not in output
     assert not source_workloads.describe([DrillOutcome("drain", "inconclusive")], None)

@@ -157,7 +157,7 @@ def test_a_missing_word_is_asked_for(
 ) -> None:
     with pytest.raises(SystemExit) as ended:
         program.run(["invoke", *typed])
-    assert ended.value.code == 1
+    assert ended.value.code == 2
     assert capsys.readouterr().err.startswith(
         f"kubedrill: {typed[0]} needs " if typed[0] else "kubedrill: there is no"
     )

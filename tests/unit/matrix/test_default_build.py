@@ -89,7 +89,8 @@ def test_a_fallback_fails_the_job_whatever_its_verdicts_and_is_named_once(
     monkeypatch: pytest.MonkeyPatch, capsys: Capture, verdict: str, cause: str
 ) -> None:
     FakeChild(monkeypatch, a=ran_on(FALLBACK), b=ran_on(FALLBACK, verdict, cause))
-    assert matrix_jobs.run_jobs(Console(), [JOB], Ledger()) == 1
+    status = 1 if verdict == "failed" else 2
+    assert matrix_jobs.run_jobs(Console(), [JOB], Ledger()) == status
     assert " ".join(capsys.readouterr().out.split()).count(PROBLEM) == 1
 
 
@@ -106,7 +107,7 @@ def test_a_lost_report_does_not_count_as_the_default_build(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     FakeChild(monkeypatch, a=DrillOutcome("", "passed", report=tmp_path / "gone" / "index.html"))
-    assert matrix_jobs.run_jobs(Console(), [JOB], Ledger()) == 1
+    assert matrix_jobs.run_jobs(Console(), [JOB], Ledger()) == 2
 
 
 def test_the_joined_night_names_the_fallback_and_is_no_pass(
@@ -115,8 +116,8 @@ def test_the_joined_night_names_the_fallback_and_is_no_pass(
     FakeChild(monkeypatch, a=ran_on(FALLBACK))
     night = tmp_path / "night"
     part = matrix_night.PartRequest(matrix_night.plan_night([JOB]), night)
-    assert matrix_jobs.run_jobs(Console(), [JOB], Ledger(), part) == 1
-    assert matrix_night.join(Console(), night) == 1
+    assert matrix_jobs.run_jobs(Console(), [JOB], Ledger(), part) == 2
+    assert matrix_night.join(Console(), night) == 2
     for name in ("index.html", "summary.md"):
         text = (night / name).read_text()
         assert "INCOMPLETE: 2 passed" in text

@@ -71,13 +71,13 @@ def test_each_group_gets_a_new_cluster_with_its_settings(
     ("verdict", "cause", "status"),
     [
         ("failed", "", 1),
-        ("error", "", 1),
-        ("inconclusive", "other", 1),
+        ("error", "", 2),
+        ("inconclusive", "other", 2),
         ("inconclusive", "busy", 3),
         ("skipped", "", 3),
     ],
 )
-def test_it_goes_on_and_only_busy_cores_excuse(
+def test_it_goes_on_and_ends_with_the_worst_status(
     monkeypatch: pytest.MonkeyPatch, verdict: str, cause: str, status: int
 ) -> None:
     FakeChild(monkeypatch, a=DrillOutcome("a", verdict, cause=cause))
@@ -89,7 +89,7 @@ def test_a_process_without_results_fails_and_ends_nothing_else(
     monkeypatch: pytest.MonkeyPatch, status: int
 ) -> None:
     FakeChild(monkeypatch, a=TerminalExit(status))
-    assert run_jobs() == (1, ["error", "error", "passed", "passed"])
+    assert run_jobs() == (2, ["error", "error", "passed", "passed"])
 
 
 def test_a_night_that_is_cut_short(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -105,7 +105,7 @@ def test_a_night_that_is_cut_short(monkeypatch: pytest.MonkeyPatch, tmp_path: Pa
 
 @pytest.mark.parametrize(
     ("error", "status", "verdict"),
-    [(KeyboardInterrupt(), 2, "not run"), (MissingPrerequisite("no apt"), 1, "error")],
+    [(KeyboardInterrupt(), 2, "not run"), (MissingPrerequisite("no apt"), 2, "error")],
 )
 def test_a_setup_that_does_not_end(
     monkeypatch: pytest.MonkeyPatch, error: BaseException, status: int, verdict: str

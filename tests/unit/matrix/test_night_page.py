@@ -55,7 +55,7 @@ def test_shards_of_two_machines_are_joined(
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "third"))
     shutil.copytree(tmp_path / "shard-1", out)
     status, markdown = join(out)
-    assert status == 1
+    assert status == 2
     assert "INCOMPLETE: 2 not run, 2 passed" in markdown
     assert read_section(markdown, "Did not run") == [
         "- patch, reboot on kubernetes 1.34: the shard or job is missing"
@@ -103,6 +103,43 @@ def test_a_night_of_another_file_is_not_the_last_night(out: Path, tmp_path: Path
     assert len(read_section(markdown, "Did not pass")) == 1
 
 
+def test_an_old_history_goes_to_one_project_only(tmp_path: Path) -> None:
+    def run_night(name: str, project: str) -> str:
+        run_part(
+            tmp_path / name, endings={"patch 1.33": FAILS}, plan=replace(PLAN, project=project)
+        )
+        return join(tmp_path / name)[1]
+
+    old_line = (
+        '{"schema": 1, "at": "2020-01-02T02:00:00+00:00", "night": "drills.yaml", "row": "patch", '
+        '"variant": {"kubernetes": "1.33"}, "verdict": "failed", "kind": "cell"}'
+    )
+    paths.write_atomically(history.file(), f"{old_line}\n")
+    assert history.format_cell(history.read_cells()[0]) == old_line
+    assert "failed since 2020-01-02" in run_night("first", "one")
+    assert "no earlier night" in run_night("other", "two")
+    assert "failed since 2020-01-02" in run_night("second", "one")
+    assert "2020-01-02" not in run_night("other again", "two")
+
+
+def test_old_figures_go_to_one_project_only() -> None:
+    for day, project in enumerate(["", "one", "two", "one"], 1):
+        kind = f"3+2 entry={history.qualify_entry('patch', project)}"
+        history.append(history.Record(f"2026-11-0{day}", "drain", "1.34", kind, "m", "passed", {}))
+    assert [record.cluster[-3:] for record in history.read()] == ["one", "one", "two", "one"]
+
+
+def test_a_part_with_figures_and_without_a_project_opens(out: Path) -> None:
+    run_part(out, endings={"patch 1.33": FAILS})
+    file = out / "parts/all/part.json"
+    content = json.loads(file.read_text())
+    del content["plan"]["project"]
+    content["results"][0] |= {"figure": "4.5 s", "figure_name": "longest outage"}
+    file.write_text(json.dumps(content))
+    status, markdown = join(out)
+    assert (status, "<br>the Service was down" in markdown) == (1, True)
+
+
 def test_only_figures_of_this_night_are_listed_as_changed(out: Path) -> None:
     def add_run(name: str, day: int, took: float) -> history.Record:
         at = f"2026-11-{day:02}T02:00:00"
@@ -122,8 +159,8 @@ def test_only_figures_of_this_night_are_listed_as_changed(out: Path) -> None:
 @pytest.mark.parametrize(
     ("verdict", "cause", "status"),
     [
-        ("error", "", 1),
-        ("inconclusive", "other", 1),
+        ("error", "", 2),
+        ("inconclusive", "other", 2),
         ("inconclusive", "busy", 3),
         ("skipped", "", 3),
     ],
@@ -149,7 +186,7 @@ def test_a_killed_night_shows_what_did_not_run(out: Path) -> None:
     ]
     suite = ElementTree.parse(out / "parts/all/junit.xml").getroot()[0]
     assert (suite.get("tests"), suite.get("errors")) == ("4", "3")
-    assert join(out) == (1, markdown)
+    assert join(out) == (2, markdown)
 
 
 def cut_off(part: Path) -> None:
@@ -192,7 +229,7 @@ def test_a_bad_part_is_never_green(out: Path, spoil: Callable[[Path], None], mes
     run_part(out, "2/2")
     spoil(out / "parts/shard-1-of-2")
     status, markdown = join(out)
-    assert status == 1
+    assert status == 2
     assert f"parts/shard-1-of-2 {message}" in markdown
     assert 'class="verdict failed"' in (out / "index.html").read_text()
 
@@ -206,7 +243,7 @@ def test_the_id_of_a_night_counts_for_more_than_time(
     run_part(out, "2/2")
     assert join(out)[0] == 0
     change_record(night_id="8")(out / "parts/shard-2-of-2")
-    assert join(out)[0] == 1
+    assert join(out)[0] == 2
 
 
 def test_a_directory_without_parts(out: Path) -> None:
@@ -216,7 +253,7 @@ def test_a_directory_without_parts(out: Path) -> None:
     run_part(out)
     shutil.rmtree(out / "parts")
     status, markdown = join(out)
-    assert (status, "there is no result" in markdown) == (1, True)
+    assert (status, "there is no result" in markdown) == (2, True)
 
 
 @pytest.mark.parametrize("name", ["index.html", "summary.md", "parts/plotly.min.js", "parts/a/b"])
@@ -285,11 +322,12 @@ def test_logs_and_hosts_are_published_only_on_request(out: Path, publishes_all: 
     assert rejudge.rejudge(page.parent)[1].verdict == outcome.verdict
 
 
-def test_a_cell_has_the_figure_and_the_sentence_of_its_report(out: Path) -> None:
+def test_a_cell_has_the_sentence_of_its_report(out: Path) -> None:
     run_part(out, endings={"patch 1.33": with_report()})
     _, markdown = join(out)
     assert "patch on kubernetes 1.33: default/web was down for 4.5 s" in markdown
-    assert "-drain/index.html)** 4.5 s<br>default/web: longest outage | passed |" in markdown
+    assert "-drain/index.html)**<br>default/web was down for 4.5 s (allowed: " in markdown
+    assert "<small>default/web was down for 4.5 s (allowed: " in (out / "index.html").read_text()
 
 
 def test_a_report_that_is_gone_does_not_take_the_verdict_with_it(out: Path) -> None:
@@ -310,9 +348,9 @@ def test_the_text_of_a_user_stays_text(out: Path, text: str) -> None:
     plan = NightPlan(text, (NightCell(text, {"workers": text}, "job", "drain"),))
     failure = replace(FAILS, reason=f"{text}\n\n# more", evidence=(text,))
     run_part(out, endings={f"{text} job": failure}, plan=plan)
-    html = MarkdownIt().enable("table").render(join(out)[1])
+    html = MarkdownIt().enable("table").render(join(out)[1]).replace("<br>", "<br/>")
     assert set(re.findall(r"<(\w+)", html)) <= {
-        *("h2", "h3", "p", "strong", "ul", "li", "table", "thead", "tbody", "tr", "th", "td")
+        *("h2", "h3", "p", "strong", "ul", "li", "table", "thead", "tbody", "tr", "th", "td", "br")
     }
     assert text in [cell.text for cell in ElementTree.fromstring(f"<a>{html}</a>").iter("td")]
     assert "<b>" not in (out / "index.html").read_text()

@@ -50,6 +50,7 @@ def list_findings(summary: NightSummary) -> dict[str, list[str]]:
         ("inconclusive", "inconclusive", "INCONCLUSIVE: 1 inconclusive, 1 passed"),
         ("not run", "error", "INCOMPLETE: 1 not run, 1 passed"),
         ("interrupted", "error", "INCOMPLETE: 1 interrupted, 1 passed"),
+        ("error", "error", "INCOMPLETE: 1 error, 1 passed"),
         ("failed", "failed", "FAILED: 1 failed, 1 passed"),
     ],
 )
@@ -82,8 +83,6 @@ def test_a_cell_shows_all_of_its_result() -> None:
     told = {
         "sentence": "s",
         "causes": ("c",),
-        "figure": "1 s",
-        "figure_name": "n",
         "details": ("d",),
     }
     results = (CellResult("a", {}, "failed", report="run 1", **told), CellResult("b", {}, "passed"))
@@ -159,14 +158,12 @@ def test_a_pause_of_over_12_hours_separates_two_nights(hours: float, names: list
     [
         ("passed", "", "passed"),
         ("inconclusive", "busy", "inconclusive"),
-        ("inconclusive", "other", "failed"),
-        ("error", "", "failed"),
+        ("inconclusive", "other", "error"),
+        ("error", "", "error"),
         ("skipped", "other", "inconclusive"),
     ],
 )
-def test_only_a_busy_host_excuses_a_drill_without_a_verdict(
-    verdict: str, cause: Any, strict: str
-) -> None:
+def test_a_drill_that_did_not_begin_is_an_error(verdict: str, cause: Any, strict: str) -> None:
     assert nights.judge_strictly(DrillOutcome("drain", verdict, cause=cause)).verdict == strict
 
 

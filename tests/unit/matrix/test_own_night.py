@@ -224,7 +224,7 @@ class TestPaths:
         (project / "scenarios" / "conftest.py").write_text(
             "import os\ndef pytest_configure(): open('child-was-here', 'w').close(); os._exit(7)\n"
         )
-        assert run("drills: {mine: }") == 1
+        assert run("drills: {mine: }") == 2
         assert (project / "child-was-here").exists()
 
 
@@ -342,7 +342,7 @@ class TestMistakes:
         self, part: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         child = FakeChild(monkeypatch)
-        assert run("drills: {drain: , maintenance: {runbook: gone.sh}}", f"--run {part}") == 1
+        assert run("drills: {drain: , maintenance: {runbook: gone.sh}}", f"--run {part}") == 2
         assert not child.requests
 
     def test_too_many_combinations_are_never_listed(self) -> None:
@@ -352,7 +352,7 @@ class TestMistakes:
 
     @pytest.mark.parametrize("arguments", ["--run --night 1", "--run --plan x", "--run --schema"])
     def test_flags_of_the_own_matrix_are_refused(self, arguments: str) -> None:
-        assert run("drills: {drain: }", arguments) == 1
+        assert run("drills: {drain: }", arguments) == 2
 
     @pytest.mark.parametrize(
         ("name", "problem"),
@@ -361,7 +361,7 @@ class TestMistakes:
     def test_a_name_that_is_no_file_starts_nothing(
         self, name: str, problem: str, capsys: pytest.CaptureFixture[str]
     ) -> None:
-        assert status_of(f"matrix --config {name} --run") == 1
+        assert status_of(f"matrix --config {name} --run") == 2
         assert problem in capsys.readouterr().err
 
 
@@ -411,7 +411,7 @@ class TestCombinations:
 
     def test_a_failed_drill_does_not_stop_the_others(self, monkeypatch: pytest.MonkeyPatch) -> None:
         child = FakeChild(monkeypatch, drain=DrillOutcome("drain", "failed"))
-        assert run("drills: {drain: , hello: }") == 1
+        assert run("drills: {drain: , hello: }") == 2
         assert len(child.requests) == 2
 
     def test_ci_learns_the_jobs_and_builds(self, capsys: pytest.CaptureFixture[str]) -> None:
@@ -429,7 +429,7 @@ class TestCombinations:
         assert builds == ["1.33", "1.34", "default", "~1.35.1"]
         # That plan lacks the flags of the entries.
         Path("plan.json").write_text(printed)
-        assert status_of("matrix --run --plan plan.json") == 1
+        assert status_of("matrix --run --plan plan.json") == 2
 
 
 class TestForms:
