@@ -221,6 +221,6 @@ class TestPage:
         for link in ("trends.html", "combinations.html", report.parent.relative_to(runs)):
             assert f'href="{link}' in page
             assert (runs / link).exists()
-        assert "| patch | **FAILED** " in (tmp_path / "summary").read_text()
+        assert "| patch | **FAILED**<br>" in (tmp_path / "summary").read_text()
         assert records.read(runs / "history.jsonl") == (bring_up(1),)
         assert not list(runs.rglob("samples"))
