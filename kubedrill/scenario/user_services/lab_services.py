@@ -194,7 +194,8 @@ class Services:
         for service, pod in self.watched.list_pods_on(self._lab.api, drained_nodes):
             problem = (
                 f"{pod['metadata']['name']} runs on the drained {pod['spec']['nodeName']}: "
-                "it tolerates the taint node.kubernetes.io/unschedulable, or names its node"
+                "it tolerates the taint node.kubernetes.io/unschedulable, or names its node, "
+                "so switching that node off would end it"
             )
             text = f"the drain leaves no pod of {service} on its node"
             self._lab.add_requirement(Requirement(text, problem, False, proven=True))

@@ -40,7 +40,7 @@ def test_the_example_passes() -> None:
     assert not [note for note in run.notes if note.startswith("warning")]
 
 
-def test_an_outdated_restore_passes_with_warnings(tmp_path: Path) -> None:
+def test_an_outdated_restore_fails(tmp_path: Path) -> None:
     changes = [
         (r" --bump-revision \d+ --mark-compacted", ""),
         ("etcdutl snapshot restore", "etcdctl snapshot restore"),
@@ -48,8 +48,8 @@ def test_an_outdated_restore_passes_with_warnings(tmp_path: Path) -> None:
     run = restore(
         change_example(EXAMPLE, tmp_path, *changes), *ONE_PLANE, "--setting", "kubernetes=1.33.4"
     )
-    demand(run, "passed")
-    assert any("lowered etcd's revision" in note for note in run.notes)
+    demand(run, "failed")
+    assert "lowered etcd's revision" in run.bare_reason
     assert any("3.6 has removed it" in note for note in run.notes)
 
 

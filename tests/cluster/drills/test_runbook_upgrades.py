@@ -16,7 +16,7 @@ from kubedrill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 # The cluster that `--like` reads.
-SPEC = {"workers": 1, "kubernetes": "1.33.4"}
+SPEC = {"workers": 2, "kubernetes": "1.33.4"}
 EXAMPLE = "upgrade-cluster.yml"
 ONE_PLANE = ("--setting", "controlPlanes=1")
 
