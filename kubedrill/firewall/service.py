@@ -52,6 +52,13 @@ def install(node: Node, firewall: Firewall) -> None:
     _start(node, firewall.purpose, _render_for(node, firewall), may_pull=not firewall.is_sealed)
 
 
+def require_known_hosts(node: Node, targets: Iterable[str]) -> None:
+    """Raise InvalidSpec if a node cannot resolve a host of `--reach`."""
+    subnet = IPv4Network(f"{node.address}/24", strict=False)
+    for target in targets:
+        _resolve(node, target, Addresses(subnet).gateway)
+
+
 def load_once(container: Node, firewall: Firewall) -> None:
     """Confine a container that has no systemd, and never restarts."""
     path = locate_rules(firewall.purpose)

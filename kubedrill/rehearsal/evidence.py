@@ -169,6 +169,7 @@ class EventPart:
             is about a second earlier, to include the requests that were already in flight. In the
             other parts it is 0, and the fault begins at `start`.
         budgets: the PodDisruptionBudgets that allowed no eviction when the drain was blocked.
+        returned: by workload, the name of a pod that was back on the drained node.
     """
 
     situation: str
@@ -184,6 +185,7 @@ class EventPart:
     lost_nodes: tuple[str, ...] = ()
     acted: float = 0.0
     budgets: tuple[str, ...] = ()
+    returned: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def window(self) -> Window:
@@ -201,7 +203,9 @@ class EventFailure(StrEnum):
 
     # A drain could not evict a pod.
     BLOCKED = "blocked"
-    # The API or Helm refused a release.
+    # A pod was back on the drained node.
+    NOT_EMPTIED = "not-emptied"
+    # The API or Helm refused a release, or the API refused new pods.
     REFUSED = "refused"
     # A hook or a pod of a release failed, or did not start.
     NOT_STARTED = "not-started"
@@ -328,6 +332,8 @@ class Conditions:
         interval: seconds between two requests that the user wanted; 0 in older runs.
         unwatched: the times in which changes of pods went unseen.
         throttled: like `waits`, but with the seconds in which a CPU limit throttled the nodes.
+        saved_grace: how much sooner than in production a dead node is NotReady. None if the user
+            set no limit, and in older runs, whose limits were judged by the cluster's timers.
     """
 
     slowdown: float = 1
@@ -339,6 +345,7 @@ class Conditions:
     interval: float = 0
     unwatched: tuple[Window, ...] = ()
     throttled: tuple[tuple[float, float], ...] = ()
+    saved_grace: float | None = None
 
     @cached_property
     def load(self) -> HostLoad:
@@ -373,12 +380,14 @@ class UserLimits:
         accepted: from `--accept`: pairs of a `ContainerEnd.failure` and the row for which that
             failure is only a warning.
         real_requests: whether a pass needs real requests to each Service and worker.
+        accepted_omissions: the other names of `--accept`.
     """
 
     given: tuple[GivenLimit, ...] = ()
     baseline: tuple[Cell, ...] = ()
     accepted: tuple[tuple[str, str], ...] = ()
     real_requests: bool = False
+    accepted_omissions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -387,12 +396,14 @@ class Played:
 
     Args:
         left_out: by event name, why a default event was skipped on this cluster.
+        has_aimed: whether a fault was meant to hit the application's pods.
     """
 
     events: tuple[PlayedEvent, ...] = ()
     conditions: Conditions = Conditions()
     pods: tuple[PodLife, ...] = ()
     left_out: Mapping[str, str] = field(default_factory=dict)
+    has_aimed: bool = False
 
 
 @dataclass(frozen=True)
@@ -418,6 +429,7 @@ class RunOutcome:
     left_out: Mapping[str, str] = field(default_factory=dict)
     by_requirements: bool = False
     controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
+    blocked: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

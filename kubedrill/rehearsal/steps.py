@@ -11,18 +11,21 @@ from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
 
+from kubedrill.judge.findings import omissions
 from kubedrill.judge.words import notes
 from kubedrill.rehearsal.evidence import Evidence, Played
 from kubedrill.rehearsal.install import adjustments, installation
-from kubedrill.rehearsal.install.release import OldVersionFailed
+from kubedrill.rehearsal.install.release import OldVersionCrashed
 from kubedrill.rehearsal.install.site import Site, prepare_site
-from kubedrill.rehearsal.judge import verdict
-from kubedrill.rehearsal.plan import preview, rehearsal_plan
+from kubedrill.rehearsal.judge import omitted, verdict
+from kubedrill.rehearsal.plan import new_version, preview, rehearsal_plan
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import player
 from kubedrill.rehearsal.report import result_files
 from kubedrill.rehearsal.report.result_files import RehearsalResult
+from kubedrill.results import blocked
+from kubedrill.results.run import RunOmission
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import dry_run
@@ -84,7 +87,7 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         is_last: False if the plan is run again afterwards, with the `checkup` fixes applied.
     """
     results = []
-    remarks = []
+    unplayed = []
     kept_installation = None
     for number, (run_plan, drill) in enumerate(plan.runs):
         remaining_drills = [later for _, later in plan.runs[number:]]
@@ -104,10 +107,9 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         kept_installation = None
         if leave_in_place and installed:
             kept_installation = installation.keep_for_next_run(installed, result.run)
-        # If the old version does not start, only note that, unless the user has chosen the events.
-        # A pull request that repairs a broken application must be able to pass.
-        if result.old_version_failed and not plan.settings.event:
-            remarks.append(result.run.bare_reason)
+        has_no_result = result.run.verdict == "inconclusive" and not result.run.is_rehearsal
+        if run_plan.upgrade and has_no_result and not plan.settings.event:
+            unplayed.append(_omit_release(result))
             continue
         results.append(result)
         is_main_run = run_plan is plan and drill is None
@@ -115,7 +117,20 @@ def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> Rehears
         installation_failed = leave_in_place and not kept_installation
         if main_run_has_no_results or installation_failed:
             break  # the application does not even start
-    return _merge_results(results, remarks)
+    return _merge_results(results, unplayed)
+
+
+def _omit_release(result: RehearsalResult) -> RunOmission:
+    """Return the omission for a release that could not be played.
+
+    It is exempt if the old version has crashed: the pull request that repairs it must pass.
+    """
+    name = new_version.RELEASE_OMISSION
+    reason = result.run.bare_reason
+    blocked_targets = result.evidence.blocked
+    if blocked_targets:
+        return RunOmission("untested", name, f"{reason}; {blocked.describe(blocked_targets)}")
+    return RunOmission("old-version" if result.old_version_crashed else "untested", name, reason)
 
 
 def _can_share_installation(site: Site, drills: Sequence[Scenario | None]) -> bool:
@@ -127,13 +142,23 @@ def _can_share_installation(site: Site, drills: Sequence[Scenario | None]) -> bo
     return site.is_audited and all(drill and drill.controllers for drill in drills)
 
 
-def _merge_results(results: Sequence[RehearsalResult], remarks: list[str]) -> RehearsalResult:
-    """Return the first result with the remarks added, judged together with the later results."""
+def _merge_results(
+    results: Sequence[RehearsalResult], unplayed: Sequence[RunOmission]
+) -> RehearsalResult:
+    """Return the first result, judged together with the later ones. It gets all omissions."""
     first, *later = results
-    first = replace(first, run=notes.add_notes(first.run, remarks))
-    later_outcomes = tuple(verdict.summarize_run(result.run) for result in later)
-    evidence = replace(first.evidence, later_runs=later_outcomes)
-    run = verdict.judge(first.run, first.samples, evidence)
+    spared = omitted.list_spared([result.evidence for result in results])
+    run = omitted.add(first.run, [*unplayed, *spared])
+    later_outcomes = []
+    for result in later:
+        run = omitted.take_over(run, result.run)
+        rest = verdict.judge(omitted.remove(result.run), result.samples, result.evidence)
+        later_outcomes.append(verdict.summarize_run(rest))
+    evidence = replace(first.evidence, later_runs=tuple(later_outcomes))
+    run = verdict.judge(run, first.samples, evidence)
+    if all(result.run.is_rehearsal for result in results):
+        names = evidence.limits.accepted_omissions
+        run = notes.add_notes(run, omissions.describe_unused(names, run.requirements))
     return result_files.link_later_runs(replace(first, run=run, evidence=evidence), later)
 
 
@@ -159,10 +184,10 @@ def _install_play_and_judge(
     played = Played()
     installed = None
     more_samples: player.MoreSamples = {}
-    old_version_failed = False
+    old_version_crashed = False
 
     def body(lab: Lab) -> None:
-        nonlocal plan, installed, played, more_samples, old_version_failed
+        nonlocal plan, installed, played, more_samples, old_version_crashed
         try:
             with (
                 player.prepare_drill(lab, plan, drill, is_borrowed=site.is_borrowed),
@@ -174,8 +199,8 @@ def _install_play_and_judge(
                 played, more_samples = player.play(lab, installed, drill)  # 3. play
                 if drill is None and not leave_in_place:
                     adjustments.begin_clean_up(lab)
-        except OldVersionFailed:
-            old_version_failed = True
+        except OldVersionCrashed:
+            old_version_crashed = True
             raise
 
     scenario = player.wrap_as_scenario(body, drill)
@@ -201,4 +226,4 @@ def _install_play_and_judge(
         )
         run = verdict.judge(measured.run, measured.samples, evidence)  # 4. judge
         result = result_files.save_run(measured, run, evidence, site.console)  # 5. report
-    return replace(result, old_version_failed=old_version_failed), installed
+    return replace(result, old_version_crashed=old_version_crashed), installed

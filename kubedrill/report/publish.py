@@ -55,8 +55,12 @@ def copy_run(source: Path, target: Path, root: Path, *, publishes_all: bool = Fa
         _copy_public_files(source, target)
     page = target / "index.html"
     _share_page(page, root)
-    # The previous run is not copied, so the link to it would lead nowhere.
-    page.write_bytes(_LINK_TO_OTHER_RUN.sub(b"<a>", page.read_bytes()))
+    page.write_bytes(drop_link_to_previous(page.read_bytes()))
+
+
+def drop_link_to_previous(page: bytes) -> bytes:
+    """Return a page for a copy of its run. The previous run is not copied with it."""
+    return _LINK_TO_OTHER_RUN.sub(b"<a>", page)
 
 
 def _copy_public_files(source: Path, target: Path) -> None:

@@ -31,6 +31,17 @@ def format_target(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def describe_names(names: Sequence[str]) -> str:
+    """Name the first of some targets, which `format_target` has written."""
+    return f"the firewall blocked {join_first(names, _MAX_NAMED)}"
+
+
+def format_flags(names: Sequence[str]) -> str:
+    """Return the flags that open some targets, which `format_target` has written."""
+    hosts = [name.rpartition(":")[0].strip("[]") for name in names]
+    return " ".join(f"--reach {host}" for host in dict.fromkeys(hosts))
+
+
 def describe(targets: Sequence[BlockedTarget]) -> str:
     """Name each target, and the flags that would open them."""
     return _describe(", ".join(map(str, targets)), targets)
@@ -43,5 +54,5 @@ def describe_briefly(targets: Sequence[BlockedTarget]) -> str:
 
 
 def _describe(names: str, targets: Sequence[BlockedTarget]) -> str:
-    flags = " ".join(dict.fromkeys(f"--reach {target.host}" for target in targets))
+    flags = format_flags([str(target) for target in targets])
     return f"the firewall blocked {names}; if the test may use that, add {flags}"

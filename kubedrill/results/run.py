@@ -199,21 +199,26 @@ class Requirement:
 # to hurt production, 'connection' was blocked, 'record' could not be read, 'limit' is some nodes
 # of a role that a runbook's `--limit` left out, and 'sourced' is a file that a script did not get.
 OmissionKind = Literal[
+    "adapted",
     "added-nodes",
     "binaries",
     "chosen",
     "connection",
     "edit",
+    "failed-job",
     "file",
     "harm",
     "limit",
     "load-balancer",
     "node-traffic",
+    "object",
+    "old-version",
     "packages",
     "plugin",
     "pod-traffic",
     "procedure",
     "record",
+    "request",
     "roles",
     "setting",
     "sourced",
@@ -222,6 +227,7 @@ OmissionKind = Literal[
     "unread-kubelets",
     "untested",
     "version",
+    "zones",
 ]
 
 
@@ -547,6 +553,7 @@ class RehearsalRecord:
             instead.
         left_out: by name, why a default event could not be played. Such an event has no cells.
         later_controllers: by drill, the requirements on controllers of the further runs.
+        blocked: the targets that the firewall has blocked, if that may be why there is no verdict.
     """
 
     cells: tuple[Cell, ...] = ()
@@ -554,6 +561,7 @@ class RehearsalRecord:
     by_cells: bool = False
     left_out: Mapping[str, str] = field(default_factory=dict)
     later_controllers: Mapping[str, tuple[Requirement, ...]] = field(default_factory=dict)
+    blocked: tuple[str, ...] = ()
 
     @property
     def all_cells(self) -> tuple[Cell, ...]:

@@ -26,6 +26,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.firewall import service as firewall
 from kubedrill.host.cpu import CpuLog
 from kubedrill.judge import outages
+from kubedrill.judge.findings import omissions
 from kubedrill.judge.verdict import Ending, Inconclusive, Unmet
 from kubedrill.providers.base import File
 from kubedrill.rehearsal import steps
@@ -41,6 +42,7 @@ from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers.demands import ControllerDemands
+from kubedrill.scenario.lab import Lab
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 
@@ -293,7 +295,7 @@ class ScriptedCluster:
             *(drill.name, drill.title, "inconclusive", "", "", self.now(), {}, "", ""),
             lanes=lanes,
             figures=tuple(self.figures(lane.name) for lane in lanes),
-            requirements=tuple(self.requirements),
+            requirements=(*self.requirements, *omissions.list_requirements(self.omissions, ())),
             remarks=tuple(self.notes),
         )
 
@@ -331,8 +333,10 @@ class ScriptedCluster:
         self.blocked_targets: list[Any] = []
         self.requirements: list[Requirement] = []
         self.hit_by_drill = True
-        watched = SimpleNamespace(add=self._watch, was_hit=lambda _: self.hit_by_drill)
-        self.services = SimpleNamespace(watched=watched, add=self._add_service)
+        watched = SimpleNamespace(
+            add=self._watch, was_hit=lambda _: self.hit_by_drill, was_asked_for_target=False
+        )
+        self.services = SimpleNamespace(watched=watched, add=self._add_service, must_be_hit=False)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
             own_services=[],
@@ -418,7 +422,8 @@ class ScriptedCluster:
                     self.places.get(name)
                     or spec.get("nodeSelector", {}).get("node", " ".join(WORKERS)).split()
                 )
-                free = [node for node in allowed if node not in self._lost]
+                is_pinned = "nodeName" in spec
+                free = [node for node in allowed if is_pinned or node not in self._lost]
                 if free:
                     self._objects.append(self._new_pod(workload, min(free, key=used.count)))
 
@@ -707,6 +712,8 @@ class ScriptedCluster:
 
     def note(self, text: str) -> None:
         self.notes.append(text)
+
+    omit = Lab.omit
 
     def require(self, text: str, ok: bool, measured: str) -> None:
         self.requirements.append(Requirement(text, measured, ok))

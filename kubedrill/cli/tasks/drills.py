@@ -440,7 +440,8 @@ def measure(
             "shop/web:80/export; repeatable"
         ),
         "accept": (
-            "only warn if a worker's container is killed or crashes: killed:shop/mailer; repeatable"
+            "pass despite what was left out, or a worker that is killed or crashes: "
+            "job:shop/load, killed:shop/mailer; repeatable"
         ),
         "reach": _REACH_HELP,
         "verbose": "also print phases, and every cause, limit and note of the result",
@@ -461,7 +462,7 @@ def measure(
         "needs": "PATH",
         "slow": "REQUEST",
         "from_": "OLD",
-        "accept": "END:WORKLOAD",
+        "accept": "NAME",
         "release_name": "NAME",
         "set": "KEY=VALUE",
         "reach": "HOST",

@@ -48,13 +48,19 @@ _EXEMPTIONS: dict[OmissionKind, _Exemption] = {
     "packages": _Exemption("clients feel the drains, restarts and reboots, which are real"),
     "binaries": _Exemption("the components are restarted all the same"),
     "roles": _Exemption("the runbook leaves these nodes out in production, too"),
+    # What a rehearsal does not install, send or play.
+    "object": _Exemption("the application has started without it"),
+    "adapted": _Exemption("the same pods run, and the same faults hit them"),
+    "request": _Exemption("the verdict speaks only of the requests that its table names"),
+    "old-version": _Exemption("a release can harm only what works before it, and changes"),
+    "zones": _Exemption("the cluster that you named has none to lose, and the verdict says so"),
     # What a drill does differently.
     "timers": _Exemption("the drill's limits follow its timers, and yours follow production's"),
     "procedure": _Exemption("the verdict is on the drill's own procedure"),
     "chosen": _Exemption("the verdict names only what was asked for"),
 }
 # These kinds do not leave a claim open, but refute it.
-_HARMS: tuple[OmissionKind, ...] = ("edit", "harm")
+_HARMS: tuple[OmissionKind, ...] = ("edit", "failed-job", "harm")
 
 
 def explain_exemption(omission: RunOmission, claims: Collection[DrillClaim]) -> str:

@@ -14,6 +14,7 @@ from kubedrill.results.run import Cell, Run
 CONTAINERS = "containers"  # no container of the workload is killed or crashes
 CHECK = "check"  # also the `Cell.kind` of a check
 CONTROLLER = "controller"  # the controller works again; the cell's first note has the result
+TIMERS = "timers"  # the limits hold with production's timers; the first cause has the estimate
 # The names of the rows that are checks.
 VERIFY_ROW = "--verify"
 COMPLETION_ROW = "the event ends"
@@ -99,7 +100,9 @@ def _describe_failure(cells: Sequence[Cell]) -> str:
     parts = [
         f"{_describe_harm(worst)}{_describe_allowed(worst)}{_describe_lasting(worst, [worst])}"
     ]
-    if worst.failures and worst.missed not in ((CONTAINERS,), (LATENCY,)):
+    if worst.missed == (TIMERS,):
+        parts = [worst.causes[0]]
+    elif worst.failures and worst.missed not in ((CONTAINERS,), (LATENCY,)):
         parts.append(failures.describe(worst.failures))
     if len(failed) > 1:
         parts.append(f"{len(failed)} cells of the table failed")

@@ -16,7 +16,7 @@ from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_ou
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.judge.words.requirement_sentences import describe_requirement as describe_requirement
 from kubedrill.judge.words.requirement_sentences import name_target as name_target
-from kubedrill.results import old_requirements
+from kubedrill.results import blocked, old_requirements
 from kubedrill.results.run import Requirement, Run
 
 
@@ -72,6 +72,8 @@ def _list_lines(run: Run) -> list[str]:
     outage, so that the reader still learns the impact on clients.
     """
     first, *others = _list_reasons(run)
+    if run.rehearsal.blocked:
+        return [blocked.describe_names(run.rehearsal.blocked), first, *others]
     if run.verdict != "failed" or run.is_rehearsal or any(item.proven for item in list_unmet(run)):
         return [first, *others]
     # If the network plugin's agents lost the API, that is the root cause, so it goes first.

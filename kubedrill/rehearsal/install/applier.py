@@ -60,6 +60,7 @@ class Applier:
         self._site = site
         self._undo = undo
         self.timeout = duration(plan.settings.timeout)
+        self._accepted_omissions = plan.limits.accepted_omissions
         self._moves_dns_back = site.is_borrowed or plan.tests_controllers
         self._leave_in_place = leave_in_place
         self._is_first_installation = True
@@ -80,7 +81,7 @@ class Applier:
             is_judged: True for the application under test, False for the prerequisites of
                 `--needs`.
         """
-        application = Application(self._lab, self.timeout)
+        application = Application(self._lab, self.timeout, self._accepted_omissions)
         objects, left_out = self.select(manifests)
         # With an excuse, a failure to start is inconclusive instead of the application's fault.
         excuse = guards.find_excuse(left_out) if is_judged else _NEEDS_FAILED
@@ -96,6 +97,9 @@ class Applier:
             name = "rehearsal" if is_judged else "needs"
             self.install_first(startup, [FittedVersion(manifests, fitted.objects)], fitted, name)
         startup.await_workloads(needs_pods=is_judged)
+        if not is_judged:
+            for job in application.running_jobs.values():
+                self._lab.omit(f"the Job {job} of --needs goes on running", kind="object")
         return application, startup
 
     def install_first(
@@ -165,7 +169,7 @@ class Applier:
         objects = manifests.copy_for_install(self._site.images)
         left_out = guards.list_objects_without_crd(objects, self._list_api_groups())
         if left_out:
-            self._lab.note(f"left out, {guards.explain_left_out(left_out)}")
+            self._lab.omit(f"left out, {guards.explain_left_out(left_out)}", kind="object")
             guards.require_no_pods(left_out)
         return [item for item in objects if item not in left_out], left_out
 
@@ -235,7 +239,7 @@ class Applier:
         for line in fitted.lines:
             note = f"adapted: {line}"
             self._site.adaptations.add(note)
-            lab.note(note)
+            lab.omit(note, kind="adapted")
         if fitted.labels:
             self._undo.enter_context(
                 adjustments.label_workers(lab, fitted.labels, leave_in_place=self._leave_in_place)

@@ -41,6 +41,8 @@ def require_possible(cluster: Cluster, reach: Sequence[str]) -> None:
     """Raise unless the application would reach exactly the hosts of `reach`."""
     spec = cluster.spec
     gaps.require_none(spec, cluster.nodes, reach)
+    if not spec.has_firewall:
+        service.require_known_hosts(filter_by_role(cluster.nodes, *KUBERNETES_ROLES)[0], reach)
     opened = spec.reach or ()
     closed = [target for target in reach if target not in opened]
     if spec.has_firewall and closed:

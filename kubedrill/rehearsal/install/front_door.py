@@ -21,6 +21,7 @@ from kubedrill.rehearsal.plan import routing
 from kubedrill.rehearsal.plan.routing import TRAEFIK, PlannedRoute
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.results.run import RunOmission
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.wait import CheckResult
 
@@ -63,7 +64,7 @@ class Statuses(NamedTuple):
 def open_routes(
     lab: Lab, site: Site, routes: Sequence[PlannedRoute], settings: Settings, *, has_rules: bool
 ) -> Iterator[Rows]:
-    """Yield the rows of the routes that work, with a note for each route that does not.
+    """Yield the rows of the routes that work, with an omission for each that does not.
 
     Traefik runs until the `with` block ends.
 
@@ -74,19 +75,21 @@ def open_routes(
         Unmet: the application responds to a route with a server error. This fails the run.
     """
     node = adjustments.find_undisturbed_node(lab)
-    notes = []
+    omissions = []
     traefik_routes = [route for route in routes if route.needs_traefik]
     try:
         if traefik_routes:
             # Download the Traefik binary, and copy it to the node.
             conda_tools.send("traefik", traefik.BINARY, [node], site.console)
-            notes.append("Traefik serves your routes, without their annotations and filters")
+            text = "Traefik serves your routes, without their annotations and filters"
+            omissions.append(RunOmission("request", "", text))
     except BuildFailed as error:
-        notes.append(f"routes without a controller are not measured: {error.what}")
+        text = f"routes without a controller are not measured: {error.what}"
+        omissions.append(RunOmission("untested", "traefik", text))
         routes = [route for route in routes if not route.needs_traefik]
         traefik_routes = []
     if not routes:
-        yield Rows(notes=tuple(notes))
+        yield Rows(omissions=tuple(omissions))
         return
     objects = build_test_objects(traefik_routes, node.name)
     if has_rules:
@@ -99,7 +102,7 @@ def open_routes(
         if tls_routes != list(routes):
             statuses = _test_routes(lab, site, tls_routes, settings)
         rows = judge_routes(tls_routes, statuses, settings)
-        yield replace(rows, notes=(*notes, *rows.notes))
+        yield replace(rows, omissions=(*omissions, *rows.omissions))
 
 
 def build_test_objects(routes: Sequence[PlannedRoute], node: str) -> list[dict[str, Any]]:
@@ -238,7 +241,9 @@ def _is_refused_by_application(route: PlannedRoute, statuses: Statuses) -> bool:
 def judge_routes(
     routes: Sequence[PlannedRoute], statuses: Sequence[Statuses], settings: Settings
 ) -> Rows:
-    """Return the rows of the routes that work, with a note for each route that does not.
+    """Return the rows of the routes that work, with an omission for each that does not.
+
+    A 404 of the application shows no page. Such a route is measured, and is an omission as well.
 
     Raises:
         Unmet: the application responds to a route with a server error. This fails the run.
@@ -246,12 +251,16 @@ def judge_routes(
     working = []
     # For each working route, a 4xx status that its probe must also accept; 0 for none.
     expected = []
-    notes = []
+    omissions = []
     for route, codes in zip(routes, statuses, strict=True):
+        name = f"route:{route.name}"
         if _works(route, codes, settings):
             working.append(route)
             is_good = routing.build_probe(route, settings).is_good(codes.via_controller)
             expected.append(0 if is_good else codes.via_controller)
+            if not is_good and codes.via_controller == _NOT_FOUND:
+                text = f"before any fault, {route.backend} responds to {route.name} with 404"
+                omissions.append(RunOmission("untested", name, text))
         elif codes.via_controller >= _SERVER_ERROR and codes.direct >= _SERVER_ERROR:
             raise Unmet(
                 f"before any fault, {route.backend} responds to {route.name} with {codes.direct}"
@@ -260,5 +269,6 @@ def judge_routes(
             via_controller = codes.via_controller or "no response"
             direct = codes.direct or "no response"
             why = f"its controller gives {via_controller}, and {route.backend} itself {direct}"
-            notes.append(f"the route {route.name} is not measured: before any fault, {why}")
-    return replace(routing.build_rows(working, settings, expected), notes=tuple(notes))
+            text = f"the route {route.name} is not measured: before any fault, {why}"
+            omissions.append(RunOmission("untested", name, text))
+    return replace(routing.build_rows(working, settings, expected), omissions=tuple(omissions))

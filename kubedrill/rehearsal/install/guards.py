@@ -180,4 +180,5 @@ def require_no_data_loss(lost_in_a_drain: Sequence[str]) -> None:
     """
     if lost_in_a_drain:
         data = "; ".join(lost_in_a_drain)
-        raise Inconclusive(f"a drain would delete data of other pods: {data}; {_NEW_CLUSTER_HINT}")
+        problem = f"to drain or kill a worker would delete data of other pods: {data}"
+        raise Inconclusive(f"{problem}; {_NEW_CLUSTER_HINT}")

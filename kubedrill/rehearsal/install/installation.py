@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from kubedrill.application import omissions
@@ -34,7 +34,7 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import get_service_name
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
-from kubedrill.results.run import Run
+from kubedrill.results.run import Run, RunOmission
 from kubedrill.scenario.controllers.workloads import is_users, map_pods_to_workloads
 from kubedrill.scenario.lab import Lab
 
@@ -110,11 +110,14 @@ def install(
         Inconclusive: the cluster is refused, lacks something, or the time ran out.
         Unmet: the API refuses an object, a Job fails, a pod crashes, or a route is broken.
     """
-    for note in [*omissions.describe(plan.skipped), *plan.omissions]:
+    for line in omissions.describe(plan.skipped):
+        lab.omit(line, kind="object")
+    for note in plan.notes:
         lab.note(note)
+    _record_omissions(lab, plan.omissions)
     if plan.routes.broken:
         raise Unmet("; ".join(plan.routes.broken))
-    if site.is_borrowed:
+    if site.is_borrowed and plan.takes_nodes_away:
         guards.require_no_data_loss(_list_data_lost_in_drain(lab))
     # `first_undo` unwinds before `undo`, which holds the slow removal of the application.
     with contextlib.ExitStack() as undo, contextlib.ExitStack() as first_undo:
@@ -134,6 +137,11 @@ def install(
         with startup.assigning_blame():
             plan = _start_measuring(lab, plan, site, application, undo)
         yield Installed(application, startup, plan, site.is_borrowed)
+
+
+def _record_omissions(lab: Lab, planned: Iterable[RunOmission]) -> None:
+    for omission in planned:
+        lab.omit(omission.text, omission.name, omission.kind)
 
 
 def _deploy(
@@ -179,8 +187,7 @@ def _start_measuring(
     inventory = application.inventory_with_services()
     services = {namespaced_name(service): service for service in inventory.services}
     plan = replace(plan, rows=kubelet_requests.replace_rejected_requests(lab, site, plan, services))
-    for note in (*plan.routes.notes, *plan.rows.notes):
-        lab.note(note)
+    _record_omissions(lab, [*plan.routes.omissions, *plan.rows.omissions])
     plan = replace(plan, rows=_add_probes(lab, site, plan.rows, services, undo))
 
     sources_by_row = _start_other_sources(lab, plan, site, application, inventory, undo)

@@ -17,6 +17,7 @@ from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan import service_probes
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.rows import Rows
+from kubedrill.results.run import RunOmission
 from kubedrill.scenario.lab import Lab
 
 
@@ -52,7 +53,8 @@ def replace_rejected_requests(
                 f"{name} only gets connections: through its Service, the request of its "
                 f"readiness probe gives {status}; name another with --service"
             )
-            rows = replace(rows.with_tcp_connection_only(name), notes=(*rows.notes, note))
+            omissions = (*rows.omissions, RunOmission("request", "", note))
+            rows = replace(rows.with_tcp_connection_only(name), omissions=omissions)
     return rows
 
 

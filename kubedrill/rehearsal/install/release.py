@@ -37,8 +37,8 @@ _RESPOND_SECONDS = 10
 _SECONDS_AFTER_FAILURE = 4
 
 
-class OldVersionFailed(Inconclusive):
-    """The old version does not run here. That says nothing about the new one."""
+class OldVersionCrashed(Inconclusive):
+    """The old version fails by its own fault. That says nothing about the new one."""
 
 
 class Release:
@@ -50,10 +50,11 @@ class Release:
         self._applier = applier
         self._plan = plan
         self._upgrade = plan.upgrade
-        self._application = Application(lab, applier.timeout)
+        self._application = Application(lab, applier.timeout, plan.limits.accepted_omissions)
         # Why the new version is not to blame if it does not start; '' if it is.
         # `_adapt_both_versions` sets this.
         self._excuse = ""
+        self._may_old_lack_objects = False
         self._fitted = self._adapt_both_versions()
         self._old = self._select_version(plan.manifests, is_old=True)
         self._new = self._select_version(plan.upgrade.manifests, is_old=False)
@@ -65,8 +66,9 @@ class Release:
         """Install the old version, and wait until it is ready. Raise Inconclusive if it is not."""
         old = self._old
         new = self._new
+        crash_error = Inconclusive if self._may_old_lack_objects else OldVersionCrashed
         startup = Startup(
-            self._lab, self._application, old.objects, OLD_VERSION_FAILED_NOTE, OldVersionFailed
+            self._lab, self._application, old.objects, OLD_VERSION_FAILED_NOTE, crash_error
         )
         old = old._replace(objects=[*old.objects, *self._copy_routes(is_old=True)])
         new = new._replace(objects=[*new.objects, *self._copy_routes(is_old=False)])
@@ -195,6 +197,7 @@ class Release:
         dispensable = set(map(key_of, old_left_out))
         added = [item for item in new_left_out if key_of(item) not in dispensable]
         self._excuse = guards.find_excuse(added)
+        self._may_old_lack_objects = bool(guards.find_excuse(old_left_out))
         for item in old_objects:
             item.is_old = True
         cluster_resources = adjustments.read_cluster_resources(self._lab)

@@ -109,7 +109,7 @@ def find_problems(
     hooks: dict[str, Object] = {}
     for item in items:
         if item["kind"] == "Job":
-            yield from _find_job_failure(item, pods)
+            yield from find_job_failure(item, pods)
         if list_hooks(item) and item.get("status", {}).get("phase") == "Failed":
             text = f"the hook Pod {namespaced_name(item)} failed"
             yield StartProblem(
@@ -148,7 +148,7 @@ def _blame_install_order(
     yield StartProblem(f"{kind} {name}", text, _SHORTEST_PATIENCE, is_own_fault=True)
 
 
-def _find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]:
+def find_job_failure(job: Object, pods: Sequence[Object]) -> Iterator[StartProblem]:
     failure = find_condition(job, "Failed") or find_condition(job, "FailureTarget")
     if failure:
         cause = failure.get("message") or failure.get("reason")

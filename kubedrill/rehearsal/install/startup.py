@@ -36,8 +36,8 @@ _MAX_CRASHES_ALONE = 2
 _MAX_CRASHES_BESIDE_OTHERS = 4
 # An operator counts as finished when it has created nothing for this many seconds.
 _SETTLE_SECONDS = 8
-# Seconds to wait for a Job that is not a Helm hook. It may never end, like a load generator.
-_JOB_SECONDS = 30
+# Seconds to wait for a Job that may go on running, as `--accept` says of a load generator.
+_ENDLESS_JOB_SECONDS = 30
 _Items = Sequence[Object]
 
 
@@ -55,7 +55,7 @@ class Startup:
     Args:
         applied: the objects that were applied.
         excuse: why the objects are not to blame if they fail; '' if nothing excuses them.
-        excused_error: the class of the error to raise for an excused failure.
+        crash_error: the class of the error to raise if only `excuse` excuses a failure to start.
         on_poll: a callback that gets the application's objects at each poll. It is given only if
             the objects replace another version. That version has run in this cluster, so a timeout
             is then the application's fault.
@@ -67,7 +67,7 @@ class Startup:
         application: Application,
         applied: _Items,
         excuse: str,
-        excused_error: type[Inconclusive] = Inconclusive,
+        crash_error: type[Inconclusive] = Inconclusive,
         on_poll: Callable[[_Items], object] | None = None,
     ) -> None:
         self._on_poll = on_poll
@@ -75,7 +75,7 @@ class Startup:
         self._lab = lab
         self._application = application
         self._excuse = excuse
-        self._excused_error = excused_error
+        self._crash_error = crash_error
         self._operator_objects = [item for item in applied if operators.may_create_pods(item)]
         # A Job, or a pod with RBAC permissions, may create objects that the manifests lack.
         creators = ("Job", "Role", "ClusterRole")
@@ -118,11 +118,40 @@ class Startup:
             "all workloads are ready", partial(self._are_ready, needs_pods=needs_pods)
         )
         with self.assigning_blame():
-            try:
-                self._lab.expect_quietly(self._poll, _have_jobs_ended, within=_JOB_SECONDS)
-            except TimedOut:
-                _, jobs = _have_jobs_ended(self._poll())
-                self._lab.note(f"not judged, since they go on running: {jobs}")
+            self._await_jobs()
+
+    def _await_jobs(self) -> None:
+        """Wait until the Jobs have ended, since an event may kill them. Remember the others."""
+        application = self._application
+        endless_until = self._lab.now() + self._lab.cluster.limit(_ENDLESS_JOB_SECONDS)
+
+        def have_ended(items: _Items) -> CheckResult:
+            jobs = list(_name_running_jobs(items).values())
+            if self._lab.now() > endless_until:
+                jobs = [job for job in jobs if f"job:{job}" not in application.accepted_omissions]
+            return not jobs, ", ".join(jobs)
+
+        with contextlib.suppress(TimedOut):
+            self._lab.expect_quietly(
+                self._poll, have_ended, within=application.timeout, what="the end of the Jobs"
+            )
+        application.running_jobs |= _name_running_jobs(self._lab.read(self._poll))
+
+    def judge_running_jobs(self) -> None:
+        """Record how each Job has ended that was still running when the events went on."""
+        application = self._application
+        items = self._lab.read(application.list_own) if application.running_jobs else []
+        by_uid = {item["metadata"]["uid"]: item for item in items}
+        pods = [item for item in items if item["kind"] == "Pod"]
+        for uid, name in application.running_jobs.items():
+            job = by_uid.get(uid)
+            failure = next(start_problems.find_job_failure(job, pods), None) if job else None
+            if failure:
+                text = self._with_logs(failure.text, failure.pods)
+                self._lab.omit(text, f"job:{name}", "failed-job")
+            elif not (job and _has_succeeded(job)):
+                text = f"the Job {name} was not seen to end; to wait longer: --timeout"
+                self._lab.omit(text, f"job:{name}")
 
     @contextlib.contextmanager
     def assigning_blame(self) -> Iterator[None]:
@@ -136,7 +165,9 @@ class Startup:
             yield
         except (_StartAbandoned, Unmet) as error:
             if self._excuse:
-                raise self._excused_error(f"{error}; {self._excuse}") from error
+                has_crashed = isinstance(error, _StartAbandoned) and error.is_own_fault
+                error_class = self._crash_error if has_crashed else Inconclusive
+                raise error_class(f"{error}; {self._excuse}") from error
             if isinstance(error, NotRecovered):
                 raise
             if isinstance(error, Unmet):
@@ -184,8 +215,11 @@ class Startup:
             except BrokenSource:
                 raise
             except (Inconclusive, Unmet) as error:
-                # An overloaded host already explains the timeout.
-                if isinstance(error, Inconclusive) and error.cause == "busy":
+                # An overloaded host explains a timeout, but no refusal.
+                is_busy = isinstance(error, Inconclusive) and error.cause == "busy"
+                if is_busy and not readiness.is_refused(
+                    self._lab.read(self._application.inventory)
+                ):
                     raise
                 text = str(error)
                 if self._replaces_working_version:
@@ -341,10 +375,14 @@ def _has_succeeded(item: Object) -> bool:
     return is_finished_pod or bool(start_problems.find_condition(item, "Complete"))
 
 
-def _have_jobs_ended(items: _Items) -> CheckResult:
-    running = []
+def _name_running_jobs(items: _Items) -> dict[str, str]:
+    """Return the Jobs that have not succeeded, by UID. Each name is the same in every run."""
+    running = {}
     for item in items:
         is_awaited = item["kind"] == "Job" and not item["spec"].get("suspend")
         if is_awaited and not _has_succeeded(item):
-            running.append(f"the Job {namespaced_name(item)}")
-    return not running, ", ".join(running)
+            metadata = item["metadata"]
+            owners = [owner["name"] for owner in metadata.get("ownerReferences") or ()]
+            name = owners[0] if owners else metadata.get("generateName") or metadata["name"]
+            running[metadata["uid"]] = f"{metadata['namespace']}/{name}"
+    return running

@@ -6,23 +6,23 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kubedrill.judge.requirements import mark_undecided
-from kubedrill.rehearsal.evidence import Evidence
+from kubedrill.rehearsal.evidence import EventFailure, Evidence
 from kubedrill.rehearsal.judge.table import JudgedCell
 from kubedrill.results import blocked
-from kubedrill.results.run import Requirement
+from kubedrill.results.run import Cell, Requirement, Run
+
+# The verdict's first line names the targets.
+_DOUBT = "the firewall may be the cause"
 
 
 def excuse_cell(judged: JudgedCell, evidence: Evidence) -> JudgedCell:
     cell = judged.cell
     ends = [event.window[1] for event in evidence.played.events if event.kind.name == cell.event]
     targets = [target for target in evidence.blocked if target.since <= max(ends)]
-    if cell.state != "failed" or not targets:
+    if cell.state != "failed" or not targets or cell.problem == EventFailure.NOT_EMPTIED:
         return judged
-    doubt = blocked.describe_briefly(targets)
-    claims = [
-        claim._replace(requirement=_excuse(claim.requirement, doubt)) for claim in judged.claims
-    ]
-    cell = replace(cell, state="undecided", missed=(), doubt=doubt, notes=(doubt, *cell.notes))
+    claims = [claim._replace(requirement=_excuse(claim.requirement)) for claim in judged.claims]
+    cell = replace(cell, state="undecided", missed=(), doubt=_DOUBT, notes=(_DOUBT, *cell.notes))
     return judged._replace(cell=cell, claims=claims)
 
 
@@ -35,11 +35,31 @@ def excuse_requirements(
     """
     if not evidence.blocked:
         return list(requirements)
-    doubt = blocked.describe_briefly(evidence.blocked)
-    return [item if item.proven else _excuse(item, doubt) for item in requirements]
+    return [item if _is_beyond_doubt(item) else _excuse(item) for item in requirements]
 
 
-def _excuse(requirement: Requirement, doubt: str) -> Requirement:
+def list_suspects(
+    cells: Sequence[Cell], requirements: Sequence[Requirement], evidence: Evidence
+) -> tuple[str, ...]:
+    """Return the blocked targets, if they may be why a run has ended early or has no verdict."""
+    doubts = [*(cell.doubt for cell in cells), *(item.excuse for item in requirements)]
+    has_not_started = evidence.ending.error and evidence.ending.cause != "busy" and not cells
+    return tuple(map(str, evidence.blocked)) if has_not_started or _DOUBT in doubts else ()
+
+
+def fold_note(run: Run, evidence: Evidence) -> Run:
+    """Leave the note on the blocked targets to the full report, if the verdict names them."""
+    note = blocked.describe(evidence.blocked)
+    if run.rehearsal.blocked and note in run.notes and note not in run.background:
+        return replace(run, background=(*run.background, note))
+    return run
+
+
+def _is_beyond_doubt(requirement: Requirement) -> bool:
+    return requirement.proven and requirement.rule.get("omission") != "failed-job"
+
+
+def _excuse(requirement: Requirement) -> Requirement:
     if requirement.state != "not met":
         return requirement
-    return mark_undecided(replace(requirement, proven=False), doubt)
+    return mark_undecided(replace(requirement, proven=False), _DOUBT)

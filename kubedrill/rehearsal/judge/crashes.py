@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from kubedrill.judge.outages import select_failed
-from kubedrill.rehearsal.evidence import EventPart
+from kubedrill.rehearsal.evidence import EventPart, Eviction
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow
 from kubedrill.report.cells import CRASH_EXPLANATION as CRASH_EXPLANATION
 from kubedrill.results.run import Gap
@@ -45,6 +45,11 @@ def measure_loss(measured: MeasuredRow, parts: Sequence[EventPart]) -> CrashLoss
     return worst
 
 
+def has_awaited_eviction(outage: Gap, eviction: Eviction) -> bool:
+    """Return whether an outage began over a second before the eviction, and ended only after it."""
+    return outage.start + 1 < eviction.time < outage.end
+
+
 def describe_defaults(row: str, outages: Sequence[Gap], parts: Sequence[EventPart]) -> list[str]:
     """Return a sentence on how long the outage would last with Kubernetes' default timings.
 
@@ -54,9 +59,7 @@ def describe_defaults(row: str, outages: Sequence[Gap], parts: Sequence[EventPar
     evictions = [part.eviction for part in parts if part.eviction]
     for eviction in evictions:
         for outage in outages:
-            # The outage began over a second before the eviction, and ended only after it.
-            waited_for_eviction = outage.start + 1 < eviction.time < outage.end
-            if not waited_for_eviction:
+            if not has_awaited_eviction(outage, eviction):
                 continue
             if row in eviction.stuck:
                 return [_STUCK_NOTE]

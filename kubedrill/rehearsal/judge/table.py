@@ -19,7 +19,7 @@ from kubedrill.judge.words import cell_sentences
 from kubedrill.judge.words.cell_sentences import CHECK, COMPLETION_ROW, CONTAINERS, VERIFY_ROW
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind
-from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits
+from kubedrill.rehearsal.judge import causes, containers, crashes, dependencies, limits, timers
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, count_failures
 from kubedrill.rehearsal.judge.row_judge import EVENT_KEY, Claim, RowJudge
 from kubedrill.results.run import Cell, CellState, Requirement, Sample
@@ -118,10 +118,14 @@ class _EventJudge:
         if not (cell.requests or claims or row.kind is RowKind.PODS):
             claims.append(self._build_claim(FAILURES, row.name, "it is measured", "no", Doubt.FEW))
 
+        timer_claims = list(timers.check(judge, claims, self._event, self._evidence))
+        claims += timer_claims
         cell = self._apply_limits(
             cell, cell_limits, claims, has_failures=bool(failed), has_impacts=bool(impacts)
         )
         cell = self._add_causes(cell, measured, failed, impacts)
+        estimates = [claim.requirement.measured for claim in timer_claims]
+        cell = replace(cell, causes=(*estimates, *cell.causes))
         cell = _add_notes(cell, judge, impacts, failed_containers)
         cell = _add_warnings(cell, failed_containers)
         return JudgedCell(cell, claims, is_tested=is_hit and not cannot_show_dependency)

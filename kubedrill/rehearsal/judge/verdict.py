@@ -11,12 +11,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.judge import verdict as run_verdict
-from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings import controllers, omissions
 from kubedrill.judge.requirements import AWAKE
+from kubedrill.judge.verdict import Ending
 from kubedrill.judge.words import notes
 from kubedrill.judge.words.cell_sentences import CONTROLLER, SHALLOW_KINDS
 from kubedrill.rehearsal.evidence import Evidence, RowKind, RunOutcome
-from kubedrill.rehearsal.judge import blocked, containers, table
+from kubedrill.rehearsal.judge import blocked, containers, omitted, table
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow, measure_rows
 from kubedrill.results.run import Cause, Cell, CellState, Requirement, Run, Sample
 
@@ -49,20 +50,29 @@ def judge(run: Run, samples: Mapping[str, Sequence[Sample]], evidence: Evidence)
     judged_cells = [
         blocked.excuse_cell(cell, evidence) for cell in table.judge_table(rows, evidence)
     ]
-    drill_requirements = [item for item in run.requirements if not table.belongs_to_cell(item)]
-    drill_requirements = blocked.excuse_requirements(drill_requirements, evidence)
+    run_requirements = [
+        item if item.ok else omissions.accept(item, evidence.limits.accepted_omissions)
+        for item in run.requirements
+        if not table.belongs_to_cell(item)
+    ]
+    run_requirements = blocked.excuse_requirements(run_requirements, evidence)
+    drill_requirements = [item for item in run_requirements if not omitted.is_omission(item)]
     cell_requirements = [claim.requirement for cell in judged_cells for claim in cell.claims]
-    requirements = (*drill_requirements, *cell_requirements)
+    requirements = (*run_requirements, *cell_requirements)
     this_run = _combine_verdicts(judged_cells, drill_requirements, evidence)
     if evidence.limits.real_requests and this_run.verdict == "passed":
         this_run = _require_real_requests(this_run, drill_requirements, evidence)
     cells = tuple(
         _apply_controller_findings(cell, drill_requirements, evidence) for cell in this_run.cells
     )
+    this_run = replace(this_run, blocked=blocked.list_suspects(cells, drill_requirements, evidence))
     run = _merge_with_later_runs(run, this_run, cells, requirements, evidence)
+    run = blocked.fold_note(run, evidence)
     remarks = [*_describe_pace(rows, evidence), *_describe_other_containers(evidence)]
     if run.verdict == "failed" and run.rehearsal.by_cells:
         remarks += [f"also: {trouble}" for trouble in _list_later_troubles(evidence)]
+    if run.rehearsal.by_cells:  # such a verdict has no line for an omission
+        remarks += [item.measured for item in _list_open_omissions(run_requirements)]
     return notes.add_notes(run, [remark for remark in remarks if remark not in run.notes])
 
 
@@ -80,7 +90,8 @@ def _merge_with_later_runs(
         cells += outcome.cells
         later_controllers.update(outcome.controllers)
         left_out.update(outcome.left_out)
-    worst = min([this_run, *evidence.later_runs], key=_rank_worst_first)
+    of_omissions = _judge_omissions(requirements, evidence)
+    worst = min([this_run, *evidence.later_runs, of_omissions], key=_rank_worst_first)
     reason = _count_states(cells) if worst.by_cells else worst.reason
     return replace(
         run,
@@ -91,15 +102,30 @@ def _merge_with_later_runs(
         failed_requests="",  # the table shows them
         lanes_in_reason=(),
         requirements=requirements,
-        by_requirements=worst is this_run and this_run.by_requirements,
+        by_requirements=worst.by_requirements,
         rehearsal=replace(
             run.rehearsal,
             cells=cells,
             by_cells=worst.by_cells,
             left_out=left_out,
             later_controllers=later_controllers,
+            blocked=worst.blocked if worst.verdict == "inconclusive" else (),
         ),
     )
+
+
+def _list_open_omissions(requirements: Sequence[Requirement]) -> list[Requirement]:
+    return [item for item in requirements if omitted.is_omission(item) and not item.ok]
+
+
+def _judge_omissions(requirements: Sequence[Requirement], evidence: Evidence) -> RunOutcome:
+    """Return the verdict that the omissions outside the table alone give."""
+    unmet = [item for item in _list_open_omissions(requirements) if not table.belongs_to_cell(item)]
+    if not unmet:
+        return RunOutcome("passed", "", "", ())
+    judged = run_verdict.judge(Ending(), unmet, [])
+    outcome = RunOutcome(judged.verdict, judged.cause, judged.reason, (), by_requirements=True)
+    return replace(outcome, blocked=blocked.list_suspects((), unmet, evidence))
 
 
 def summarize_run(run: Run) -> RunOutcome:
@@ -109,7 +135,10 @@ def summarize_run(run: Run) -> RunOutcome:
         run.verdict, run.cause, run.bare_reason, rehearsal.cells, rehearsal.by_cells
     )
     return replace(
-        outcome, left_out=rehearsal.left_out, controllers=controllers.group_by_drill(run)
+        outcome,
+        left_out=rehearsal.left_out,
+        controllers=controllers.group_by_drill(run),
+        blocked=rehearsal.blocked,
     )
 
 

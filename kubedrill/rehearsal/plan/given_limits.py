@@ -85,12 +85,17 @@ def parse_accept(
     for text in texts:
         failure, _, name = text.partition(":")
         if failure not in _ACCEPTABLE_FAILURES:
-            raise InvalidSpec(f"--accept takes killed or crashed, not '{failure}'", todo=todo)
+            continue
         if name not in rows_by_workload and not allow_unknown:
             guess = did_you_mean(name, list(rows_by_workload)) if rows_by_workload else ""
             raise InvalidSpec(f"--accept: there is no workload '{name}'{guess}", todo=todo)
         accepted.append((failure, rows_by_workload.get(name, "")))
     return tuple(accepted)
+
+
+def list_accepted_omissions(texts: Sequence[str]) -> tuple[str, ...]:
+    """Return the values of `--accept` that `parse_accept` skips."""
+    return tuple(text for text in texts if text.partition(":")[0] not in _ACCEPTABLE_FAILURES)
 
 
 def read_baseline(path: Path) -> tuple[Cell, ...]:

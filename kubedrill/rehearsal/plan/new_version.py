@@ -19,7 +19,10 @@ from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
+from kubedrill.results.run import RunOmission
 
+# The name for `--accept` of a release that could not be played.
+RELEASE_OMISSION = "release"
 # Notes for the report.
 OLD_VERSION_FAILED_NOTE = "the old version does not run here, so the release was not measured"
 UNCHANGED_NOTE = (
@@ -57,18 +60,20 @@ class Upgrade:
             if route.name not in names:
                 notes.append(f"the route {route.name} is not measured: the new version lacks it")
         staying = tuple(route for route in routes.all if route.name in names)
-        return PlannedRoutes(staying, (*routes.notes, *notes), self.routes.broken)
+        omissions = [RunOmission("old-version", "", note) for note in notes]
+        return PlannedRoutes(staying, (*routes.omissions, *omissions), self.routes.broken)
 
     def narrow_rows(self, rows: Rows, old: Inventory) -> Rows:
         """Return the old version's rows, without those whose workloads the new version removes."""
         staying = []
-        notes = list(rows.notes)
+        omissions = list(rows.omissions)
         for row in rows.all:
             if self._is_removed(row, old):
-                notes.append(f"{row.name} is not measured: the new version lacks its pods")
+                text = f"{row.name} is not measured: the new version lacks its pods"
+                omissions.append(RunOmission("old-version", "", text))
             else:
                 staying.append(row)
-        narrowed = replace(rows, all=tuple(staying), notes=tuple(notes))
+        narrowed = replace(rows, all=tuple(staying), omissions=tuple(omissions))
         for row in staying:
             new_probe = self.rows.probes.get(row.name)
             is_derived = row.kind in (RowKind.HEALTH, RowKind.REQUEST)

@@ -15,6 +15,7 @@ from kubedrill.config import reach
 from kubedrill.config.node_settings import ZONE
 from kubedrill.config.spec import ZONES
 from kubedrill.host import facts, processor
+from kubedrill.judge.findings.omissions import explain_exemption
 from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.install import fitting, guards
 from kubedrill.rehearsal.install.site import MAX_ZONES
@@ -22,6 +23,7 @@ from kubedrill.rehearsal.judge import causes
 from kubedrill.rehearsal.plan import foresight, routing
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
+from kubedrill.results.run import RunOmission
 
 _BYTES_PER_MIB = 2.0**20
 
@@ -35,7 +37,9 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
     objects = [item for item in plan.manifests.namespaced_objects if item not in left_out]
     fitted = fitting.fit(objects, plan.manifests.inventory, _predict_cluster_resources(plan))
     skipped = omissions.list_by_reason(plan.skipped)
-    skipped += [*plan.omissions, *plan.routes.notes, *plan.rows.notes]
+    skipped += map(
+        _describe_omission, [*plan.omissions, *plan.routes.omissions, *plan.rows.omissions]
+    )
     if left_out:
         skipped.append(guards.explain_left_out(left_out))
     sections = {
@@ -51,6 +55,12 @@ def describe(plan: RehearsalPlan) -> dict[str, list[str]]:
         "would stop it": list(dict.fromkeys(foresight.list_obstacles(plan, left_out))),
     }
     return {heading: lines for heading, lines in sections.items() if lines}
+
+
+def _describe_omission(omission: RunOmission) -> str:
+    if explain_exemption(omission, claims=()):
+        return omission.text
+    return f"{omission.text} (a pass needs --accept {omission.name})"
 
 
 def _describe_rows(plan: RehearsalPlan) -> list[str]:
@@ -93,7 +103,8 @@ def _describe_release(plan: RehearsalPlan | None) -> Iterator[str]:
         tool = "helm upgrade" if uses_helm else "kubectl apply --prune"
         yield f"from {_count_kinds(plan.manifests.namespaced_objects)}, by {tool}"
         yield from (item.text for item in causes.select_advice(plan.advice, Disruption.RELEASE))
-        yield from plan.omissions
+        yield from plan.notes
+        yield from map(_describe_omission, plan.omissions)
 
 
 def _describe_request(row: TableRow) -> str:

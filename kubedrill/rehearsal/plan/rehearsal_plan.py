@@ -12,6 +12,7 @@ from kubedrill.application.omissions import Omission
 from kubedrill.application.releases import charts, versions
 from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory
+from kubedrill.checkup.findings import Disruption
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.limits import FAILURES, LATENCY
 from kubedrill.kube import namespaces
@@ -26,7 +27,7 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.service_probes import get_service_name
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS, Event
-from kubedrill.results.run import Cell
+from kubedrill.results.run import Cell, OmissionKind, RunOmission
 from kubedrill.scenario import Scenario
 from kubedrill.system.paths import expand_home
 
@@ -43,7 +44,7 @@ class RehearsalPlan:
     """The valid input of a rehearsal.
 
     Args:
-        omissions: notes for the user on settings and events that are skipped.
+        omissions: the settings and events that are skipped.
         skipped: the files and objects that are not installed.
         drills: the drills that `--event` names.
         rows: the rows of the table. `with_routes` adds the rows of the routes later.
@@ -52,6 +53,7 @@ class RehearsalPlan:
         upgrade: the new version. Only the nested plan has it; that plan's `manifests` are the old
             version.
         old_services: the names of the old version's Services, which `--within` may name, too.
+        notes: what was assumed about the old version.
         controller_times: by drill, the seconds that each Kubernetes controller and each of the
             user's `reactions` took in the earlier rehearsal of `--baseline`.
     """
@@ -59,7 +61,7 @@ class RehearsalPlan:
     settings: Settings
     manifests: Manifests
     prerequisites: Manifests
-    omissions: Sequence[str]
+    omissions: Sequence[RunOmission]
     events: Sequence[Event]
     drills: Sequence[Scenario]
     limits: UserLimits
@@ -69,6 +71,7 @@ class RehearsalPlan:
     release: RehearsalPlan | None = None
     upgrade: Upgrade | None = None
     old_services: Sequence[str] = ()
+    notes: Sequence[str] = ()
     controller_times: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
 
     @property
@@ -88,6 +91,13 @@ class RehearsalPlan:
         """Whether an operator may create Services that the files lack."""
         has_operator = bool(self.prerequisites.objects) or self.manifests.has_crds
         return has_operator and self.manifests.has_custom_kinds
+
+    @property
+    def takes_nodes_away(self) -> bool:
+        """Whether an event or a drill may drain or kill a node, with the pods of others."""
+        node_faults = (Disruption.DRAIN, Disruption.NODE_LOSS, Disruption.ZONE_LOSS)
+        has_node_fault = any(event.kind.disruption in node_faults for event in self.events)
+        return has_node_fault or bool(self.drills)
 
     def is_requested(self, event: Event) -> bool:
         """Return whether the user has named an event, in `--event` or in a limit."""
@@ -216,7 +226,9 @@ class RehearsalPlan:
         measured = {limit.name for plan in plans for limit in plan.limits.given if limit.row}
         for limit in self.limits.given:
             if limit.event in played and limit.name not in measured:
-                notes = [note for plan in plans for note in (*plan.rows.notes, *plan.routes.notes)]
+                notes = []
+                for plan in plans:
+                    notes += [item.text for item in (*plan.rows.omissions, *plan.routes.omissions)]
                 raise InvalidSpec(
                     f"--within: no row measures {limit.name}, so its limit cannot be checked",
                     evidence=[note for note in dict.fromkeys(notes) if limit.name in note],
@@ -270,12 +282,16 @@ def _build_plan(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan
     chosen_events = [EVENTS[name] for name in chosen_names if name in EVENTS]
     events = [event for event in chosen_events if not event.needs_old_version]
     skipped = [*needed.omissions, *app_versions.new.omissions]
-    notes = []
+    unused = []
     is_for_controllers = settings.reactions or settings.controllers != ControllerLimits()
     if is_for_controllers and not any(drill.controllers for drill in drills):
-        notes.append(_NO_CONTROLLER_DRILL)
-    limits = UserLimits(baseline=baseline, real_requests=settings.real_requests)
-    plan = RehearsalPlan(settings, manifests, needs, notes, events, drills, limits, skipped)
+        unused.append(RunOmission("chosen", "", _NO_CONTROLLER_DRILL))
+    limits = UserLimits(
+        baseline=baseline,
+        real_requests=settings.real_requests,
+        accepted_omissions=given_limits.list_accepted_omissions(settings.accept),
+    )
+    plan = RehearsalPlan(settings, manifests, needs, unused, events, drills, limits, skipped)
     if settings.baseline and plan.tests_controllers:
         times = given_limits.read_controller_times(expand_home(settings.baseline))
         plan = replace(plan, controller_times=times)
@@ -334,7 +350,7 @@ def _plan_release_events(
         raise InvalidSpec(f"the event {release_events[0]} needs the old version", todo=todo)
     if settings.from_ and not release_events:
         unused = "--from is not used: it is for --event release and --event rollback"
-        return replace(plan, omissions=[*plan.omissions, unused])
+        return replace(plan, omissions=[*plan.omissions, RunOmission("chosen", "", unused)])
     return plan
 
 
@@ -351,7 +367,6 @@ def _with_release(
     """Return the plan with a nested plan for the release, or with a note on why it has none."""
     settings = plan.settings
     old, new = _build_both_versions(plan, app_versions)
-    release_notes = _list_release_notes(app_versions, old, new)
     events = [EVENTS["release"]]
     if rolls_back:
         events.append(EVENTS["rollback"])
@@ -359,7 +374,8 @@ def _with_release(
         plan,
         settings=new_version.narrow_settings(settings, old.inventory, new.inventory),
         manifests=old,
-        omissions=release_notes,
+        omissions=_list_release_omissions(app_versions, old, new),
+        notes=app_versions.notes,
         skipped=(),
         events=events,
         drills=(),
@@ -367,7 +383,7 @@ def _with_release(
     )
     # The release cannot be measured if the versions are identical, or if the old one is invalid.
     if new_version.are_alike(old, new):
-        return _without_release(plan, new_version.UNCHANGED_NOTE)
+        return _without_release(plan, "old-version", new_version.UNCHANGED_NOTE)
     try:
         release = release.with_rows_for(
             old.inventory, allow_unknown=release.operator_may_add_services
@@ -376,7 +392,7 @@ def _with_release(
         return replace(plan, release=release, skipped=skipped)
     except InvalidSpec as error:
         problem = f"the release was not measured: in the old version, {error.what}"
-    return _without_release(plan, problem)
+    return _without_release(plan, "untested" if old.objects else "old-version", problem)
 
 
 def _build_both_versions(
@@ -403,24 +419,26 @@ def _build_both_versions(
     return old, new
 
 
-def _list_release_notes(
+def _list_release_omissions(
     app_versions: versions.Versions, old: Manifests, new: Manifests
-) -> list[str]:
-    """Return the notes for the user on what the release leaves unmeasured."""
+) -> list[RunOmission]:
+    """Return what the release leaves unmeasured."""
     assert app_versions.old, "--from names the old version"
     # Hooks that `helm install` skips are no omission here: they run in the upgrade, or never.
     omitted = [*app_versions.new.omissions, *app_versions.old.omissions]
     lines = omissions.describe(item for item in omitted if item.reason != objects.NEVER_INSTALLED)
+    unmeasured = [RunOmission("object", "", line) for line in lines]
     if set(old.images()) == set(new.images()):
-        lines.append(new_version.SAME_IMAGES_NOTE)
-    return [*app_versions.notes, *lines]
+        unmeasured.append(RunOmission("old-version", "", new_version.SAME_IMAGES_NOTE))
+    return unmeasured
 
 
-def _without_release(plan: RehearsalPlan, problem: str) -> RehearsalPlan:
-    """Return the plan with a note on why the release is skipped. Raise if it was asked for."""
+def _without_release(plan: RehearsalPlan, kind: OmissionKind, problem: str) -> RehearsalPlan:
+    """Return the plan with the release as an omission. Raise if it was asked for."""
     if plan.settings.event:
         raise new_version.NothingToRelease(problem)
-    return replace(plan, omissions=[*plan.omissions, problem])
+    omission = RunOmission(kind, new_version.RELEASE_OMISSION, problem)
+    return replace(plan, omissions=[*plan.omissions, omission])
 
 
 def _read_needs(settings: Settings) -> Installation:

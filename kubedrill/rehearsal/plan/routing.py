@@ -13,6 +13,7 @@ from kubedrill.application import ports, routes, shapes
 from kubedrill.application import settings as pod_settings
 from kubedrill.application.metadata import namespaced_name
 from kubedrill.application.objects import Located
+from kubedrill.application.omissions import join_first_names
 from kubedrill.application.requests import KUBELET_SUCCESS_CODES
 from kubedrill.application.routes import RouteRule
 from kubedrill.application.workloads import Inventory, Workload
@@ -24,6 +25,7 @@ from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.report.formatting import count
+from kubedrill.results.run import RunOmission
 
 MAX_ROUTES = 20
 # The name of kubedrill's own Traefik pod, of its Service and of its ingress class.
@@ -75,12 +77,12 @@ class PlannedRoutes:
     """The routes of an application, and the rules that cannot be measured.
 
     Args:
-        notes: a message for each rule that is skipped.
+        omissions: the rules that are skipped.
         broken: a message for each rule that cannot work in any cluster.
     """
 
     all: tuple[PlannedRoute, ...] = ()
-    notes: tuple[str, ...] = ()
+    omissions: tuple[RunOmission, ...] = ()
     broken: tuple[str, ...] = ()
 
 
@@ -96,7 +98,8 @@ def plan_routes(
     """
     services_by_name = {namespaced_name(service): service for service in services}
     planned_routes: dict[str, PlannedRoute] = {}
-    notes = []
+    unsendable = []
+    surplus = []
     broken = []
     # The custom resources include the ReferenceGrants of the Gateway API.
     custom_objects = [item for inventory in (files, *installed) for item in inventory.unexamined]
@@ -106,7 +109,7 @@ def plan_routes(
         other_rules = routes.count_other_rules(route_object)
         if other_rules:
             subject = f"{count(other_rules, 'rule')} of the {object_title}"
-            notes.append(f"not measured, since no Service responds there: {subject}")
+            unsendable.append(f"not measured, since no Service responds there: {subject}")
         for rule in _read_rules(route_object):
             # This preliminary route only supplies the names. The port is resolved below.
             route = PlannedRoute(rule, backend_port=0)
@@ -114,9 +117,9 @@ def plan_routes(
             service = services_by_name.get(route.backend)
             port = _resolve_port(rule, service) if service else None
             if rule.condition:
-                notes.append(f"{title} is not measured: it is only for {rule.condition}")
+                unsendable.append(f"{title} is not measured: it is only for {rule.condition}")
             elif service is None or service["spec"].get("type") == "ExternalName":
-                notes.append(f"{title} is not measured: {route.backend} is not in your files")
+                unsendable.append(f"{title} is not measured: {route.backend} is not in your files")
             elif not routes.is_granted(route_object, rule.backend, custom_objects):
                 broken.append(
                     f"{title} has no ReferenceGrant for {route.backend} in your files or --needs"
@@ -126,11 +129,16 @@ def plan_routes(
                     f"{title} leads to port {rule.backend.port}, which {route.backend} lacks"
                 )
             elif len(planned_routes) == MAX_ROUTES and route.name not in planned_routes:
-                notes.append(f"{title} is not measured: a rehearsal takes {MAX_ROUTES} routes")
+                surplus.append(route.name)
             else:
                 route = _with_controller(PlannedRoute(rule, port), controller)
                 planned_routes.setdefault(route.name, route)
-    return PlannedRoutes(tuple(planned_routes.values()), tuple(dict.fromkeys(notes)), tuple(broken))
+    omissions = [RunOmission("request", "", text) for text in dict.fromkeys(unsendable)]
+    if surplus:
+        names = join_first_names(list(dict.fromkeys(surplus)))
+        text = f"not measured, since a rehearsal takes {MAX_ROUTES} routes: {names}"
+        omissions.append(RunOmission("untested", "more-routes", text))
+    return PlannedRoutes(tuple(planned_routes.values()), tuple(omissions), tuple(broken))
 
 
 def _read_rules(route_object: Object) -> list[RouteRule]:

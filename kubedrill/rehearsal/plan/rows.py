@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from urllib.parse import urlsplit
 
 from kubedrill.application.metadata import namespaced_name
+from kubedrill.application.omissions import join_first_names
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.config.spec import did_you_mean
 from kubedrill.errors import InvalidSpec
@@ -17,6 +18,7 @@ from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.plan import service_probes
 from kubedrill.rehearsal.plan.given_limits import ALL_ROWS
 from kubedrill.rehearsal.plan.settings import Settings, UserClient
+from kubedrill.results.run import RunOmission
 from kubedrill.system import redaction
 
 
@@ -31,13 +33,13 @@ class Rows:
         workloads_by_client: by row name, the workloads that a client measures. A client that names
             one of the application's Services has no entry.
         unprobed_services: the Services without a row.
-        notes: a message for each Service or route that is not measured.
+        omissions: the Services, workloads and routes that are not measured, or not fully.
     """
 
     all: tuple[TableRow, ...] = ()
     probes: Mapping[str, UserService] = field(default_factory=dict)
     unprobed_services: tuple[str, ...] = ()
-    notes: tuple[str, ...] = ()
+    omissions: tuple[RunOmission, ...] = ()
     workloads_by_client: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
@@ -72,7 +74,7 @@ class Rows:
             self.all + other.all,
             {**self.probes, **other.probes},
             self.unprobed_services + other.unprobed_services,
-            self.notes + other.notes,
+            self.omissions + other.omissions,
             {**self.workloads_by_client, **other.workloads_by_client},
         )
 
@@ -132,6 +134,7 @@ def plan_rows(
     """
     probes, notes = service_probes.choose_probes(inventory, settings, allow_unknown=allow_unknown)
     table = _TableBuilder()
+    table.omissions += [RunOmission("request", "", note) for note in notes]
     table.add_service_rows(probes, settings)
     slow_probes = service_probes.parse_slow_flags(inventory, settings, allow_unknown=allow_unknown)
     table.add_slow_rows(slow_probes)
@@ -147,7 +150,7 @@ def plan_rows(
     table.add_pod_rows(inventory)
     if not table.rows and not allow_unknown:
         raise _explain_no_rows(inventory, notes)
-    return table.build(inventory, notes)
+    return table.build(inventory)
 
 
 class _TableBuilder:
@@ -157,6 +160,7 @@ class _TableBuilder:
         self.rows: list[TableRow] = []
         self.probes: dict[str, UserService] = {}
         self.measured_services: set[str] = set()
+        self.omissions: list[RunOmission] = []
         self.workloads_by_client: dict[str, Sequence[str]] = {}
 
     def add_service_rows(self, probes: Mapping[str, UserService], settings: Settings) -> None:
@@ -207,8 +211,13 @@ class _TableBuilder:
             if str(workload) not in workloads_with_client:
                 taken_names = {row.service for row in self.rows}
                 self.rows.append(_build_pods_row(workload, taken_names))
+        surplus = [str(workload) for workload in workloads[service_probes.MAX_PROBES :]]
+        if surplus:
+            limit = f"a rehearsal takes {service_probes.MAX_PROBES} workloads without a Service"
+            text = f"not measured, since {limit}: {join_first_names(surplus)}"
+            self.omissions.append(RunOmission("untested", "more-workloads", text))
 
-    def build(self, inventory: Inventory, notes: Sequence[str]) -> Rows:
+    def build(self, inventory: Inventory) -> Rows:
         services = map(namespaced_name, inventory.services)
         return Rows(
             all=tuple(self.rows),
@@ -216,7 +225,7 @@ class _TableBuilder:
             unprobed_services=tuple(
                 name for name in services if name not in self.measured_services
             ),
-            notes=tuple(notes),
+            omissions=tuple(self.omissions),
             workloads_by_client=self.workloads_by_client,
         )
 

@@ -37,7 +37,6 @@ _WORKLOAD_PATHS = {
     "HorizontalPodAutoscaler": "/apis/autoscaling/v2/horizontalpodautoscalers",
     "Pod": "/api/v1/pods",
 }
-# Jobs matter only while the application starts.
 _JOB_PATHS = {"Job": "/apis/batch/v1/jobs"}
 _SERVICE_PATHS = {"Service": "/api/v1/services"}
 # Requests in a row that each probe must have passed before the next event begins.
@@ -69,10 +68,13 @@ class Application:
     Attributes:
         sources: by row, the source of its samples if that is not the probe pod.
         release: switches versions; None unless the old version of `--from` was installed.
+        running_jobs: by UID, the name of each Job that has outlasted the wait for it.
     """
 
-    def __init__(self, lab: Lab, timeout: float) -> None:
+    def __init__(self, lab: Lab, timeout: float, accepted_omissions: Sequence[str] = ()) -> None:
         self._lab = lab
+        self.accepted_omissions = accepted_omissions
+        self.running_jobs: dict[str, str] = {}
         self.timeout = timeout
         self.rows = Rows()
         self.history = PodHistory()
@@ -89,7 +91,7 @@ class Application:
 
     def reuse_in_run(self, lab: Lab) -> Application:
         """Return an Application for the same installed objects, for use in another run."""
-        application = Application(lab, self.timeout)
+        application = Application(lab, self.timeout, self.accepted_omissions)
         application._preexisting_uids = self._preexisting_uids
         return application
 
@@ -345,6 +347,8 @@ class Application:
             failure_kind = EventFailure.STILL_FAILING if failing else EventFailure.NOT_READY
             if any(objects.find_obstacle(pod).lacks in ("node", "image") for pod in pods):
                 failure_kind = EventFailure.NO_ROOM
+            elif readiness.is_refused(inventory):
+                failure_kind = EventFailure.REFUSED
             text = f"after {self.timeout:g} s, {last_state}" if last_state else str(error)
             harms = [f"{workload}: not ready" for workload in readiness.list_unready(inventory)]
             raise NotRecovered(text, failure_kind, failing or self.failing_rows(), harms) from error

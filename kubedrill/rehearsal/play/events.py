@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from kubedrill.application.metadata import is_owned_by, namespaced_name, selects_pod
-from kubedrill.application.workloads import Workload
+from kubedrill.application.metadata import is_deleting, is_owned_by, namespaced_name, selects_pod
+from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.membership.drain import DrainFailed
-from kubedrill.errors import CommandFailed
+from kubedrill.errors import CommandFailed, TimedOut
 from kubedrill.faults import needs
 from kubedrill.faults.delay import SlowService
 from kubedrill.faults.model import Fault
@@ -20,13 +21,16 @@ from kubedrill.faults.network import Partition
 from kubedrill.faults.node.nodes import KillNode
 from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.service_down import ServiceDown
+from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.rehearsal.play import node_loss, readiness, webhook_loss
-from kubedrill.rehearsal.play.application import Application
+from kubedrill.rehearsal.play.application import POLL_SECONDS, Application
 from kubedrill.rehearsal.play.setbacks import EventNotPlayable
 from kubedrill.scenario.lab import Lab, names
+from kubedrill.scenario.user_services.watched import should_have_left
+from kubedrill.system.wait import CheckResult
 
 # The most pods that a rollout starts together. A real release restarts all workloads together, but
 # here the starting pods would take the CPU from the measurements.
@@ -35,6 +39,8 @@ _PODS_AT_ONCE = 5
 _DELAY_MS = 250
 # Seconds for which a Service is down, and then slow.
 _DEPENDENCY_SECONDS = 3
+# Seconds in which the successors of evicted pods get a node, or are found to have none.
+_SCHEDULING_SECONDS = 5
 
 Player = Callable[[Lab, Application], Iterator[EventPart]]
 
@@ -179,6 +185,37 @@ def _record_blocked_drain(lab: Lab, part: EventPart, reason: str, pods: Sequence
     lab.say(reason)
 
 
+def _find_returned_pods(lab: Lab, app: Application, node: str) -> dict[str, str]:
+    """Return by workload a pod that is back on a node that is drained now."""
+    inventory = lab.read(app.inventory)
+    are_scheduled, _ = _check_scheduled(inventory)
+    if not are_scheduled:
+        with contextlib.suppress(TimedOut):
+            lab.expect_quietly(
+                app.inventory, _check_scheduled, within=_SCHEDULING_SECONDS, every=POLL_SECONDS
+            )
+        inventory = lab.read(app.inventory)
+    owners: dict[str, str] = {}
+    for workload in inventory.workloads:
+        owners |= dict.fromkeys(map(namespaced_name, workload.pods), str(workload))
+    returned = {}
+    for pod in inventory.pods:
+        if pod["spec"].get("nodeName") == node and should_have_left(pod):
+            name = namespaced_name(pod)
+            returned[owners.get(name, name)] = name
+    return returned
+
+
+def _check_scheduled(inventory: Inventory) -> CheckResult:
+    """Check that the scheduler has decided on each pod that the workloads need."""
+    for workload in inventory.workloads:
+        living = [pod for pod in workload.pods if not is_deleting(pod)]
+        decided = [pod for pod in living if pod["spec"].get("nodeName") or objects.why_waiting(pod)]
+        if len(decided) < workload.replicas:
+            return False, str(workload)
+    return True, ""
+
+
 @event("drain", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Drain each worker in turn, as an upgrade does."""
@@ -192,7 +229,8 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         yield part
         try:
             with lab.fault(Drain(node, app.timeout, delete_data=True), role="runs pods of yours"):
-                pass  # entering the block drains the node, and leaving it uncordons the node
+                # Entering the block drains the node, and leaving it uncordons the node.
+                part.returned = _find_returned_pods(lab, app, node)
         except DrainFailed as error:
             remaining = evicted if error.is_hopeless else app.pods_on([node])
             _record_blocked_drain(lab, part, error.what, remaining)
@@ -232,7 +270,9 @@ def zone_failure(lab: Lab, app: Application) -> Iterator[EventPart]:
         if node.zone and node.name in workers:
             zones.setdefault(node.zone, []).append(node.name)
     if len(zones) < 2:
-        raise EventNotPlayable("the workers are not in several zones (invoke up --zones 3)")
+        raise EventNotPlayable(
+            "the workers are not in several zones (invoke up --zones 3)", kind="zones"
+        )
     for zone in node_loss.pick_places(app, zones):
         lost = zones[zone]
         others = tuple(name for name in names(lab.cluster.nodes) if name not in lost)

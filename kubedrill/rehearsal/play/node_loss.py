@@ -124,7 +124,7 @@ def lose_nodes(
             if toleration == math.inf:
                 stuck_rows.append(row)
             else:
-                delays[row] = NODE_GRACE - grace + toleration - _PAUSE_SECONDS
+                delays[row] = measure_saved_grace(lab, grace) + toleration - _PAUSE_SECONDS
         part.eviction = Eviction(
             time=evicted_at,
             nodes_returned=lab.now(),
@@ -133,6 +133,11 @@ def lose_nodes(
             not_ready=not_ready_at,
         )
     _await_return(lab, app, lost, faults)
+
+
+def measure_saved_grace(lab: Lab, grace: float) -> float:
+    """Return how much later production marks a node NotReady. A twin has production's timers."""
+    return 0 if lab.cluster.spec.imported.is_kubeadms else max(0, NODE_GRACE - grace)
 
 
 def _hold_past_deadline(lab: Lab, not_ready_at: float) -> None:

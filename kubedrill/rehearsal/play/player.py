@@ -10,6 +10,8 @@ from kubedrill.application.metadata import key_of
 from kubedrill.faults import needs
 from kubedrill.faults.errors import Unsupported
 from kubedrill.judge import causes, outages
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import NoEvidence, Unmeasured
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod
@@ -33,7 +35,7 @@ from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.installation import Installed
 from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
-from kubedrill.rehearsal.play import pod_history, probe_log
+from kubedrill.rehearsal.play import node_loss, pod_history, probe_log
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import EventNotPlayable, NotRecovered
@@ -44,6 +46,7 @@ from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.results.run_files import write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
+from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.controllers import audit_switch, workloads
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.measure import duration
@@ -60,6 +63,8 @@ _REQUEST_TIMEOUT_SECONDS = 1
 # Seconds between probes of the API server. No event tests it, and each probe costs a TLS handshake.
 _API_INTERVAL_SECONDS = 1.0
 _OLD_PROBE_REASON = "the nodes of this cluster come from an older release of kubedrill"
+# Why a workload that does use the API was not measured. The others have no watch to lose.
+_CONTROLLER_GAPS = (NoEvidence.FORBIDDEN, NoEvidence.LATE, NoEvidence.RARE, NoEvidence.WAITING)
 # The samples that do not come from the probe pod: of the user's own clients, and of ready pods.
 MoreSamples = Mapping[ProbeInfo, Sequence[Sample]]
 
@@ -74,6 +79,8 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     application = installed.application
     settings = installed.plan.settings
     left_out: dict[str, str] = {}
+    # An event looks at the pods itself. A drill relies on the lab's checks until it has ended.
+    lab.services.has_table = drill is None
     with pod_history.record_pods(lab, application.selector, application.history):
         try:
             if drill is None:
@@ -90,6 +97,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
             # Let the requests in flight end: the probe pod logs a request only then.
             lab.hold(_REQUEST_TIMEOUT_SECONDS)
         lab.verify()
+        installed.startup.judge_running_jobs()
         pods = tuple(application.list_pod_histories())
         unwatched = tuple(application.history.list_unwatched(lab.now()))
     for probe in application.rows.probe_pod_requests.values():
@@ -97,7 +105,12 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
     # The result table shows which Services no fault has affected, so the run needs no such notes.
     lab.services.has_table = True
     conditions = _complete_conditions(lab, installed, unwatched, has_drill=drill is not None)
-    return Played(tuple(events), conditions, pods, left_out), more_samples
+    if drill is None:
+        natures = {event.kind.nature for event in events}
+        has_aimed = not natures.isdisjoint((EventCategory.PLANNED, EventCategory.CRASH))
+    else:
+        has_aimed = lab.services.must_be_hit or lab.services.watched.was_asked_for_target
+    return Played(tuple(events), conditions, pods, left_out, has_aimed), more_samples
 
 
 def _complete_conditions(
@@ -113,6 +126,9 @@ def _complete_conditions(
         unwatched=unwatched,
         throttled=tuple(lab.monitor.waits.throttled),
     )
+    if settings.within:
+        saved_grace = node_loss.measure_saved_grace(lab, recovery.node_grace(lab))
+        conditions = replace(conditions, saved_grace=saved_grace)
     if not has_drill:  # a drill sets its own pace
         conditions = replace(
             conditions, interval=duration(settings.interval) * lab.cluster.slowdown
@@ -227,10 +243,12 @@ def _play_events(lab: Lab, installed: Installed) -> tuple[list[PlayedEvent], dic
         try:
             result, can_go_on = _play_parts(lab, application, event, calm_since)
         except EventNotPlayable as error:
-            lab.note(f"{event.kind.name} is left out: {error}")
+            text = f"{event.kind.name} is left out: {error}"
             if error.may_be_left_out and not plan.is_requested(event):
+                lab.omit(text, f"event:{event.kind.name}", error.kind)
                 left_out[event.kind.name] = str(error)
             else:
+                lab.note(text)
                 played.append(PlayedEvent(event.kind, parts=None, problem=str(error)))
             calm_since = lab.now()
             continue
@@ -256,7 +274,8 @@ def _should_play_webhook_failure(lab: Lab, installed: Installed, event: Event) -
     has_webhooks = bool(webhook_pods)
     if has_webhooks and installed.is_on_existing_cluster:
         name = event.kind.name
-        lab.note(f"{name} is left out: it may block your other pods; to play it: --event {name}")
+        text = f"{name} is left out: it may block your other pods; to play it: --event {name}"
+        lab.omit(text, f"event:{name}")
     return has_webhooks and not installed.is_on_existing_cluster
 
 
@@ -320,10 +339,22 @@ def _summarize_event(
     if failure:
         return replace(played, problem=str(failure)), False
     blocked = [part.blocked for part in parts if part.blocked]
+    budgets = tuple(f"{budget}: blocks the drain" for part in parts for budget in part.budgets)
+    returned = {workload: pod for part in parts for workload, pod in part.returned.items()}
+    if returned:
+        pods = ", ".join(returned.values())
+        problem = (
+            f"{pods} came back on the drained node: "
+            "such a pod tolerates the taint node.kubernetes.io/unschedulable, or names its node"
+        )
+        harms = tuple(f"{workload}: back on the drained node" for workload in returned)
+        # A baseline must know each harm, also that of a blocked drain of another node.
+        harms += budgets
+        problem = "; ".join([problem, *blocked[:1]])
+        return replace(played, problem=problem, setback=EventFailure.NOT_EMPTIED, harms=harms), True
     if not blocked:
         return played, True
-    harms = tuple(f"{budget}: blocks the drain" for part in parts for budget in part.budgets)
-    return replace(played, problem=blocked[0], setback=EventFailure.BLOCKED, harms=harms), True
+    return replace(played, problem=blocked[0], setback=EventFailure.BLOCKED, harms=budgets), True
 
 
 def _require_kernel(lab: Lab, event: Event) -> None:
@@ -362,12 +393,22 @@ def _play_drill(
     start = lab.now()
     lab.services.is_rehearsal = True
     drill.body(lab)
+    _omit_unmeasured_controllers(lab)
     probes = {probe.probe_name for probe in application.rows.probe_pod_requests.values()}
     if probes and probes.isdisjoint(lab.monitor.samples()):
         raise Inconclusive(f"{drill.name} has no probe pod, or does not call lab.verify()")
     part = _record_drill(lab, application, drill, probes, start)
     application.await_ready()
     return _add_verify_result(PlayedEvent(kind, (part,)), _verify_after(lab, settings, kind))
+
+
+def _omit_unmeasured_controllers(lab: Lab) -> None:
+    """Record each controller of the application that a drill would pass without measuring it."""
+    for item in controllers.read_observations(lab.requirements):
+        if not isinstance(item, Unmeasured) or item.is_doubt or item.reason not in _CONTROLLER_GAPS:
+            continue
+        if workloads.is_users(item.name) and item.name not in lab.controllers.bystanders:
+            lab.omit(item.describe(), f"controller:{item.name}")
 
 
 def _record_drill(
@@ -430,7 +471,7 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
     if any(row.kept_lane for row in rows):
         can_keep_connections = probe_log.read_version(lab) >= probe_log.FIRST_VERSION_WITH_MODES
     if not can_keep_connections:
-        lab.note(f"kept connections are not measured: {_OLD_PROBE_REASON}")
+        lab.omit(f"kept connections are not measured: {_OLD_PROBE_REASON}", "kept-connections")
     return Conditions(
         slowdown=lab.cluster.slowdown,
         cpu=lab.monitor.cores.notes(),

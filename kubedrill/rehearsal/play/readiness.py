@@ -9,6 +9,9 @@ from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.system.wait import CheckResult
 
+# The API's words if admission refuses a pod. A webhook that is only slow has other words.
+_REFUSAL_MESSAGES = ("is forbidden", "denied the request")
+
 
 def replaces_all_pods(workload: Workload) -> bool:
     """Return whether a new pod template replaces all pods of a workload."""
@@ -33,6 +36,17 @@ def all_ready(inventory: Inventory) -> CheckResult:
 def list_unready(inventory: Inventory) -> list[Workload]:
     """Return the workloads that lack a pod, or have one that is old or not ready."""
     return [workload for workload in inventory.workloads if not _is_ready(workload)]
+
+
+def is_refused(inventory: Inventory) -> bool:
+    """Return whether the API forbids the pods that a workload lacks, as a full quota does."""
+    for workload in list_unready(inventory):
+        for condition in workload.item.get("status", {}).get("conditions") or ():
+            message = condition.get("message") or ""
+            is_definite = any(words in message for words in _REFUSAL_MESSAGES)
+            if condition["type"] == "ReplicaFailure" and is_definite:
+                return True
+    return False
 
 
 def list_operated_pods(inventory: Inventory) -> list[Object]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from kubedrill.judge.verdict import Unmet
 from kubedrill.rehearsal.evidence import EventFailure
+from kubedrill.results.run import OmissionKind
 
 
 class NotRecovered(Unmet):
@@ -31,10 +32,13 @@ class EventNotPlayable(Exception):
     """The event cannot run in this cluster. None of its faults is in place.
 
     Args:
-        may_be_left_out: whether the rehearsal can still pass without the event. False if one of
+        may_be_left_out: whether the event is a mere omission, of the kind `kind`. False if one of
             its faults was already injected, or if the obstacle may be temporary.
     """
 
-    def __init__(self, reason: str, *, may_be_left_out: bool = True) -> None:
+    def __init__(
+        self, reason: str, *, may_be_left_out: bool = True, kind: OmissionKind = "untested"
+    ) -> None:
         super().__init__(reason)
         self.may_be_left_out = may_be_left_out
+        self.kind = kind

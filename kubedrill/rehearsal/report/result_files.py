@@ -17,7 +17,8 @@ from kubedrill.rehearsal import evidence as evidence_file
 from kubedrill.rehearsal.evidence import Evidence
 from kubedrill.rehearsal.judge import table
 from kubedrill.rehearsal.plan.rehearsal_plan import EVENTS_RUN_NAME, RehearsalPlan
-from kubedrill.report import cells
+from kubedrill.report import cells, publish
+from kubedrill.report.summary import compose
 from kubedrill.results import run_files
 from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import runner
@@ -32,6 +33,8 @@ FIXES_DIRECTORY = "fixes"
 _WITH_FIXES_DIRECTORY = "with-fixes"
 # The files that are copied to `--out`. Logs and commands are not, since CI may publish the copy.
 _PUBLISHED_PATTERNS = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.html")
+# What such a copy advises in place of `compose.READ_THE_LOGS`.
+FIND_THE_LOGS = "read the timeline; the logs of nodes and pods stay in the directory of the run"
 
 
 @dataclass(frozen=True)
@@ -39,7 +42,7 @@ class RehearsalResult:
     """A judged run, with the values that it was judged from, and the directory of its report.
 
     Args:
-        old_version_failed: whether the old version of `--from` did not start.
+        old_version_crashed: whether the old version of `--from` has failed by its own fault.
         adaptations: the notes on how the manifests were changed to fit the cluster.
         original: the run's own directory, if `directory` is the copy in `--out`.
     """
@@ -48,7 +51,7 @@ class RehearsalResult:
     samples: Mapping[str, Sequence[Sample]]
     evidence: Evidence
     directory: Path
-    old_version_failed: bool = False
+    old_version_crashed: bool = False
     adaptations: frozenset[str] = frozenset()
     original: Path | None = None
 
@@ -97,6 +100,7 @@ def save_run(
 def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) -> RehearsalResult:
     """Put the pages of later runs beside that of the first run, and name them in its notes."""
     remarks = []
+    background = first.run.background
     for result in later:
         page = f"drill-{result.run.drill}.html"
         shutil.copyfile(result.directory / "index.html", first.directory / page)
@@ -105,10 +109,12 @@ def link_later_runs(first: RehearsalResult, later: Sequence[RehearsalResult]) ->
         # release.
         if result.run.drill == EVENTS_RUN_NAME:
             remarks += [note for note in result.run.notes if note not in first.run.notes]
+            background += tuple(note for note in result.run.background if note not in background)
             remarks.append(f"the timeline of the other events is beside this page: {page}")
         else:
             remarks.append(f"{result.run.drill}: {result.run.verdict}; {pointer}")
-    joined = replace(first, run=notes.add_notes(first.run, remarks))
+    run = replace(first.run, background=background)
+    joined = replace(first, run=notes.add_notes(run, remarks))
     return write(joined) if later else joined
 
 
@@ -188,6 +194,11 @@ def _publish(source: Path, target: Path) -> None:
     target.mkdir(exist_ok=True)
     for pattern in _PUBLISHED_PATTERNS:
         for file in source.glob(pattern):
-            shutil.copyfile(file, target / file.name)
+            content = file.read_bytes()
+            if file.suffix == ".html":
+                advice = compose.READ_THE_LOGS.advice.encode()
+                content = content.replace(advice, FIND_THE_LOGS.encode())
+                content = publish.drop_link_to_previous(content)
+            (target / file.name).write_bytes(content)
     if (source / FIXES_DIRECTORY).exists():
         shutil.copytree(source / FIXES_DIRECTORY, target / FIXES_DIRECTORY, dirs_exist_ok=True)

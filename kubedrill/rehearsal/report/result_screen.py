@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.rehearsal.report import result_files
 from kubedrill.report import cells
 from kubedrill.report.summary import compose, stored
+from kubedrill.report.summary.model import NextStep
 from kubedrill.results.run import Cell, Run
 from kubedrill.scenario.output import summary_screen
 from kubedrill.terminal.console import Console
@@ -28,6 +30,9 @@ def show(run: Run, directory: Path, console: Console, out: Path | None = None) -
     published = out or directory
     if (published / result_files.FIXES_DIRECTORY).exists():
         console.line(f"fixes, as a kustomize component: {published / result_files.FIXES_DIRECTORY}")
+    if published != directory and summary.next_steps == (compose.READ_THE_LOGS,):
+        step = NextStep(f"{result_files.FIND_THE_LOGS}: {directory}")
+        summary = replace(summary, next_steps=(step,))
     summary_screen.show_verdict(summary, published / "index.html", console)
 
 

@@ -24,6 +24,7 @@ from kubedrill.report.summary import before, causes, limit_table, on_purpose, re
 from kubedrill.report.summary.causes import CauseAndCure
 from kubedrill.report.summary.model import EarlierRun, Grid, LimitGroup, NextStep, RunSummary
 from kubedrill.report.summary.stored import RunContext
+from kubedrill.results import blocked
 from kubedrill.results.run import Requirement, Run
 
 _FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
@@ -150,6 +151,11 @@ def _list_next_steps(run: Run, diagnosis: CauseAndCure, *, has_cause: bool) -> l
     # The host was overloaded. The advice depends on what used its CPUs.
     if run.verdict == "inconclusive" and run.cause == "busy":
         return [NextStep(load.ADVICE[run.overload])]
+    if run.rehearsal.blocked:
+        flags = blocked.format_flags(run.rehearsal.blocked)
+        return [NextStep(f"only if the test may use that, add: {flags}")]
+    if run.verdict == "failed" and run.rehearsal.by_cells:
+        return [_FIX_AND_REPEAT if has_cause else READ_THE_LOGS]
     steps = [diagnosis.step] if diagnosis.step else []
     steps += map(NextStep, flaws.list_steps_to_a_decision(run))
     if not flaws.has_runbook_stopped(run):  # no `--accept` lets it run further
@@ -171,6 +177,8 @@ def _advise_on_doubt(run: Run) -> list[NextStep]:
         return steps
     if sentences.has_unmet_precondition(run):
         return [_MEET_THE_PRECONDITION]
+    if run.drill == "rehearse" and not run.lanes:  # its timeline is empty
+        return [_FIX_AND_REPEAT]
     # Of a cluster that kubedrill did not create, no logs are kept.
     return [_READ_THE_TIMELINE if run.cluster.get("context") else READ_THE_LOGS]
 

@@ -187,7 +187,7 @@ class WatchedServices:
                 continue
             with contextlib.suppress(ApiUnavailable):
                 for pod in list_selected_pods(api, service.service_object):
-                    if pod["spec"].get("nodeName") in nodes and _should_have_left(pod):
+                    if pod["spec"].get("nodeName") in nodes and should_have_left(pod):
                         found[pod["metadata"]["uid"]] = (service.name, pod)
         return list(found.values())
 
@@ -225,7 +225,7 @@ class WatchedServices:
         return list(dict.fromkeys(sentences))
 
 
-def _should_have_left(pod: Object) -> bool:
+def should_have_left(pod: Object) -> bool:
     owners = {owner["kind"] for owner in pod["metadata"].get("ownerReferences", ())}
     has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
     return not (is_deleting(pod) or has_ended or owners & {"DaemonSet", "Node"})

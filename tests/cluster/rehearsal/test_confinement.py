@@ -20,6 +20,7 @@ from kubedrill.firewall import blocked
 from kubedrill.firewall.rules import Purpose
 from kubedrill.kube.network import HOST_DNS_NAME
 from kubedrill.providers.base import File, Node
+from kubedrill.results.run import Run
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 
@@ -52,6 +53,10 @@ def invoke(*words: str) -> None:
     shell.run([sys.executable, "-m", "kubedrill", *words], timeout=600)
 
 
+def list_blocked(run: Run) -> set[str]:
+    return {item.name for item in run.recorded.omissions if item.kind == "pod-traffic"}
+
+
 def can_call(node: Node, server: Outside) -> bool:
     command = ["curl", "--noproxy", "*", "--max-time", "3", f"http://{server.target}/node"]
     return node.run(command, check=False).status == 0
@@ -79,14 +84,14 @@ def test_a_chart_in_a_named_cluster_needs_the_flag(
     run = rehearse(tmp_path / "closed", *flags)
     demand(run, "passed")
     assert server.calls | server_v6.calls == set()
-    assert {item.name for item in run.recorded.omissions} == {by_name, server_v6.target}
+    assert list_blocked(run) == {by_name, server_v6.target}
     assert can_call(lab.node("worker-1"), server), "the firewall ends with the run"
     assert set(kubectl(lab, *restarts).stdout.split()) == {"0"}
 
     run = rehearse(tmp_path / "opened", *flags, f"--reach={HOST_DNS_NAME}")
     demand(run, "passed")
     assert server.calls | server_v6.calls >= {"/address", "/name", "/ipv6", "/host-network"}
-    assert not run.recorded.omissions
+    assert not list_blocked(run)
 
 
 def test_a_job_that_fails_without_its_server_leaves_no_verdict(
@@ -97,7 +102,8 @@ def test_a_job_that_fails_without_its_server_leaves_no_verdict(
     run = rehearse(tmp_path / "out", f"--chart={chart}", "--event=rollout", "--workers=2")
     assert server.calls == set()
     assert run.verdict == "inconclusive"
-    assert f"--reach {server.address}" in run.bare_reason
+    assert f"--reach {server.address}" in run.reason
+    assert run.rehearsal.blocked
 
 
 def test_a_confined_cluster_pulls_images_and_outlasts_a_power_loss(

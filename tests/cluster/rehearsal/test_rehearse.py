@@ -143,7 +143,7 @@ def test_a_kernel_that_cannot_close_sockets_costs_one_event(
     assert "dependency cannot be played on this host; nothing was installed" in refused.output
     assert set(runner.runs().glob("*-rehearse")) == runs_before
 
-    run = rehearse(tmp_path, *flags)
+    run = rehearse(tmp_path, *flags, "--accept=event:dependency")
     if not run.rehearsal.by_cells:  # it broke off, which only a busy machine excuses
         demand(run, "passed")
     assert "the kernel cannot close sockets" in run.rehearsal.left_out["dependency"]

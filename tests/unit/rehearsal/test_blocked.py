@@ -6,12 +6,18 @@ from dataclasses import replace
 
 import pytest
 from rehearsed import CART, by_lane, event, evidence_of, judge, measured, requests
+from scripted_cluster import ScriptedCluster
 
+from kubedrill.errors import InvalidSpec
 from kubedrill.judge.requirements import missed_expectation
 from kubedrill.judge.verdict import Ending
+from kubedrill.rehearsal.install import confinement
 from kubedrill.rehearsal.judge import verdict
-from kubedrill.results.blocked import BlockedTarget
+from kubedrill.report.summary import compose
+from kubedrill.report.summary.stored import RunContext
+from kubedrill.results.blocked import BlockedTarget, describe
 from kubedrill.results.run import Requirement, Run
+from kubedrill.system.shell import Result
 
 OUTAGE = requests(range(200, 260))
 
@@ -27,7 +33,8 @@ def test_only_an_earlier_block_explains_an_outage(since: float, expected: str) -
     run = judge(OUTAGE, event("rollout"), blocked=blocked(since))
     assert run.verdict == expected
     (cell,) = run.rehearsal.cells
-    assert ("--reach db.example" in cell.doubt) == (expected == "inconclusive")
+    assert ("firewall" in cell.doubt) == (expected == "inconclusive")
+    assert run.rehearsal.blocked == (("db.example:5432",) if cell.doubt else ())
     assert any(item.state == "not met" for item in run.requirements) == (expected == "failed")
 
 
@@ -36,7 +43,7 @@ def test_an_application_that_meets_its_limits_passes() -> None:
 
 
 def judge_without_events(requirement: Requirement, ending: Ending) -> Run:
-    run = measured({CART: []}, requirements=(requirement,))
+    run = measured({CART: []}, requirements=(requirement,), remarks=(describe(blocked(0)),))
     evidence = evidence_of([CART], ending=ending, blocked=blocked(0))
     return verdict.judge(run, by_lane({CART: []}), evidence)
 
@@ -45,8 +52,21 @@ def test_an_application_that_does_not_start_gets_the_flag() -> None:
     error = "the Job default/migrate has failed"
     run = judge_without_events(missed_expectation(error), Ending(error))
     assert run.verdict == "inconclusive"
-    assert error in run.bare_reason
-    assert "--reach db.example" in run.bare_reason
+    summary = compose.summarize(run, RunContext())
+    assert summary.sentence == "the firewall blocked db.example:5432"
+    assert error in summary.details[0]
+    assert "db.example" not in " ".join([*summary.details, *summary.causes, *summary.notes])
+    assert [step.advice for step in summary.next_steps] == [
+        "only if the test may use that, add: --reach db.example"
+    ]
+    assert "--reach db.example" in run.reason
+
+
+def test_an_unknown_host_is_a_wrong_call(cluster: ScriptedCluster) -> None:
+    for node in cluster.cluster.nodes:
+        node.run = lambda *_, **__: Result(2, "", "")
+    with pytest.raises(InvalidSpec, match="cannot resolve this name"):
+        confinement.require_possible(cluster.cluster, ("typo.invalid",))
 
 
 def test_a_proven_failure_of_the_cluster_stays() -> None:

@@ -55,7 +55,7 @@ def test_mistakes_are_refused(tmp_path: Path, text: str, error: str) -> None:
 
 def test_keys_that_no_event_uses_are_named(tmp_path: Path) -> None:
     plan = rehearsal_plan.read(load(tmp_path, "controllers: {restarts: 0}"), [])
-    assert "`reactions` and `controllers` are not used" in plan.omissions[-1]
+    assert "`reactions` and `controllers` are not used" in plan.omissions[-1].text
 
 
 def test_an_operator_gets_kubernetes_own_timing_and_one_control_plane(tmp_path: Path) -> None:

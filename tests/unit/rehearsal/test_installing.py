@@ -133,7 +133,7 @@ def test_a_cluster_with_the_users_objects_is_refused(
 
 def test_a_cluster_with_data_that_a_drain_deletes_is_refused(cluster: ScriptedCluster) -> None:
     cluster.lone_pods = {"worker-1": "a", "worker-3": "b"}
-    run = rehearse(cluster, *WEB)
+    run = cluster.rehearse(*WEB, name="lab", event=("drain",)).run
     assert run.verdict == "inconclusive"
     losses = [f"pod other/{name}, which no controller creates again" for name in "ab"]
     assert f"would delete data of other pods: {'; '.join(losses)};" in run.reason

@@ -45,7 +45,7 @@ def test_each_form_of_the_result_says_that_a_default_event_is_left_out(
     cluster: ScriptedCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster.lacks = {"worker-2": ["close_sockets"]}
-    result = cluster.rehearse(*TWO)
+    result = cluster.rehearse(*TWO, accept=("event:dependency",))
     saved = run_files.load(result.directory)
     assert (saved.verdict, states(saved)) == ("passed", OTHERS)
     assert saved.rehearsal.left_out == {"dependency": REASON}
@@ -53,8 +53,9 @@ def test_each_form_of_the_result_says_that_a_default_event_is_left_out(
 
     result_screen.show(saved, result.directory, Console())
     for text in (capsys.readouterr().out, (result.directory / "summary.md").read_text()):
-        assert "dependency is left out: on worker" in text
-        assert "; left out: dependency\n" in text
+        assert "; left out: dependency (accepted: event:dependency)" in " ".join(
+            text.replace("\\", "").split()
+        )
     (suite,) = ElementTree.parse(result.directory / "junit.xml").getroot()
     (case,) = suite.findall("testcase[@name='dependency']")
     assert [(part.tag, part.get("message")) for part in case] == [
@@ -94,7 +95,7 @@ def test_it_is_named_beside_a_release(cluster: ScriptedCluster, tmp_path: Path) 
 def test_a_late_refusal_of_the_first_fault_leaves_the_event_out(cluster: ScriptedCluster) -> None:
     refuse(cluster, "down")
     run = cluster.rehearse(*TWO).run
-    assert (run.verdict, states(run)) == ("passed", OTHERS)
+    assert (run.verdict, states(run)) == ("inconclusive", OTHERS)
     assert run.rehearsal.left_out == {"dependency": "too late"}
 
 

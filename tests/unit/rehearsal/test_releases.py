@@ -140,7 +140,7 @@ def test_a_new_version_that_never_gets_ready_fails(cluster: ScriptedCluster) -> 
     assert sentences.describe_verdict(result.run) == sentence
 
 
-@pytest.mark.parametrize(("events", "verdict"), [(BOTH, "inconclusive"), ((), "passed")])
+@pytest.mark.parametrize(("events", "verdict"), [(BOTH, "inconclusive"), ((), "inconclusive")])
 def test_an_old_version_that_does_not_run_blames_nobody(
     cluster: ScriptedCluster, events: tuple[str, ...], verdict: str
 ) -> None:
@@ -151,9 +151,23 @@ def test_an_old_version_that_does_not_run_blames_nobody(
     assert not [cell for cell in run.rehearsal.cells if cell.event in BOTH]
 
 
+def test_only_an_old_version_that_crashes_is_passed_over(cluster: ScriptedCluster) -> None:
+    cluster.statuses["cache"] = NEVER_READY
+    run = release(cluster, [*WEB, *CACHE], WEB, event=(), timeout="20s", accept=("release",)).run
+    assert sentences.headline(run).endswith("(accepted: release)")
+    cluster.statuses["cache"] = {"containerStatuses": [{"name": "cache", "restartCount": 9}]}
+    run = release(cluster, [*WEB, *CACHE], WEB, event=(), timeout="20s").run
+    assert run.verdict == "passed"
+    assert new_version.OLD_VERSION_FAILED_NOTE in run.reason
+
+
+def list_omitted(plan: rehearsal_plan.RehearsalPlan) -> list[str]:
+    return [omission.text for omission in plan.omissions]
+
+
 def test_the_same_manifests_and_tags_are_no_release(tmp_path: Path) -> None:
     plan = plan_of(tmp_path, WEB, WEB[::-1])
-    assert (plan.release, plan.omissions) == (None, [new_version.UNCHANGED_NOTE])
+    assert (plan.release, list_omitted(plan)) == (None, [new_version.UNCHANGED_NOTE])
     with pytest.raises(new_version.NothingToRelease):
         plan_of(tmp_path, WEB, WEB, event=BOTH)
 
@@ -161,7 +175,7 @@ def test_the_same_manifests_and_tags_are_no_release(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("new", "is_told"), [(NEW_WEB, False), (application("web", 3), True)])
 def test_one_tag_for_both_versions_is_told(tmp_path: Path, new: list[Item], is_told: bool) -> None:
     assert (
-        new_version.SAME_IMAGES_NOTE in plan_of(tmp_path, WEB, new).release.omissions
+        new_version.SAME_IMAGES_NOTE in list_omitted(plan_of(tmp_path, WEB, new).release)
     ) == is_told
 
 
@@ -254,8 +268,8 @@ def test_helm_ends_when_kubedrill_is_killed(
 
 def test_an_old_version_that_no_event_uses_is_named(tmp_path: Path) -> None:
     unused = "--from is not used: it is for --event release and --event rollback"
-    assert unused in plan_of(tmp_path, WEB, NEW_WEB, event=("drain",)).omissions
-    assert unused not in plan_of(tmp_path, WEB, NEW_WEB).omissions
+    assert unused in list_omitted(plan_of(tmp_path, WEB, NEW_WEB, event=("drain",)))
+    assert unused not in list_omitted(plan_of(tmp_path, WEB, NEW_WEB))
 
 
 def test_a_long_limit_accepts_a_service_that_is_gone_for_good() -> None:

@@ -75,7 +75,7 @@ def doors(*items: Item) -> PlannedRoutes:
 )
 def test_each_rule_has_a_request_that_matches_it(route: Item, names: list[str]) -> None:
     found = doors(route)
-    assert ([door.name for door in found.all], found.notes, found.broken) == (names, (), ())
+    assert ([door.name for door in found.all], found.omissions, found.broken) == (names, (), ())
 
 
 @pytest.mark.parametrize(
@@ -90,12 +90,18 @@ def test_each_rule_has_a_request_that_matches_it(route: Item, names: list[str]) 
         ),
         (http_route({"queryParams": [{}]}), "it is only for certain headers or queries"),
         (http_route({}, kind="GRPCRoute"), "it is only for gRPC"),
-        (ingress(*(f"/{number}" for number in range(21))), "a rehearsal takes 20 routes"),
     ],
 )
 def test_a_rule_without_a_row_has_a_note(route: Item, words: str) -> None:
-    (note,) = doors(route).notes
-    assert note.endswith(f"shop/shop is not measured: {words}")
+    (omission,) = doors(route).omissions
+    assert omission.text.endswith(f"shop/shop is not measured: {words}")
+    assert omission.kind == "request"
+
+
+def test_routes_beyond_the_twentieth_count() -> None:
+    (omission,) = doors(ingress(*(f"/{number}" for number in range(21)))).omissions
+    assert (omission.kind, omission.name) == ("untested", "more-routes")
+    assert omission.text.endswith("takes 20 routes: shop.example/20")
 
 
 def test_each_host_and_match_of_a_rule_has_a_row() -> None:
@@ -117,8 +123,8 @@ def test_a_route_without_hosts_and_matches_takes_any_request() -> None:
 
 
 def test_a_grpc_route_keeps_its_host() -> None:
-    (note,) = doors(http_route({}, kind="GRPCRoute")).notes
-    assert note.startswith("the route any.example/ of the GRPCRoute shop/shop")
+    (omission,) = doors(http_route({}, kind="GRPCRoute")).omissions
+    assert omission.text.startswith("the route any.example/ of the GRPCRoute shop/shop")
 
 
 def test_rules_without_a_service_are_counted() -> None:
@@ -126,7 +132,7 @@ def test_rules_without_a_service_are_counted() -> None:
     redirect["spec"]["rules"].append({"filters": []})
     bucket["spec"]["rules"][0]["http"]["paths"][1] = {"backend": {"resource": {}}}
     bucket["spec"]["rules"].append({"host": "bare.example"})
-    counts = [note.partition("there: ")[2] for note in doors(redirect, bucket).notes]
+    counts = [item.text.partition("there: ")[2] for item in doors(redirect, bucket).omissions]
     assert counts == ["2 rules of the Ingress shop/shop", "1 rule of the HTTPRoute shop/shop"]
 
 
@@ -190,7 +196,8 @@ def test_a_row_needs_a_response_of_the_application(
     found = doors(ingress("/"), *(controller("ingresses/status", 80) if is_own else ()))
     rows = front_door.judge_routes(found.all, [statuses], SETTINGS)
     assert [row.request for row in rows.all] == list(filter(None, [request_text]))
-    assert len(rows.notes) == (0 if request_text else 1)
+    is_tested = request_text and statuses.via_controller != 404
+    assert [item.name for item in rows.omissions] == ([] if is_tested else ["route:shop.example/"])
     for probe in rows.probes.values():
         assert (probe.is_good(statuses.via_controller), probe.is_good(503)) == (True, False)
 
@@ -231,4 +238,5 @@ class TestInACluster:
         monkeypatch.setattr(front_door.conda_tools, "send", fail)
         run = cluster.rehearse(*WEB, ingress("/"), event=("rollout",)).run
         assert [cell.service for cell in run.rehearsal.cells] == ["shop/web"]
-        assert run.notes == ("routes without a controller are not measured: it is offline",)
+        assert run.verdict == "inconclusive"
+        assert "routes without a controller are not measured: it is offline" in run.reason

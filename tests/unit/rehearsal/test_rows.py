@@ -68,7 +68,7 @@ def test_a_named_request_is_a_real_one_and_keeps_its_token_to_itself() -> None:
 
 def test_a_service_for_peers_has_no_row() -> None:
     found = rows_of(*WEB, headless("peers"))
-    assert found.notes == (
+    assert tuple(omission.text for omission in found.omissions) == (
         "shop/peers is not probed: it is headless, and its pods have another Service",
     )
     assert (found.map_limit_names()["shop/peers"], found.map_limit_names()["all"]) == (

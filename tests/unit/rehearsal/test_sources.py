@@ -112,7 +112,7 @@ def test_a_worker_has_no_latency(cluster: ScriptedCluster) -> None:
 
 @pytest.mark.parametrize(
     ("text", "words"),
-    [("kiled:shop/worker", "killed or crashed"), ("killed:shop/wrker", "did you")],
+    [("killed", "no workload"), ("killed:shop/wrker", "did you")],
 )
 def test_a_wrong_accept_is_refused(cluster: ScriptedCluster, text: str, words: str) -> None:
     with pytest.raises(InvalidSpec, match=words):

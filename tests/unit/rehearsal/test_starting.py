@@ -150,13 +150,13 @@ def test_a_busy_host_excuses_a_late_start_even_with_crashes(cluster: ScriptedClu
     assert (run.verdict, run.cause) == ("inconclusive", "busy")
 
 
-def test_a_job_that_goes_on_is_named_and_not_judged(cluster: ScriptedCluster) -> None:
+def test_an_accepted_job_may_go_on(cluster: ScriptedCluster) -> None:
     cluster.statuses |= {"load": {}, "later": {}}
     suspended = job("later")
     suspended["spec"]["suspend"] = True
-    run = rehearse(cluster, *WEB, job("load"), suspended, job("done"))
-    assert run.verdict == "passed"
-    assert run.notes == ("not judged, since they go on running: the Job shop/load",)
+    run = rehearse(cluster, *WEB, job("load"), suspended, job("done"), accept=("job:shop/load",))
+    assert (run.verdict, run.notes) == ("passed", ())
+    assert run.duration < 60
 
 
 @pytest.mark.parametrize(("more", "seconds"), [([], 5), ([job("creates")], 60)])

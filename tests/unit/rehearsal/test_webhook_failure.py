@@ -55,7 +55,7 @@ def test_a_webhook_that_is_registered_at_run_time_is_found(cluster: ScriptedClus
 def test_a_named_cluster_needs_the_flag(cluster: ScriptedCluster) -> None:
     result = cluster.rehearse(*SERVER, HOOK, name="mine")
     assert states(result) == {}
-    assert any(f"--event {EVENT}" in note for note in result.run.notes)
+    assert (result.run.verdict, f"--event {EVENT}" in result.run.reason) == ("inconclusive", True)
     assert states(cluster.rehearse(*SERVER, HOOK, name="mine", event=(EVENT,)))
 
 
