@@ -68,6 +68,7 @@ FULL = replace(
         True,
         {"zone-failure": "there is one zone"},
         {"etcd-restore": (LIMIT,)},
+        ("db.example:5432",),
     ),
     software=RunSoftware("1.0", (NodePart("runc", "1.2", "official"),), "cilium"),
     invocation=RunInvocation("invoke scenario drain", ("--name", "lab"), "1-drain", True),
