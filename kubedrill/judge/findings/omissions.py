@@ -45,7 +45,7 @@ _EXEMPTIONS: dict[OmissionKind, _Exemption] = {
     "node-traffic": _Exemption("no step of the runbook has sent it"),
     # What a runbook does not get.
     "file": _Exemption("a step that needs it fails, or is an omission of its own"),
-    "packages": _Exemption("clients feel the drains, restarts and reboots, which are real"),
+    "packages": _Exemption("downtime comes from the drains, restarts and reboots, which are real"),
     "binaries": _Exemption("the components are restarted all the same"),
     "roles": _Exemption("the runbook leaves these nodes out in production, too"),
     # What a rehearsal does not install, send or play.

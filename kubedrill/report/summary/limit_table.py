@@ -130,7 +130,8 @@ def _list_failed_probes(run: Run, entries: Sequence[_Entry]) -> list[_Entry]:
     }
     failed = []
     for figures in run.figures:
-        is_rehearsed = run.is_rehearsal and figures.lane.startswith(USER_PROBE_PREFIX)
+        # A rehearsal's own table has the rows of the user's requests and pods.
+        is_rehearsed = run.is_rehearsal and figures.lane.startswith((USER_PROBE_PREFIX, "pods-"))
         if figures.has_failed_requests and figures.lane not in shown_probes and not is_rehearsed:
             row = limit_rows.build_failed_probe_row(run, figures)
             failed.append(_Entry(_Period(WHOLE_RUN, "", math.inf), row))

@@ -3,23 +3,38 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from typing import Protocol, TypeVar
 
+from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import TimedOut
 from kubedrill.judge import failures, outages
-from kubedrill.results.run import Requirement
+from kubedrill.results.run import ProbeFigures, Requirement, Window
+from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.system import live_line
 
-if TYPE_CHECKING:
-    from kubedrill.scenario.lab import Lab
-
+T = TypeVar("T")
 _TIMEOUT = 90
 # If its last sample is older than this, a probe has stopped sending, and shows nothing.
 _STALE_SECONDS = 5
 
 
-def await_probes(lab: Lab, down_probes: Sequence[str]) -> Sequence[str]:
+class _ProbingLab(Protocol):
+    """The members of `Lab` that this module uses."""
+
+    cluster: Cluster
+    monitor: Monitor
+
+    def expect_quietly(
+        self, read: Callable[[], T], check: Callable[[T], object], *, within: float, every: float
+    ) -> T: ...
+
+    def figures(self, probe: str) -> ProbeFigures: ...
+
+    def add_requirement(self, requirement: Requirement, moments: Sequence[Window]) -> None: ...
+
+
+def await_probes(lab: _ProbingLab, down_probes: Sequence[str]) -> Sequence[str]:
     """Return those of the probes that are down even after a wait."""
     titles = ", ".join(lab.monitor.find_probe(name).title for name in down_probes)
     with contextlib.suppress(TimedOut), live_line.waiting_for(f"responses to: {titles}"):
@@ -29,7 +44,7 @@ def await_probes(lab: Lab, down_probes: Sequence[str]) -> Sequence[str]:
     return lab.monitor.await_proven_recoveries()
 
 
-def require_probes(lab: Lab, down_probes: Sequence[str], waited_from: float) -> None:
+def require_probes(lab: _ProbingLab, down_probes: Sequence[str], waited_from: float) -> None:
     """Record a missed requirement for each of these probes. Call this once sampling has ended."""
     for name in down_probes:
         samples = outages.sort_by_start(lab.monitor.samples().get(name, ()))
